@@ -2,7 +2,8 @@
 //
 // A batch opened at time t is released by the first timer at or after t + lingerMs. With lingerMs = 0, or while
 // lingering is suspended, it is released in a microtask, so records added together are still batched together. All
-// batches linger equally long, so they become due in FIFO order.
+// batches linger equally long, so they become due in FIFO order. Those opened in one synchronous run count from the
+// first, so that a slow call is not split into two requests.
 //
 // Unless the application sets `lingerMs`, that time is only an upper bound: as in Nagle's algorithm, batches are also
 // released at the end of the event loop iteration in which no request is in flight. This stops while acks are slow, as
@@ -51,6 +52,8 @@ export class Linger {
   #isAcking = false
   #latencyMs: number | undefined
   #isCheckScheduled = false
+  /** When the batches of the current synchronous run are due. */
+  #runDueMs: number | undefined
 
   /** Without `load`, every batch lingers for the full time. */
   constructor(lingerMs: number, clock: ClientClock, load?: LingerLoad) {
@@ -61,11 +64,19 @@ export class Linger {
 
   add(lane: PartitionLane, batch: OutgoingBatch): void {
     const nowMs = this.#clock.nowMs()
-    this.#waiting.push({ lane, batch, dueMs: nowMs + this.#lingerMs })
+    if (this.#runDueMs === undefined) {
+      this.#runDueMs = nowMs + this.#lingerMs
+      void Promise.resolve().then(this.#endRun)
+    }
+    this.#waiting.push({ lane, batch, dueMs: this.#runDueMs })
     const isStream = !this.#isAcking && nowMs - this.#completedMs < this.#lingerMs
     if (this.#isIdle && !isStream) this.#checkSoon()
     else if (!this.#armed) this.#arm(this.#lingerMs)
     if (this.#suspensions > 0) this.#releaseSoon()
+  }
+
+  readonly #endRun = (): void => {
+    this.#runDueMs = undefined
   }
 
   /** Call this when a request has completed, with its latency if it got a response. */

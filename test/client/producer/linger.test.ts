@@ -156,4 +156,16 @@ describe('a producer', () => {
     clock.advance(2)
     await sent
   })
+
+  it('releases the batches of one synchronous run together, however long it took', async () => {
+    const { broker, clock, producer } = await start({ lingerMs: 5 })
+    broker.log.create('wide', 2)
+    const send = (partition: number) => producer.send('wide', { value: 'v' }, { partition })
+    const first = send(0)
+    clock.advance(3)
+    const second = send(1)
+    await nextIteration()
+    clock.advance(2)
+    expect(await Promise.all([first, second])).toMatchObject([{ partition: 0 }, { partition: 1 }])
+  })
 })
