@@ -65,6 +65,10 @@ export const verifiableLevel = zookeeperLevel
 export const operationsLevel = 21
 /** Jobs, and queues that isolate the records of a crashed member: UPGRADING.md lists what it adds. */
 export const jobsLevel = 22
+/** Tokens with a subject or a fixed record key, and the revocation of subjects. */
+export const subjectsLevel = 23
+/** Streams: topics that can be closed and expire. */
+export const streamsLevel = subjectsLevel
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
