@@ -105,6 +105,7 @@ import { unfinishedRecordsMax } from './state/share/share-partition.ts'
 import { type HashSample, stateVersion } from './state/state-hash.ts'
 import type { ApplyResult, StateMachine } from './state/state-machine.ts'
 import type { PastRange } from './state/topics/past.ts'
+import { isInvisibleStream, type StreamIndex } from './state/topics/stream-topics.ts'
 import {
   type IndexEntry,
   isHidden,
@@ -580,9 +581,18 @@ export class Broker {
 
   topicById(id: number): TopicState | undefined {
     const topic = this.machine.topics.byId.get(id)
-    return topic === undefined || isHidden(topic) || isInternalTopicName(topic.name)
-      ? undefined
-      : topic
+    if (topic === undefined || isHidden(topic)) return undefined
+    return isInternalTopicName(topic.name) || isInvisibleStream(topic) ? undefined : topic
+  }
+
+  /** `name` is that of its topic. The other lookups by name never return a stream. */
+  streamByName(name: string): TopicState | undefined {
+    const topic = this.streams.byName.get(name)
+    return topic === undefined || isInvisibleStream(topic) ? undefined : topic
+  }
+
+  get streams(): Pick<StreamIndex, 'byName' | 'countOf' | 'at'> {
+    return this.machine.topics.streams
   }
 
   /** The other lookups never return an application's internal topic. */

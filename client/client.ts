@@ -36,6 +36,9 @@ import { type QueueOptions, queueOptions, queueSettings } from './queue/queue-op
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
 import { type SqlClient, type SqlOptions, SqlQuery, type SqlRow } from './sql/query.ts'
 import type { SqlValue } from './sql/values.ts'
+import { Stream } from './stream/stream.ts'
+import type { StreamOptions } from './stream/stream-options.ts'
+import { StreamWrites } from './stream/stream-writes.ts'
 import { retryOnConflict } from './table/attempt.ts'
 import { Committer } from './table/committer.ts'
 import type { TableClient } from './table/context.ts'
@@ -74,6 +77,7 @@ export class Client {
   readonly #deadLetters: DeadLetters
   readonly #deadLetterProducers: Partial<Record<SendMode, Producer>> = {}
   readonly #jobs: JobClient
+  readonly #streamWrites: StreamWrites
   #admin: Admin | undefined
   #closing: Promise<void> | undefined
   readonly #closeDeadline: CloseDeadline
@@ -110,6 +114,7 @@ export class Client {
       newProducer: metadata => this.#newProducer({}, true, metadata),
       newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters),
     })
+    this.#streamWrites = new StreamWrites(connection, deliveryTimeoutMs)
     this.read = this.#readers.read
   }
 
@@ -265,6 +270,22 @@ export class Client {
   }
 
   /**
+   * Returns a handle to a stream, without contacting the broker: a sequence of values that can be closed, and expires
+   * when idle. Values are text, unless `as` says otherwise. With `as: 'json'`, `T` is not checked at run time.
+   * @param name up to 248 of the characters `a-z A-Z 0-9 . _ - /`. Grants and ACLs name it as the topic `/NAME`.
+   * @throws INVALID_TOPIC_NAME
+   */
+  stream(name: string, options?: { readonly as?: 'text' }): Stream
+  stream(name: string, options: { readonly as: 'bytes' }): Stream<Uint8Array>
+  stream<T = unknown>(name: string, options: { readonly as: 'json' }): Stream<T>
+  stream<T, Input = T>(name: string, options: { readonly as: Topic<T, Input> }): Stream<T, Input>
+  stream(name: string, options: StreamOptions): Stream<unknown>
+  stream(name: string, options: StreamOptions = {}): unknown {
+    this.#assertUsable()
+    return new Stream(this.#streamWrites, this.#readers, name, options)
+  }
+
+  /**
    * Acquires a lease, which renews itself, also across reconnects, until it is ended or the client is closed.
    * @throws INVALID_REQUEST, LIMIT_EXCEEDED, TIMEOUT
    */
@@ -343,8 +364,8 @@ export class Client {
 
   /**
    * Shuts the client down gracefully within `timeoutMs` (default 30000): consumers and queues finish their in-flight
-   * work, producers, tables and SQL writes flush, leases end, and the connection closes. {@link read} loops that are
-   * tailing their topics end.
+   * work, producers, tables, streams and SQL writes flush, leases end, and the connection closes. {@link read} loops
+   * that are tailing their topics end.
    *
    * To avoid deadlock, a call without `timeoutMs` waits at most one second if it comes from a handler, or if the body
    * of a consumer's or queue's `for await` loop is running. The shutdown then completes in the background.
@@ -392,7 +413,8 @@ export class Client {
     this.#ended = true
     const timeoutMs = deadline.leftMs
     const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
-    const written = deadline.wait(Promise.allSettled(this.#sql.writes))
+    const writes = [...this.#sql.writes, this.#streamWrites.close()]
+    const written = deadline.wait(Promise.allSettled(writes))
     await Promise.all([...flushed, this.#tables.committer.close(timeoutMs), written])
     await deadline.wait(this.#tables.leases.close())
     deadline.end()

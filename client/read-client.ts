@@ -1,10 +1,13 @@
 // A read-only client for browser apps. It bundles to half the size of the full client, because it leaves out the
 // producer and the admin client.
 
+import type { Topic } from './base/topic.ts'
 import type { Connection } from './connection/connection.ts'
 import { type ClientOptions, openConnection } from './connection/open-connection.ts'
 import type { ClientStatus } from './connection/status.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
+import { ReadOnlyStream } from './stream/read-only-stream.ts'
+import type { StreamOptions } from './stream/stream-options.ts'
 
 /** A read-only client. Create one with {@link connectReader}. */
 export class ReadClient {
@@ -28,6 +31,19 @@ export class ReadClient {
   /** The current connection status. */
   get currentStatus(): ClientStatus {
     return this.#connection.status.current
+  }
+
+  /**
+   * Returns a handle that reads a stream, without contacting the broker. See {@link Client.stream}.
+   * @throws INVALID_TOPIC_NAME
+   */
+  stream(name: string, options?: { readonly as?: 'text' }): ReadOnlyStream
+  stream(name: string, options: { readonly as: 'bytes' }): ReadOnlyStream<Uint8Array>
+  stream<T = unknown>(name: string, options: { readonly as: 'json' }): ReadOnlyStream<T>
+  stream<T>(name: string, options: { readonly as: Topic<T, never> }): ReadOnlyStream<T>
+  stream(name: string, options: StreamOptions): ReadOnlyStream<unknown>
+  stream(name: string, options: StreamOptions = {}): ReadOnlyStream<unknown> {
+    return new ReadOnlyStream(this.#connection, this.#readers, name, options)
   }
 
   /** Closes readers and the connection. Idempotent. */

@@ -4,6 +4,7 @@ import type { Application } from '../gateway/application.ts'
 import { jobs } from './jobs/index.ts'
 import { leases } from './leases/index.ts'
 import { sql } from './sql/index.ts'
+import { streams } from './streams/index.ts'
 import { tables } from './tables/index.ts'
 import { verifiable } from './verifiable/index.ts'
 import { zookeeper } from './zookeeper/index.ts'
@@ -15,4 +16,5 @@ export const applications: readonly Application[] = [
   zookeeper,
   verifiable,
   jobs,
+  streams,
 ]

@@ -2,6 +2,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { packField } from '../../wire/frames/frame.ts'
+import { isStreamTopic } from '../../wire/streams.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -9,6 +10,9 @@ import type { ReadFormat } from '../service/items.ts'
 import { forTopic } from '../service/record-limits.ts'
 import type { ReplayReader } from '../service/replay/replay-reader.ts'
 import type { PackedRead } from '../service/shared-reads.ts'
+import { streamEnd, unknownStream } from '../service/stream-directory.ts'
+import { reportStreamRead } from '../service/topic-hooks.ts'
+import { isClosedStream } from '../state/topics/stream-topics.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 
@@ -16,7 +20,7 @@ export interface StreamStart {
   readonly topic: TopicState
   readonly partition: number
   readonly next: number
-  /** The end offset of a point-in-time (`asOf`) subscription. */
+  /** The end offset of a subscription with `until` or `asOf`. */
   readonly until: number | undefined
   /** The log position of a point-in-time subscription. */
   readonly asOf: number | undefined
@@ -85,6 +89,12 @@ export class PartitionStream {
       : undefined
   }
 
+  /** The error that ends the subscription if it has reached the end of a closed stream. */
+  get closure(): LogloomError | undefined {
+    const { topic } = this
+    return isClosedStream(topic) && this.next >= this.state.next ? streamEnd(topic) : undefined
+  }
+
   /**
    * Call this before each read. The client must learn of added partitions before any record written afterwards.
    * @returns the topic's partition count if it has changed since the last call
@@ -94,6 +104,7 @@ export class PartitionStream {
     const { id, name } = this.topic
     this.subscriber.access?.require('topic', name, 'read')
     const count = this.context.broker.topicById(id)?.partitions.length
+    if (count === undefined && isStreamTopic(name)) throw unknownStream(name)
     if (count === undefined)
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
     if (this.until !== undefined || count === this.partitions) return undefined
@@ -133,6 +144,7 @@ export class PartitionStream {
   /** Call this when a read is pushed. */
   advance({ bytes, end, items, next, records }: PackedRead): void {
     this.context.stats.fetched(this.topic.name, records, bytes)
+    if (isStreamTopic(this.topic.name)) reportStreamRead(this.context, this.topic)
     if (bytes > 0) this.batchBytes = Math.ceil(bytes / items)
     this.isAtTail = next >= end
     this.next = next

@@ -5,6 +5,7 @@ import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { optArray, optBool, optUint, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { isStreamTopic } from '../../wire/streams.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import { count } from '../load/count.ts'
@@ -15,8 +16,10 @@ import { startOffset } from '../service/fetch.ts'
 import { type ReadFormat, readFormat } from '../service/items.ts'
 import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
+import { beginningOf, currentStream } from '../service/stream-directory.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
-import { lastStableOffset } from '../state/topics/topics.ts'
+import { reportStreamRead } from '../service/topic-hooks.ts'
+import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
 import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
 import { read } from './parse/records.ts'
 import type { StreamStart } from './partition-stream.ts'
@@ -31,12 +34,17 @@ type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs'>
 
 interface SubscribeRequest extends ReadRequest {
   readonly credit: number
+  readonly until: number | undefined
+  /** The stream that `from` refers to. */
+  readonly topicId: number | undefined
 }
 
 interface WantedPartition {
   readonly topic: string
   readonly partition: number
   readonly from: OffsetSpec
+  /** The exclusive end offset, unless the partition ends earlier. */
+  readonly until: number | undefined
 }
 
 interface SubscribeManyRequest extends FormatOptions {
@@ -51,7 +59,8 @@ interface SubscribeManyRequest extends FormatOptions {
 }
 
 export function parseSubscribe(frame: Frame): SubscribeRequest {
-  return { credit: uint(frame, 'credit'), ...read(frame) }
+  const [until, topicId] = [optUint(frame, 'until'), optUint(frame, 'topicId')]
+  return { credit: uint(frame, 'credit'), until, topicId, ...read(frame) }
 }
 
 export async function subscribe(
@@ -61,7 +70,10 @@ export async function subscribe(
 ): Promise<Frame> {
   const { pushes, kafkaCodecs } = caller
   const asOf = await asOfPosition(context, request.asOf)
-  const start = await resolveStart(context, request, asOf, readFormat(request, kafkaCodecs))
+  const format = readFormat(request, kafkaCodecs)
+  const start = await (isStreamTopic(request.topic) && asOf === undefined
+    ? resolveStreamStart(context, request, format)
+    : resolveStart(context, request, asOf, format))
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
   const subscription = pushes.add(id => new Subscription(context, caller, id, start, credit))
   pushes.pumpSoon(subscription)
@@ -79,7 +91,8 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
     if (slots.has(slot)) throw invalid(frame, `slot ${slot} is listed twice`, 'partitions')
     slots.add(slot)
     const { topic, partition } = topicPartitionOf(row)
-    return { slot, topic, partition, from: offsetSpec(row, 'from'), stored: optBool(row, 'stored') }
+    const [from, until] = [offsetSpec(row, 'from'), optUint(row, 'until')]
+    return { slot, topic, partition, from, until, stored: optBool(row, 'stored') }
   })
   const credit = sub === undefined ? uint(frame, 'credit') : 0
   return { sub, credit, asOf: optUint(frame, 'asOf'), partitions, ...formatOf(frame) }
@@ -170,19 +183,46 @@ function authorize(caller: Receiver, topic: string, denials: Map<string, Logloom
 
 async function resolveStart(
   context: GatewayContext,
-  { topic: name, partition, from }: WantedPartition,
+  wanted: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
 ): Promise<StreamStart> {
-  checkTopicName(name)
-  const topic = await context.topics.find(name, undefined, fresh)
+  checkTopicName(wanted.topic)
+  const topic = await context.topics.find(wanted.topic, undefined, fresh)
+  return startIn(context, topic, wanted, asOf, format, fresh)
+}
+
+async function resolveStreamStart(
+  context: GatewayContext,
+  request: SubscribeRequest,
+  format: ReadFormat,
+): Promise<StreamStart> {
+  const topic = await currentStream(context, request.topic, request.topicId)
+  reportStreamRead(context, topic)
+  const from = request.from === 'beginning' ? beginningOf(topic) : request.from
+  const isFresh = (): Promise<void> => Promise.resolve()
+  return startIn(context, topic, { ...request, from }, undefined, format, isFresh)
+}
+
+async function startIn(
+  context: GatewayContext,
+  topic: TopicState,
+  { partition, from, until: limit }: WantedPartition,
+  asOf: number | undefined,
+  format: ReadFormat,
+  fresh?: CatchUp,
+): Promise<StreamStart> {
   const state = await context.topics.findPartition(topic, partition, fresh)
   const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
-  const next = await startOffset(context, from, topic, partition, past, fresh)
+  let next = await startOffset(context, from, topic, partition, past, fresh)
+  const until =
+    limit === undefined ? past?.end : Math.min(limit, past?.end ?? lastStableOffset(state))
+  if (until !== undefined && typeof from === 'object' && 'last' in from)
+    next = Math.max(past?.start ?? state.start, until - from.last)
   if (typeof from === 'number' && past === undefined)
     count(context.stats.resumes, next < state.start ? 'trimmed' : 'resumed')
-  return { topic, partition, next, until: past?.end, asOf, format }
+  return { topic, partition, next, until, asOf, format }
 }
 
 function startFields(context: GatewayContext, start: StreamStart): Frame {

@@ -96,6 +96,8 @@ export class Subscription implements PushSource {
       if (read.items === 0) return
       this.push(read)
     }
+    const { closure } = stream
+    if (closure !== undefined) this.fail(closure)
   }
 
   private async pushWhenRead(reading: Promise<PackedRead | void>): Promise<void> {

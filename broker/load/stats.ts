@@ -1,6 +1,7 @@
 // Gateway counters: plain numbers on the hot path, converted to metrics on each scrape.
 
 import type { ErrorCode } from '../../wire/errors.ts'
+import { isStreamTopic, streamTopic } from '../../wire/streams.ts'
 import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
 import { count } from './count.ts'
@@ -55,6 +56,8 @@ export const stages = ['queue', 'append', 'replicate', 'sync', 'apply', 'reply']
 export type Stage = (typeof stages)[number]
 
 /** Operations grouped for metrics. */
+const allStreams = streamTopic('')
+
 export const apis = ['produce', 'fetch', 'group', 'admin'] as const
 export type Api = (typeof apis)[number]
 
@@ -187,11 +190,12 @@ export class GatewayStats {
     this.meter.fetchRecords += records
   }
 
-  /** A topic's traffic counters. Topics beyond the cap share `_other`. */
-  topic(name: string): TopicTraffic {
+  /** A topic's traffic counters. Topics beyond the cap share `_other`, and all streams share `/`. */
+  topic(topic: string): TopicTraffic {
+    const name = isStreamTopic(topic) ? allStreams : topic
     const known = this.traffic.get(name)
     if (known !== undefined) return known
-    if (name !== overflowTopic && this.traffic.size >= this.topicsMax)
+    if (name !== overflowTopic && name !== allStreams && this.traffic.size >= this.topicsMax)
       return this.topic(overflowTopic)
     const traffic = { produceRecords: 0, produceBytes: 0, fetchRecords: 0, fetchBytes: 0 }
     this.traffic.set(name, traffic)
@@ -201,7 +205,7 @@ export class GatewayStats {
   /** Drops the series of deleted topics. */
   keepTopics(exists: (name: string) => boolean): void {
     for (const name of this.traffic.keys())
-      if (name !== overflowTopic && !exists(name)) this.traffic.delete(name)
+      if (name !== overflowTopic && name !== allStreams && !exists(name)) this.traffic.delete(name)
   }
 }
 

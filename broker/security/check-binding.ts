@@ -41,8 +41,11 @@ export function readBinding(fields: Fields): AclBinding {
   const checked = checkedOn[resource]
   if (checked === undefined)
     throw invalid('resource', `${resource} has no effect: use ${Object.keys(checkedOn).join(', ')}`)
-  if (resource === 'topic' && !isTopicPattern(binding))
-    throw invalid('name', `${JSON.stringify(name.slice(0, 100))} is not a valid topic name`)
+  if (resource === 'topic' && !isTopicPattern(binding) && !/^\/[\w./-]{0,248}$/.test(name))
+    throw invalid(
+      'name',
+      `${JSON.stringify(name.slice(0, 100))} is not a valid topic or /stream name`,
+    )
   if (!checked.includes(operation))
     throw invalid(
       'operation',

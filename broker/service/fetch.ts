@@ -23,6 +23,8 @@ const maxWaitMsDefault = 500
 
 /** Options for the HTTP API. */
 export interface FetchOptions {
+  /** The stream that the request names. Clients cannot fetch from one. */
+  readonly stream?: TopicState
   /** The reader of this partition, for callers that read sequentially. */
   readonly reader?: PartitionReader
   /** The limits for the `records` format; default: what fits in one frame. */
@@ -34,16 +36,18 @@ export async function fetch(
   request: FetchRequest,
   caller: Caller,
   call: Call,
-  { reader, budget = new RecordBudget() }: FetchOptions = {},
+  { stream, reader, budget = new RecordBudget() }: FetchOptions = {},
 ): Promise<ServiceResponse<'fetch'>> {
   const { broker, settings } = context
   const asOf = await asOfPosition(context, request.asOf)
-  // A snapshot also reads the internal topics, with the permission of their source.
+  // A snapshot also reads the internal topics, with the permission of their source, and streams, even deleted ones.
   const internal = asOf === undefined ? undefined : broker.internalTopic(request.topic)
-  const source = await existingTopic(
-    context,
-    internal ? sourceTopicName(internal.name) : request.topic,
-  )
+  const pastStream = asOf === undefined ? undefined : broker.streams.at(request.topic, asOf)
+  if (pastStream !== undefined) caller.access?.requireCluster('alter')
+  const source =
+    stream ??
+    pastStream ??
+    (await existingTopic(context, internal ? sourceTopicName(internal.name) : request.topic))
   const topic = internal ?? source
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
@@ -64,7 +68,7 @@ export async function fetch(
     const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
     if (reservation !== undefined) await reservation
     caller.access?.require('topic', source.name, 'read')
-    if (broker.topicById(source.id) === undefined)
+    if (pastStream === undefined && broker.topicById(source.id) === undefined)
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
         topic: topic.name,
       })

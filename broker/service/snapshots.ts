@@ -5,6 +5,7 @@
 import { runEvery } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { isStreamTopic } from '../../wire/streams.ts'
 import { isInternalTopicName } from '../../wire/topic-name.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import { chunkTypes } from '../snapshot/format.ts'
@@ -146,9 +147,10 @@ function checkTopicRow(context: GatewayContext, { restore, index, page }: Restor
   checkId(restore, 'restore')
   const row = parseOrReject(() => parseTopics(page)[0])
   if (row === undefined) throw invalid('page', 'contains no topic')
-  // An internal topic has the settings and partitions that its application gave it.
+  // A stream or an internal topic has the settings and partitions that its application gave it.
   const isInternal = isInternalTopicName(row.topic)
-  const config = isInternal ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
+  const isManaged = isInternal || isStreamTopic(row.topic)
+  const config = isManaged ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
   if (isInternal) context.broker.levels.require('an internal topic', verifiableLevel)
   else checkPartitions(context, row.ranges.length)
   const command = {

@@ -34,6 +34,8 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
   defaultConfig?(given: TopicState['config']): TopicState['config']
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
+  /** Called when a client starts to read a stream, and for each push of its records. */
+  streamRead?(topic: TopicState): void
 }
 
 interface WithHooks {
@@ -71,6 +73,11 @@ export function checkTopicChange(
 ): void {
   for (const hooks of [...applications.topics, ...applications.rules])
     hooks.checkChange?.(command, topic)
+}
+
+/** See {@link ServiceRules.streamRead}. */
+export function reportStreamRead({ applications }: WithHooks, topic: TopicState): void {
+  for (const rules of applications.rules) rules.streamRead?.(topic)
 }
 
 /** See {@link ServiceRules.needsDecoding}. */

@@ -9,6 +9,7 @@ import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, packFrame, unpackFrame } from '../../wire/frames/frame.ts'
 import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../wire/sql.ts'
+import { checkStreamName, isStreamTopic, streamNameOf } from '../../wire/streams.ts'
 import {
   checkTopicName,
   internalTopicNameLengthMax,
@@ -191,7 +192,8 @@ export function unpackNumbers(value: unknown, countMax: number): number[] {
 function topicOf(value: unknown): TopicRow {
   const { n, c, t, e, r, k } = mapOf(value)
   const topic = text(n, 'a topic name', internalTopicNameLengthMax)
-  checkTopicName(sourceTopicName(topic))
+  if (isStreamTopic(topic)) checkStreamName(streamNameOf(topic))
+  else checkTopicName(sourceTopicName(topic))
   const config = configOf(c)
   const epochs = list(e, partitionEpochsMax).map((epoch): [number, number[]] => {
     const [partitions, ends] = list(epoch, 2)

@@ -14,6 +14,7 @@ import type { ShareCounters } from '../state/share/commands.ts'
 import type { SharePartition } from '../state/share/share-partition.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
+import { isInvisibleStream } from '../state/topics/stream-topics.ts'
 import {
   compactedEnd,
   lastStableOffset,
@@ -95,7 +96,9 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
   const includesOpen = position >= machine.transactions.history.endsFrom
   const endOf: EndOf = includesOpen ? ({ next }) => next : lastStableOffset
   const topics: TopicCopy[] = []
-  for (const topic of [...machine.topics.byName.values(), ...machine.topics.internal.values()]) {
+  const { byName, internal, streams } = machine.topics
+  for (const topic of [...byName.values(), ...internal.values(), ...streams.byName.values()]) {
+    if (isInvisibleStream(topic)) continue
     topics.push(copyTopic(topic, endOf))
     yield
   }

@@ -36,6 +36,7 @@ export interface ApplicationHost {
   readonly rows: Rows
   readonly topics: TopicView
   readonly internalTopics: InternalTopics
+  readonly streamTopics: StreamTopics
   /** The share groups, which it must not change. */
   readonly shares: Pick<ShareRegistry, 'byName' | 'onTopic'>
   /** The log's finalized feature level. */
@@ -64,6 +65,23 @@ export interface InternalTopics {
     context: ApplyContext,
   ): TopicState | Rejection
   delete(topic: TopicState): void
+}
+
+/**
+ * The topics of streams (topics/stream-topics.ts). Clients can only subscribe to them, and retention skips them. A
+ * later rejection of the command does not undo a change.
+ */
+export interface StreamTopics {
+  /** Includes a stream that is being created or restored. */
+  get(name: string): TopicState | undefined
+  /** The name must be unused. */
+  create(name: string, config: TopicState['config'], context: ApplyContext): TopicState | Rejection
+  /** Adds to its config, and wakes its readers. */
+  configure(topic: TopicState, config: TopicState['config']): void
+  /** While a snapshot is running, this only frees the name. @returns false if it must be called again afterwards */
+  delete(topic: TopicState, context: ApplyContext): boolean
+  /** Whether a snapshot is running at this log time. */
+  isHeld(time: number): boolean
 }
 
 export interface ApplicationMachine {
@@ -153,7 +171,7 @@ export function commandOf(
   { type, ...fields }: Frame & { readonly type: string },
   options: Pick<
     ApplicationCommand,
-    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom'
+    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom' | 'freesSpace'
   > = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code

@@ -28,19 +28,16 @@ import { EntryFormatError, firstApplicationCode } from './entry/command-format.t
 import { applicationsLevel } from './feature-level.ts'
 import { StoredRows } from './rows/rows.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
-import type { StateHash } from './state-hash.ts'
 import type { PendingCommit } from './steps.ts'
 import type { StateStore } from './store/store.ts'
 import { internalTopicsIn } from './topics/internal-topics.ts'
-import type { TopicRegistry } from './topics/topic-registry.ts'
+import { type StreamHostDependencies, streamTopicsIn } from './topics/stream-host.ts'
 import type { TopicState } from './topics/topics.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
-export interface ApplicationsDependencies {
+export interface ApplicationsDependencies extends StreamHostDependencies {
   readonly store: StateStore
-  readonly topics: TopicRegistry
   readonly shares: ShareRegistry
-  readonly hash: StateHash
   readonly level: () => number
 }
 
@@ -103,6 +100,7 @@ export class Applications {
       rows: this.rows.get(application.prefix) as StoredRows,
       topics: this.deps.topics,
       internalTopics: internalTopicsIn(this.deps.topics, this.deps.hash),
+      streamTopics: streamTopicsIn(this.deps),
       shares: this.deps.shares,
       level: this.deps.level,
       machine: other => this.machineOf(other),

@@ -86,6 +86,8 @@ export interface ApplicationCommand {
   readonly isBulk?: boolean
   /** Accepts a bulk command while the log is full, because it only deletes. Not encoded. */
   readonly usesHeadroom?: boolean
+  /** It deletes records, so it is accepted however full the log is. Not encoded. */
+  readonly freesSpace?: boolean
 }
 
 /** Conditions that an application tests before a publish takes effect; `conditionsOf` builds them. */

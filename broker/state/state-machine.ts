@@ -47,6 +47,7 @@ import { metaKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
 import { AppendMachine } from './topics/append-machine.ts'
 import { otherLossMark } from './topics/lost-ranges.ts'
+import { isClosedStream } from './topics/stream-topics.ts'
 import { TopicMachine } from './topics/topic-machine.ts'
 import { TopicRegistry } from './topics/topic-registry.ts'
 import { lostOffsets } from './topics/topics.ts'
@@ -130,6 +131,8 @@ export class StateMachine {
       topics,
       shares: shares.registry,
       hash,
+      touched,
+      isHeld: time => this.restores.holds.isActive(time),
       level: () => this.level,
     })
     const common = { topics, producers, groups, shares, applications, hash, touched }
@@ -242,8 +245,9 @@ export class StateMachine {
     this.expectPosition(from)
     const start = isPowerCut || this.level < integrityLevel ? 0 : otherLossMark
     this.transactions.abortAll({ time: this.time, effectLsn: from, entryLsn: from, session: -1 })
+    // A stream that was already closed cannot have lost anything.
     for (const topic of this.topics.byId.values())
-      for (const partition of topic.partitions) {
+      for (const partition of isClosedStream(topic) ? [] : topic.partitions) {
         this.topics.append(partition, {
           base: partition.next,
           span: lostOffsets,

@@ -54,6 +54,7 @@ import type {
 } from '../../wire/responses/topics.ts'
 import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
 import type { SearchPage } from '../../wire/search.ts'
+import type { StreamDescription } from '../../wire/streams.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
@@ -71,6 +72,7 @@ import { explainOldBroker } from '../jobs/job-client.ts'
 import type { ListJobsOptions } from '../jobs/job-options.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
+import { explainNoStreams } from '../stream/read-only-stream.ts'
 import { explainUnknownOp } from '../table/lookup.ts'
 import { type AdminCalls, type AdminOptions, checkAdminOptions } from './admin-calls.ts'
 import { decodeRecords } from './decode-records.ts'
@@ -158,6 +160,16 @@ export class Admin {
   /** Lists the tables that the caller may describe. */
   listTables(options: AdminOptions = {}): Promise<readonly TableListing[]> {
     return this.#list('listTables', 'tables', {}, options).catch(explainUnknownOp)
+  }
+
+  /** Iterates over the streams whose name starts with `prefix` and that the caller may describe, oldest first. */
+  async *listStreams(prefix = '', options: AdminOptions = {}): AsyncGenerator<StreamDescription> {
+    for (let after: number | undefined = 0; after !== undefined; ) {
+      const request: Frame = { prefix, after }
+      const page = await this.#query('listStreams', request, options).catch(explainNoStreams)
+      yield* page.streams
+      after = page.after
+    }
   }
 
   /** Lists the job queues with their counts. Use {@link Client.jobs} for the jobs themselves. */

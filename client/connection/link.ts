@@ -117,10 +117,10 @@ export class Link {
       ]
       const partitions = response['partitions'] === undefined ? undefined : partitionCount(response)
       const topicId = response['topicId'] === undefined ? undefined : uintOf(response, 'topicId')
-      // Report the partition count before any record, even one from an early push.
-      if (partitions !== undefined) sink({ op: 'deliver', sub, items: [], partitions, topicId }, 0)
+      // Report the start and the partition count before any record or error, even one from an early push.
+      sink({ op: 'deliver', sub, items: [], offset, end, partitions, topicId }, 0)
       this.#attach(sub, sink)
-      return { sub, offset, end }
+      return sub
     })
   }
 

@@ -41,6 +41,8 @@ interface QueuedDelivery extends Delivery {
 export interface FeedOptions extends TopicPartition {
   /** The start position (protocol.md 6.1). */
   readonly from: unknown
+  /** The offset at which the reader stops. Brokers up to 0.9.1 ignore it. */
+  readonly until?: number | undefined
   /** The ID of the topic that `from` refers to, if it is known. */
   readonly topicId?: number | undefined
   /** Bounds on the bytes queued and in flight, unless it uses the window of its set. */
@@ -71,7 +73,7 @@ export class PartitionFeed implements SetMember {
   isSuspended = false
   /** The next offset to deliver, or undefined until the broker has resolved the start position. */
   cursor: number | undefined
-  /** The partition's end offset when the feed started. */
+  /** The partition's end offset when the feed started, or `until` if that is lower. */
   firstEnd: number | undefined
   /** Detects a topic that was deleted and recreated, which has the same name but different offsets. */
   topicId: number | undefined
@@ -307,9 +309,10 @@ export class PartitionFeed implements SetMember {
     this.#unsubscribe()
     this.#setSuspended(false)
     this.#link = link
-    const { topic, partition, asOf, set } = this.#options
+    const { topic, partition, asOf, set, until } = this.#options
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
+    if (until !== undefined) fields['until'] = until
     if (set !== undefined && link.features.has('subscribeMany')) {
       this.#slot = set.join(link, this, fields)
       return
@@ -317,13 +320,14 @@ export class PartitionFeed implements SetMember {
     fields['credit'] = this.#window.begin(link)
     fields['codecs'] = [...supportedCodecs]
     if (asOf !== undefined) fields['asOf'] = asOf
+    if (this.topicId !== undefined) fields['topicId'] = this.topicId
     const generation = this.#generation
     const isCurrent = (): boolean => this.#generation === generation && !this.error
     const sink = (frame: Frame, messageBytes: number): void => {
       if (isCurrent()) this.#onPush(link, frame, messageBytes)
     }
     link.subscribe(fields, sink, { timeoutMs: this.#connection.requestTimeoutMs }).then(
-      ({ sub, offset, end }) => {
+      sub => {
         if (!isCurrent()) {
           link.unsubscribe(sub)
           return
@@ -331,7 +335,6 @@ export class PartitionFeed implements SetMember {
         this.#sub = sub
         // If everything has already been taken, nothing else would return the credit.
         this.#returnCredit()
-        this.#begin(offset, end)
       },
       (error: unknown) => {
         if (isCurrent()) this.onError(link, asLogloomError(error))
@@ -341,11 +344,17 @@ export class PartitionFeed implements SetMember {
 
   /** From here on the feed resumes by offset, whatever the start position was. */
   #begin(offset: number, end: number): void {
+    const { until = end } = this.#options
+    if (end > until && typeof this.#from === 'object' && 'last' in (this.#from as object)) {
+      const message = 'this broker cannot read the last records before an offset'
+      const hint = 'upgrade it, or pass an offset as from'
+      this.#fail(new LogloomError('UNSUPPORTED_VERSION', message, {}, { hint }))
+      return
+    }
     this.#attempt = 0
-    // A delivery that arrived before this response has already advanced the position.
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
-    this.firstEnd ??= end
+    this.firstEnd ??= Math.min(end, until)
     this.#options.onChange(this)
   }
 
@@ -366,8 +375,7 @@ export class PartitionFeed implements SetMember {
     if (frame['topicId'] !== undefined && this.#isRecreated(frame['topicId'])) return
     if (frame['partitions'] !== undefined) this.#options.onPartitions?.(Number(frame['partitions']))
     const end = frame['end'] as number
-    if (this.#slot !== undefined && frame['offset'] !== undefined)
-      this.#begin(frame['offset'] as number, end)
+    if (frame['offset'] !== undefined) this.#begin(frame['offset'] as number, end)
     if (batches + gaps === 0) return
     checkGaps(this.#queuedGaps + gaps, this.#queuedBatches + batches, this.label)
     const items = frame['items'] as readonly Frame[]

@@ -5,7 +5,7 @@ import { errorOrSkip, type KnownOptions, type Unsupported } from '../base/check-
 import { invalidRequest } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken, type TopicPartition } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
-import { numberOption } from '../base/validate-number.ts'
+import { nonNegativeInteger, numberOption } from '../base/validate-number.ts'
 import { type DecodeOptions, decodeOptionNames } from './decoder.ts'
 import type { ReadRecord } from './read-record.ts'
 
@@ -31,7 +31,7 @@ export type OnLost = 'error' | 'skip'
 export interface ReadOptions extends DecodeOptions {
   /** Reads only this partition. Default: all partitions. */
   readonly partition?: number
-  /** Where to start. Default: `'end'` (new records only), or `'beginning'` with `asOf`. */
+  /** Where to start. Default: `'end'` (new records only), or `'beginning'` with `asOf` or an offset as `until`. */
   readonly from?: ReadFrom
   /**
    * Reads the topics as they were at this log position (see {@link Client.snapshot}): exactly the records that took
@@ -39,8 +39,13 @@ export interface ReadOptions extends DecodeOptions {
    * records, the gaps are handled according to `onTrimmed`. Implies `until: 'end'`.
    */
   readonly asOf?: number
-  /** With `'end'`, stops at each partition's end as of when reading began. Default: waits for new records. */
-  readonly until?: 'end'
+  /**
+   * With `'end'`, stops at each partition's end as of when reading began. With an offset, also stops before that
+   * offset, from which `from: { last: N }` then counts back. Default: waits for new records.
+   */
+  readonly until?: 'end' | number
+  /** Stops after this many records, of all partitions together. */
+  readonly limit?: number
   /**
    * The maximum number of bytes to buffer across all partitions. Default: 1 MiB, growing to 4 MiB while the application
    * keeps up.
@@ -86,7 +91,8 @@ export const readOptions: KnownOptions<ReadOptions> = {
     partition: true,
     from: true,
     asOf: true,
-    until: ['end'],
+    until: true,
+    limit: true,
     maxBytes: true,
     signal: true,
     ...decodeOptionNames,
@@ -97,7 +103,7 @@ export const readOptions: KnownOptions<ReadOptions> = {
     onGap: true,
     onRetry: true,
   },
-  critical: ['partition', 'from', 'asOf', 'until'],
+  critical: ['partition', 'from', 'asOf', 'until', 'limit'],
   aliases: {
     autooffsetreset: 'from',
     offset: 'from',
@@ -111,10 +117,7 @@ export const readOptions: KnownOptions<ReadOptions> = {
     [/^frombeginning$/i, "use from: 'beginning'"],
     [/^(last|tail)$/i, 'use from: { last: N }'],
     [/^(after|timestamp|resumetoken)$/i, 'use from'],
-    [
-      /^(limit|count|max(records|messages))$/i,
-      'leave the loop with break, or use batches({ maxRecords })',
-    ],
+    [/^(count|max(records|messages))$/i, 'use limit, or batches({ maxRecords })'],
     [/^group(id)?$/i, 'use client.consumer or client.queue'],
   ],
 }
@@ -142,7 +145,10 @@ export interface ReadSettings {
   readonly topics: readonly string[]
   readonly partition: number | undefined
   readonly start: Start
+  /** Whether it stops at the end or at `until`, instead of waiting. */
   readonly untilEnd: boolean
+  readonly until: number | undefined
+  readonly limit: number
   readonly asOf: number | undefined
   /** The buffer limit across all partitions. */
   readonly maxBytes: number
@@ -162,12 +168,20 @@ export function readSettings(topics: readonly string[], o: ReadOptions): ReadSet
   const { asOf } = o
   if (asOf !== undefined && !(Number.isSafeInteger(asOf) && asOf >= 0))
     throw invalidRequest(`asOf ${String(asOf)}: a log position must be an integer ≥ 0`)
+  if (typeof o.until === 'string' && o.until !== 'end')
+    throw invalidRequest(`read: until must be "end" or an offset, not ${JSON.stringify(o.until)}`, {
+      field: 'until',
+    })
+  const until = o.until === 'end' ? undefined : optionalInteger('until', o.until)
+  const isBounded = asOf !== undefined || until !== undefined
   const maxBytes = numberOption('maxBytes', o.maxBytes, 1 << 20, 1)
   return {
     topics: [...new Set(topics)],
     partition: o.partition,
-    start: startOf(o.from ?? (asOf === undefined ? 'end' : 'beginning')),
-    untilEnd: o.until === 'end' || asOf !== undefined,
+    start: startOf(o.from ?? (isBounded ? 'beginning' : 'end')),
+    untilEnd: o.until === 'end' || isBounded,
+    until,
+    limit: optionalInteger('limit', o.limit) ?? Number.POSITIVE_INFINITY,
     asOf,
     maxBytes,
     fastMaxBytes: o.maxBytes === undefined ? readAheadBytesMax : maxBytes,
@@ -178,6 +192,10 @@ export function readSettings(topics: readonly string[], o: ReadOptions): ReadSet
     onGap: o.onGap ?? (() => {}),
     onRetry: o.onRetry ?? (() => {}),
   }
+}
+
+function optionalInteger(name: string, value: unknown): number | undefined {
+  return value === undefined || value === null ? undefined : nonNegativeInteger(name, value)
 }
 
 function startOf(given: ReadFrom): Start {

@@ -109,7 +109,7 @@ export class DeliveredBatch<V, K> implements ReadBatch<V, K> {
   }
 
   /** Splits it into batches of at most `maxRecords`, each with its own `next` and resume token. */
-  *split(maxRecords: number): Generator<ReadBatch<V, K>, undefined> {
+  *split(maxRecords: number): Generator<DeliveredBatch<V, K>, undefined> {
     const { topic, partition, records, end } = this
     for (let from = 0; from < records.length; from += maxRecords) {
       const next = records[from + maxRecords]?.offset ?? this.next

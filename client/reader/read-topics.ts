@@ -71,8 +71,13 @@ export class Readers {
 
   readonly read = ((topics: ReadableTopic, options?: ReadOptions) => {
     checkOptions(readOptions, options ?? {})
-    return this.#read(topics, options ?? {}, this.#connection.tracing)
+    return this.open(topics, options ?? {})
   }) as ReadTopics
+
+  /** Like `read`, for a caller that has checked the options. */
+  open(topics: ReadableTopic, options: ReadOptions): Reader<never, never> {
+    return this.#read(topics, options, this.#connection.tracing)
+  }
 
   #read(
     topics: ReadableTopic | readonly ReadableTopic[],

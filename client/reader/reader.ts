@@ -8,6 +8,7 @@
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type LogloomError, onAbort } from '../../wire/index.ts'
 import type { PartitionEpoch } from '../../wire/responses/topics.ts'
+import { isStreamTopic } from '../../wire/streams.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
@@ -82,6 +83,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   readonly #changed = new Notifier()
   /** Ends the span that covers the application's processing. */
   #endSpan: (() => void) | undefined
+  /** The records that may still be delivered. */
+  #left: number
   #iterated = false
   #closed = false
 
@@ -101,6 +104,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#connection = connection
     this.#metadata = metadata
     this.#settings = settings
+    this.#left = settings.limit
     this.#decoders = decoders
     this.#signal = o.signal
     this.#set = new SubscriptionSet(connection, feeds => this.#window(feeds), settings.asOf)
@@ -179,11 +183,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   /**
-   * Used when the client closes. Like {@link close}, but an iteration with `until: 'end'` throws `reason`, because its
+   * Used when the client closes. Like {@link close}, but an iteration that has an end throws `reason`, because its
    * result is incomplete.
    */
   closeEarly(reason: LogloomError): Promise<void> {
-    if (this.#isAwaited && this.#settings.untilEnd) this.#closeReason ??= reason
+    const { limit, topics, untilEnd } = this.#settings
+    const isBounded = untilEnd || Number.isFinite(limit)
+    if ((this.#isAwaited && isBounded) || topics.some(isStreamTopic)) this.#closeReason ??= reason
     return this.close()
   }
 
@@ -245,11 +251,12 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** `feeds` is their number, this one included. */
   #feed(topic: string, partition: number, from: unknown, feeds: number): PartitionFeed {
-    const { asOf, onTrimmed, onRetry, start } = this.#settings
+    const { asOf, onTrimmed, onRetry, start, until } = this.#settings
     return new PartitionFeed(this.#connection, {
       topic,
       partition,
       from,
+      until,
       topicId: start.topicIds?.get(topic),
       window: this.#window(feeds),
       set: feeds > 1 ? this.#set : undefined,
@@ -276,7 +283,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     const { asOf, untilEnd } = this.#settings
     // The metadata request also makes the broker catch up, so that the end covers all acknowledged records.
     const needsEnd = untilEnd && asOf === undefined
-    if (partition !== undefined && !mayWait && !needsEnd) return [{ topic: name, partition }]
+    // The subscription to a stream does that itself, and a stream is not waited for.
+    const isKnown = isStreamTopic(name) || (!mayWait && !needsEnd)
+    if (partition !== undefined && isKnown) return [{ topic: name, partition }]
     let epochs: readonly PartitionEpoch[]
     try {
       epochs = await this.#epochsOf(name, asOf === undefined)
@@ -467,8 +476,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         this.#throwIfAborted()
         if (this.#closeReason !== undefined) throw this.#closeReason
         if (this.#closed) return undefined
-        if (this.#deferredError !== undefined) throw this.#deferredError.error
-        const feed = this.#allStarted() ? this.#readyFeed() : undefined
+        if (this.#left > 0 && this.#deferredError !== undefined) throw this.#deferredError.error
+        const feed = this.#left > 0 && this.#allStarted() ? this.#readyFeed() : undefined
         if (feed) {
           const delivery = feed.take(this.#limit(feed), decodeBytesMax)
           if (delivery === undefined) continue
@@ -477,7 +486,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
           const isOver = this.#settings.untilEnd && isDone(feed)
           if (isOver) feed.close()
           if (isOver || batch.next >= this.#limit(feed)) this.#advanceEpoch(feed.topic)
-          if (batch.records.length > 0 && !this.#closed) return batch
+          if (batch.records.length > 0 && !this.#closed) return this.#withinLimit(batch)
         } else if (this.#atEnd()) {
           await this.close()
           return undefined
@@ -499,6 +508,14 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     }
   }
 
+  #withinLimit(batch: DeliveredBatch<V, K>): DeliveredBatch<V, K> {
+    const left = this.#left
+    this.#left -= batch.records.length
+    if (this.#left > 0) return batch
+    for (const feed of this.#feeds) feed.close()
+    return batch.split(left).next().value as DeliveredBatch<V, K>
+  }
+
   /** Picks the next readable feed, round-robin. */
   #readyFeed(): PartitionFeed | undefined {
     for (const feed of this.#ready) {
@@ -514,6 +531,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   #atEnd(): boolean {
+    const [feed] = this.#feeds
+    if (this.#left <= 0 || (feed?.error?.code === 'STREAM_CLOSED' && feed.queued === 0)) return true
     return this.#settings.untilEnd && this.#allStarted() && this.#feeds.every(isDone)
   }
 

@@ -10,6 +10,8 @@ export const hints = {
   UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   TOPIC_RESTORING:
     'wait for the restore, rerun it if it was interrupted, or drop it: see `logloom snapshot unfinished`',
+  STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
+  STREAM_FAILED: 'its writer has given up, so the values that were read are incomplete',
   TOPIC_EXISTS: 'pass ifNotExists (--if-not-exists), or choose another name',
   INVALID_PARTITIONS: 'use an integer partition count within the limit',
   INVALID_CONFIG: 'remove the key or correct its value; keys that have no effect are rejected',

@@ -6,6 +6,7 @@ import type { JobEntry, JobQueueListing } from '../jobs.ts'
 import type { LoadDescription } from '../load-history.ts'
 import type { DecodedFields } from '../schemas.ts'
 import type { SearchPage } from '../search.ts'
+import type { StreamDescription } from '../streams.ts'
 import type {
   BrokerDescription,
   BrokerHealth,
@@ -79,6 +80,7 @@ export interface Responses {
   createTable: CreatedTable
   describeJobs: { queues: readonly JobQueueListing[] }
   listJobs: { jobs: readonly JobEntry[]; cursor?: string }
+  listStreams: { streams: readonly StreamDescription[]; after?: number }
   listTables: { tables: readonly TableListing[] }
 
   joinGroup: Frame & { group: string; memberId: string }

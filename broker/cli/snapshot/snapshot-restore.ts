@@ -10,6 +10,7 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { checkStreamName, isStreamTopic, streamNameOf } from '../../../wire/streams.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import {
   checkNewTopicName,
@@ -163,8 +164,10 @@ function selectTopics({ topics }: CheckedArchive, o: RestoreOptions): ReadonlyMa
   for (const [index, { topic }] of topics.entries()) {
     if (!isSelected(topic, o)) continue
     const source = sourceTopicName(topic)
-    const target = Object.hasOwn(rename, source) ? (rename[source] as string) : `${prefix}${source}`
-    if (target !== source) checkNewTopicName(target)
+    const target = Object.hasOwn(rename, source)
+      ? (rename[source] as string)
+      : source.replace(/^\/?/, slash => slash + prefix)
+    if (target !== source) checkTarget(source, target)
     const name = `${target}${topic.slice(source.length)}`
     if (taken.has(name))
       throw new LogloomError('INVALID_REQUEST', `two topics would have the name ${name}`, {
@@ -174,6 +177,13 @@ function selectTopics({ topics }: CheckedArchive, o: RestoreOptions): ReadonlyMa
     selected.set(index, name)
   }
   return selected
+}
+
+/** @throws INVALID_TOPIC_NAME, INVALID_REQUEST */
+function checkTarget(source: string, target: string): void {
+  if (!isStreamTopic(source)) return checkNewTopicName(target)
+  if (isStreamTopic(target)) return checkStreamName(streamNameOf(target))
+  throw new LogloomError('INVALID_REQUEST', `${source} is a stream: rename it to /${target}`)
 }
 
 /** Skips the canary topic unless it is named: the broker creates its own. */

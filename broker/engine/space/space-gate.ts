@@ -89,7 +89,9 @@ export class SpaceGate {
   admit(command: Command): LogloomError | undefined {
     const available = this.available()
     if (this.measured === undefined) this.usedHeadroom = 0
-    if (this.measured === undefined || essential.has(command.type)) return undefined
+    const isEssential =
+      command.type === 'application' ? command.freesSpace === true : essential.has(command.type)
+    if (this.measured === undefined || isEssential) return undefined
     const { watermark, budgetBytes } = this.measured
     const { backlogBytes, brokers, clock } = this.options
     const hasHeadroom = budgetBytes === undefined && available >= -watermark / 2

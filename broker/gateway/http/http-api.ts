@@ -17,6 +17,24 @@ import { bearerOf, HttpRequest } from './request.ts'
 import { type Route, type RouteContext, routes } from './routes.ts'
 import { sessionTokenOf } from './session.ts'
 
+const allowedHeaders = [
+  'authorization',
+  'content-type',
+  'idempotency-key',
+  'if-match',
+  'if-none-match',
+  'last-event-id',
+]
+const exposedHeaders = [
+  'etag',
+  'expires-at',
+  'link',
+  'retry-after',
+  'idempotency-replayed',
+  'logloom-summary',
+  lostHeader,
+]
+
 const withPattern = (route: Route): { readonly route: Route; readonly pattern: RegExp } => ({
   route,
   pattern: new RegExp(
@@ -51,13 +69,16 @@ export class HttpApi {
     const isOpenApi = path === '/openapi.json'
     const found = this.patterns.filter(({ pattern }) => pattern.test(path))
     if (found.length === 0 && !isOpenApi) return false
+    const [first] = found
+    for (const name in first?.route.responseHeaders)
+      response.setHeader(name, first.route.responseHeaders[name] as string)
     const { origin } = message.headers
     // Disallowed origins have already been rejected.
     if (origin !== undefined) {
       response.setHeader('access-control-allow-origin', origin)
       response.setHeader(
         'access-control-expose-headers',
-        `etag, expires-at, link, retry-after, idempotency-replayed, logloom-summary, ${lostHeader}`,
+        [...exposedHeaders, ...(first?.route.exposedHeaders ?? [])].join(', '),
       )
       response.setHeader('vary', 'origin')
       // Only for explicitly listed origins, never for `*` or localhost: the session cookie grants read access.
@@ -67,11 +88,12 @@ export class HttpApi {
     const methods = isOpenApi ? ['GET'] : found.map(({ route }) => route.method)
     const allow = [...methods, ...(methods.includes('GET') ? ['HEAD'] : []), 'OPTIONS'].join(', ')
     if (message.method === 'OPTIONS') {
+      const own = found.flatMap(({ route }) => Object.keys(route.headers ?? {}))
+      const headers = new Set([...allowedHeaders, ...own.map(name => name.toLowerCase())])
       response.writeHead(204, {
         allow,
         'access-control-allow-methods': allow,
-        'access-control-allow-headers':
-          'authorization, content-type, idempotency-key, if-match, if-none-match, last-event-id',
+        'access-control-allow-headers': [...headers].join(', '),
         'access-control-max-age': '600',
       })
       response.end()

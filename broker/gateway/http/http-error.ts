@@ -20,6 +20,7 @@ const statuses: Readonly<Record<string, number>> = {
   UNKNOWN_ROW: 404,
   UNKNOWN_TILE: 404,
   TOPIC_EXISTS: 409,
+  STREAM_CLOSED: 409,
   GROUP_NOT_EMPTY: 409,
   UNEXPECTED_OFFSET: 409,
   NOT_A_TABLE: 409,
@@ -57,12 +58,12 @@ export async function sendError(
   message: IncomingMessage,
   response: ServerResponse,
   error: LogloomError,
+  status = statusOf(error),
 ): Promise<void> {
   if (response.headersSent) {
     response.destroy()
     return
   }
-  const status = statusOf(error)
   const seconds = Math.ceil(Number(error.details['retryAfterMs'] ?? 1000) / 1000)
   const body = errorBody(error)
   response.writeHead(status, {

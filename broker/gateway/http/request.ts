@@ -190,17 +190,22 @@ export class HttpRequest {
     })
   }
 
+  /** From here on, the connection counts as authenticated, like a WebSocket after its handshake. */
+  markLongLived(): void {
+    this.context.load.connectionLimiter.onHandshake(this.message.socket)
+  }
+
   /** Starts a stream of server-sent events. `first` must end with an empty line. */
-  startEvents(first = '\n'): void {
-    const { context, message, response } = this
-    // From here on, the connection counts as authenticated, like a WebSocket after its handshake.
-    context.load.connectionLimiter.onHandshake(message.socket)
+  startEvents(first = '\n', headers: Readonly<Record<string, string>> = {}): void {
+    const { response } = this
+    this.markLongLived()
     response.writeHead(200, {
       'content-type': 'text/event-stream',
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
       // Disables response buffering in nginx.
       'x-accel-buffering': 'no',
+      ...headers,
     })
     response.write(`retry: ${retryMs}\n${first}`)
   }

@@ -25,8 +25,12 @@ export interface Route {
   readonly path: string
   readonly summary: string
   readonly parameters?: Readonly<Record<string, string>>
-  /** Request headers, with their descriptions. */
+  /** Request headers, with their descriptions. Other origins may send them. */
   readonly headers?: Readonly<Record<string, string>>
+  /** Sent with each response, also with errors. */
+  readonly responseHeaders?: Readonly<Record<string, string>>
+  /** The response headers that other origins may read, besides the common ones. */
+  readonly exposedHeaders?: readonly string[]
   /** Name of the body's schema in openapi.ts. `Bytes` is not JSON. */
   readonly body?: string
   readonly responseSchema: string

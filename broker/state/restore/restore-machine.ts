@@ -92,7 +92,11 @@ export class RestoreMachine {
   private createTopic(command: Of<'restoreTopic'>, { time, effectLsn }: ApplyContext): Outcome {
     const { topics, hash } = this.deps
     const { restore, index, topic: name, epochs } = command
-    const existing = topics.byName.get(name) ?? topics.hidden.get(name) ?? topics.internal.get(name)
+    const existing =
+      topics.byName.get(name) ??
+      topics.hidden.get(name) ??
+      topics.internal.get(name) ??
+      topics.streams.byName.get(name)
     if (existing !== undefined) {
       const { restore: origin } = existing
       if (origin?.id === restore && origin.index === index) return topicResult(existing, false)
@@ -327,7 +331,7 @@ export class RestoreMachine {
     for (const topic of hidden) {
       topics.reveal(topic, n => rangeOf(topic, n), context.effectLsn)
       hash.number(topic.id)
-      if (!isInternalTopicName(topic.name)) groups.topicCreated(topic, context.time)
+      if (topics.byName.has(topic.name)) groups.topicCreated(topic, context.time)
     }
     this.deps.applications.restoreEnded(restore, true)
     return { ok: true, result: { topics: count, finished: hidden.length > 0 } }

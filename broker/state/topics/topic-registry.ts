@@ -1,6 +1,7 @@
 // Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
 // index is mostly in the store (batch-index.ts).
 
+import { isStreamTopic } from '../../../wire/streams.ts'
 import { isInternalTopicName } from '../../../wire/topic-name.ts'
 import { BatchIndex, dropRecent, type EntryVisitor } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
@@ -10,6 +11,7 @@ import type { PendingCommit, Steps } from '../steps.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
+import { StreamIndex } from './stream-topics.ts'
 import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
 import {
   type CompactingState,
@@ -39,8 +41,9 @@ export interface HiddenTopic {
 
 export class TopicRegistry {
   readonly byId = new Map<number, TopicState>()
-  /** Hidden and internal topics are not included. */
+  /** Streams, hidden and internal topics are not included. */
   readonly byName = new Map<string, TopicState>()
+  readonly streams = new StreamIndex()
   /** The internal topics of applications, by name. Hidden ones are not included. */
   readonly internal = new Map<string, TopicState>()
   /** Topics that are being restored, by the names that they will have. */
@@ -172,14 +175,14 @@ export class TopicRegistry {
     topic.restore = { id, index, done: true, ranges: new Uint8Array() }
     topic.epochs = topic.epochs.map(epoch => ({ ...epoch, lsn }))
     this.hidden.delete(topic.name)
-    this.namesOf(topic).set(topic.name, topic)
+    this.addName(topic)
     this.dirtyTopics.add(topic.id)
   }
 
   delete(topic: TopicState): void {
     const { restore } = topic
     this.byId.delete(topic.id)
-    this.namesOf(topic).delete(topic.name)
+    this.removeName(topic)
     if (restore !== undefined) {
       const byIndex = this.restores.get(restore.id)
       if (byIndex?.get(restore.index) === topic) byIndex.delete(restore.index)
@@ -208,7 +211,10 @@ export class TopicRegistry {
   }
 
   configure(topic: TopicState, config: Readonly<Record<string, string>>): void {
+    const isStream = isStreamTopic(topic.name)
+    if (isStream) this.removeName(topic)
     topic.config = config
+    if (isStream) this.addName(topic)
     this.dirtyTopics.add(topic.id)
   }
 
@@ -375,14 +381,28 @@ export class TopicRegistry {
     }
   }
 
-  private namesOf(topic: TopicState): Map<string, TopicState> {
+  private addName(topic: TopicState): void {
+    const names = this.namesOf(topic)
+    if (names === undefined) this.streams.add(topic)
+    else names.set(topic.name, topic)
+  }
+
+  private removeName(topic: TopicState): void {
+    const names = this.namesOf(topic)
+    if (names === undefined) this.streams.remove(topic)
+    else names.delete(topic.name)
+  }
+
+  /** Undefined for a stream. */
+  private namesOf(topic: TopicState): Map<string, TopicState> | undefined {
     if (isHidden(topic)) return this.hidden
+    if (isStreamTopic(topic.name)) return undefined
     return isInternalTopicName(topic.name) ? this.internal : this.byName
   }
 
   private add(topic: TopicState): void {
     this.byId.set(topic.id, topic)
-    this.namesOf(topic).set(topic.name, topic)
+    this.addName(topic)
     if (topic.restore !== undefined) {
       const { id, index } = topic.restore
       const byIndex = this.restores.get(id)

@@ -1,0 +1,87 @@
+// Content types, and the batches for a stream's values.
+
+import { runSliced } from '../../../wire/async/time-slice.ts'
+import { readBatchHeader } from '../../../wire/batches/batch.ts'
+import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
+import { findJsonError } from '../../../wire/text/json-check.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import type { PartitionBatch } from '../../state/commands.ts'
+import { streamKeys } from '../../state/topics/stream-topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+
+export const defaultContentType = 'application/octet-stream'
+
+/** RFC 9110, 8.3.1. It is sent back as a header, so parameters may have only printable ASCII. */
+const contentTypePattern = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+ *(;[ -~]*)?$/
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** @throws INVALID_REQUEST */
+export function checkContentType(contentType: string): void {
+  const limit = streamLimits.streamTextLengthMax
+  if (contentType.length <= limit && contentTypePattern.test(contentType)) return
+  throw new LogloomError(
+    'INVALID_REQUEST',
+    `${JSON.stringify(contentType.slice(0, 60))} is not a content type`,
+    { field: 'contentType' },
+    { hint: `use TYPE/SUBTYPE, such as text/plain, with at most ${limit} characters` },
+  )
+}
+
+export const contentTypeOf = ({ config }: Pick<TopicState, 'config'>): string =>
+  config[streamKeys.contentType] ?? defaultContentType
+
+/** A content type without its parameters, in lower case. */
+export const mediaTypeOf = (contentType: string): string =>
+  (contentType.split(';', 1)[0] ?? '').trim().toLowerCase()
+
+export const isJson = (contentType: string): boolean =>
+  mediaTypeOf(contentType) === 'application/json'
+
+/** Decodes a JSON text. @throws INVALID_REQUEST that calls it `label` */
+export async function decodeJson(bytes: Uint8Array, label: string): Promise<string> {
+  const fail = (problem: string, cause?: unknown): LogloomError =>
+    new LogloomError(
+      'INVALID_REQUEST',
+      `${label} is not JSON: ${problem}`,
+      {},
+      { hint: 'the stream has the content type application/json', cause },
+    )
+  let text: string
+  try {
+    text = utf8.decode(bytes)
+  } catch (cause) {
+    throw fail('it is not UTF-8', cause)
+  }
+  const at = await runSliced(findJsonError(text))
+  if (at === undefined) return text
+  throw fail(at === text.length ? 'it ends too early' : `character ${at + 1} is unexpected`)
+}
+
+/** HTTP readers get the values of a JSON stream joined into an array, which one bad value would corrupt. */
+export async function checkValues(topic: TopicState, values: readonly Uint8Array[]): Promise<void> {
+  if (!isJson(contentTypeOf(topic))) return
+  for (const [i, value] of values.entries())
+    await decodeJson(value, `value ${i} for stream ${streamNameOf(topic.name)}`)
+}
+
+/** Their `topicId` is left to the caller. @throws MESSAGE_TOO_LARGE */
+export function buildBatches(
+  { broker, settings }: GatewayContext,
+  values: readonly (Uint8Array | string)[],
+  key: Uint8Array | null,
+): readonly Omit<PartitionBatch, 'topicId'>[] {
+  const options = { bytesMax: settings.batchBytesMax, now: Math.floor(broker.clock.wall()) }
+  const builders: BatchBuilder[] = []
+  for (const value of values) {
+    if (builders.at(-1)?.tryAppend({ key, value }) === true) continue
+    const builder = new BatchBuilder(options)
+    builder.tryAppend({ key, value })
+    builders.push(builder)
+  }
+  return builders.map(builder => {
+    const batch = builder.build()
+    return { partition: 0, batch, header: readBatchHeader(batch) }
+  })
+}

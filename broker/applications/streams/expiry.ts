@@ -1,0 +1,82 @@
+// Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the job leader
+// proposes the expiry.
+
+import type { Broker } from '../../broker.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
+import { commandOf } from '../../state/application.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { type StreamCommand, streamsPerCommandMax } from './state/commands.ts'
+import { extendsAfter } from './state/deadlines.ts'
+import { streamState } from './state/stream-machine.ts'
+
+/** How often {@link StreamExpiry.run} must be called. */
+export const expiryCheckMs = 250
+/** Deleting a stream changes about this many rows of the store. */
+const rowsPerStream = 6
+
+export class StreamExpiry {
+  /** The streams that this broker has expired. */
+  expired = 0
+  private readonly broker: Broker
+  /** Saves a lookup of the deadline for most reads. */
+  private readonly reportsAfter = new WeakMap<TopicState, number>()
+  private readonly unreported = new Set<number>()
+  private reporting: Promise<void> | undefined
+
+  constructor(broker: Broker) {
+    this.broker = broker
+  }
+
+  /** Restarts the stream's TTL, in the background. */
+  touch(topic: TopicState): void {
+    const { broker } = this
+    const { now } = broker
+    if (now <= (this.reportsAfter.get(topic) ?? 0) || broker.isReadOnly) return
+    const after = extendsAfter(topic, broker.machineOf(streamState).rows.get(topic.id).deadline)
+    this.reportsAfter.set(topic, after)
+    if (now <= after) return
+    this.unreported.add(topic.id)
+    // `run` retries, and reports the error.
+    if (this.reporting === undefined) this.report().catch(() => {})
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { broker } = this
+    const machine = broker.machineOf(streamState)
+    // A failure to report reads must not prevent the expiry, which frees space.
+    const reported = this.report()
+    reported.catch(() => {})
+    while (!signal.aborted && broker.isOldest && machine.hasDue(broker.now)) {
+      const { now } = broker
+      const [first] = machine.rows.due(now, 1)
+      const { expired } = await this.propose({ type: 'expireStreams', now }, streamsPerCommandMax)
+      this.expired += Number(expired)
+      // Log time is too far behind this broker's clock.
+      if (machine.rows.due(now, 1)[0] === first) break
+    }
+    await reported
+  }
+
+  private report(): Promise<void> {
+    this.reporting ??= this.reportAll().finally(() => {
+      this.reporting = undefined
+    })
+    return this.reporting
+  }
+
+  private async reportAll(): Promise<void> {
+    while (this.unreported.size > 0) {
+      const topicIds: number[] = []
+      for (const id of this.unreported) if (topicIds.push(id) === streamsPerCommandMax) break
+      await this.propose({ type: 'touchStreams', now: this.broker.now, topicIds }, topicIds.length)
+      for (const id of topicIds) this.unreported.delete(id)
+    }
+  }
+
+  private async propose(command: StreamCommand, streams: number): Promise<Record<string, unknown>> {
+    const freesSpace = command.type === 'expireStreams'
+    const options = { rows: streams * rowsPerStream, isUrgent: true, freesSpace }
+    const decision = await this.broker.propose(commandOf(streamState, command, options))
+    return acceptedOrThrow(decision).result ?? {}
+  }
+}

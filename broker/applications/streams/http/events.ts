@@ -1,0 +1,97 @@
+// `live=sse` of the Durable Streams protocol. Each page is a `data` event, followed by a `control` event with the
+// offset to resume from. Content cannot forge an event, because each of its lines gets a `data:` prefix.
+
+import { LogloomError } from '../../../../wire/errors.ts'
+import type { HttpRequest } from '../../../gateway/http/request.ts'
+import { streamKeys } from '../../../state/topics/stream-topics.ts'
+import type { TopicState } from '../../../state/topics/topics.ts'
+import { contentTypeOf, isJson, mediaTypeOf } from '../content.ts'
+import { contentOf, nextCursor, type Page, readPage, waitForChange } from './pages.ts'
+import { formatOffset } from './protocol.ts'
+import { textEnd } from './text-end.ts'
+
+/** The protocol expects clients to reconnect this often, which also restarts the TTL. */
+const connectionMs = 60_000
+const keepaliveMs = 15_000
+
+/** `first` is the page at `from`. */
+export async function sendEvents(
+  http: HttpRequest,
+  stream: TopicState,
+  from: number,
+  first: Page,
+  previousCursor: string | undefined,
+): Promise<void> {
+  const { clock } = http.context.broker
+  const contentType = contentTypeOf(stream)
+  const isText = isJson(contentType) || mediaTypeOf(contentType).startsWith('text/')
+  const cursor = nextCursor(http, previousCursor)
+  const endsAt = clock.now() + connectionMs
+  http.startEvents('\n', {
+    'cache-control': 'no-store, no-cache',
+    ...(!isText && { 'stream-sse-data-encoding': 'base64' }),
+  })
+  try {
+    for (let [at, page] = [from, first]; ; page = await readPage(http, stream, at)) {
+      const whole = isText ? wholeCharacters(page, at) : page
+      await http.write(dataEvent(stream, whole, isText) + controlEvent(stream, whole, cursor))
+      at = whole.next
+      const seen = page.isUpToDate ? page.next : at
+      if (whole.isLast || !(await waitForMore(http, stream, seen, endsAt))) break
+    }
+  } catch (error) {
+    // The protocol has no error event. The client reconnects, and then gets the error as a status.
+    if (!(error instanceof LogloomError)) throw error
+  }
+  http.endEvents()
+}
+
+async function waitForMore(
+  http: HttpRequest,
+  stream: TopicState,
+  end: number,
+  endsAt: number,
+): Promise<boolean> {
+  const { clock } = http.context.broker
+  while (clock.now() < endsAt) {
+    const deadline = Math.min(endsAt, clock.now() + keepaliveMs)
+    if (await waitForChange(http, stream, end, deadline)) return true
+    if (clock.now() < deadline) return false
+    await http.write(':\n\n')
+  }
+  return false
+}
+
+/** Holds back the last values if they end inside a UTF-8 sequence, until the rest of it has been appended. */
+function wholeCharacters(page: Page, from: number): Page {
+  const { values, isLast, isUpToDate } = page
+  let count = values.length
+  // A sequence has at most four bytes, so its start is in the last three values.
+  const endsInside = (): boolean => {
+    const tail = values.slice(Math.max(0, count - 3), count).map(value => value.subarray(-3))
+    const bytes = Buffer.concat(tail)
+    return textEnd(bytes) < bytes.length
+  }
+  while (!isLast && count > 0 && endsInside()) count--
+  // A full page without any boundary has to be sent as it is.
+  if (count === values.length || (count === 0 && !isUpToDate)) return page
+  return { values: values.slice(0, count), next: from + count, isUpToDate: false, isLast: false }
+}
+
+function dataEvent(stream: TopicState, { values }: Page, isText: boolean): string {
+  if (values.length === 0) return ''
+  const text = contentOf(stream, values).toString(isText ? 'utf8' : 'base64')
+  // A parser drops one space after the colon.
+  const lines = text.split(/\r\n|\r|\n/).map(line => `data:${line[0] === ' ' ? ' ' : ''}${line}\n`)
+  return `event: data\n${lines.join('')}\n`
+}
+
+function controlEvent(stream: TopicState, page: Page, streamCursor: string): string {
+  const streamFailed = stream.config[streamKeys.reason]
+  const control = {
+    streamNextOffset: formatOffset(stream.id, page.next),
+    ...(page.isUpToDate && { upToDate: true }),
+    ...(page.isLast ? { streamClosed: true, streamFailed } : { streamCursor }),
+  }
+  return `event: control\ndata:${JSON.stringify(control)}\n\n`
+}

@@ -1,0 +1,125 @@
+// HEAD and GET of the Durable Streams protocol: metadata, catch-up reads and long polls.
+
+import { LogloomError } from '../../../../wire/errors.ts'
+import { invalid } from '../../../gateway/http/http-error.ts'
+import { type HttpRequest, respond } from '../../../gateway/http/request.ts'
+import type { Operation } from '../../../service/operations.ts'
+import { topic as topicRule } from '../../../service/permissions.ts'
+import { beginningOf, currentStream, partitionOfStream } from '../../../service/stream-directory.ts'
+import { reportStreamRead } from '../../../service/topic-hooks.ts'
+import type { TopicState } from '../../../state/topics/topics.ts'
+import { contentTypeOf } from '../content.ts'
+import { describeStream } from '../service.ts'
+import { sendEvents } from './events.ts'
+import { contentOf, nextCursor, type Page, pageOf, readPage, waitForChange } from './pages.ts'
+import {
+  closedHeaders,
+  formatOffset,
+  gone,
+  type Headers,
+  headerOf,
+  parseOffset,
+  sendStatus,
+} from './protocol.ts'
+
+/** Below the idle timeout of common proxies. */
+const longPollMs = 15_000
+/**
+ * Browsers revalidate each time, so a deletion or a revoked permission applies at once. Shared caches store nothing.
+ */
+const cacheControl = 'private, no-cache'
+
+export async function head(http: HttpRequest, topic: string): Promise<void> {
+  const stream = await find(http, topic, 'describe')
+  const { contentType, endOffset, expiresAt, state, ttlMs } = describeStream(stream)
+  sendStatus(http, 200, {
+    'content-type': contentType,
+    'stream-next-offset': formatOffset(stream.id, endOffset),
+    ...(ttlMs !== undefined && { 'stream-ttl': String(Math.ceil(ttlMs / 1000)) }),
+    ...(expiresAt !== undefined && { 'stream-expires-at': new Date(expiresAt).toISOString() }),
+    ...(state !== 'open' && closedHeaders(stream)),
+  })
+}
+
+export async function get(http: HttpRequest, topic: string): Promise<void> {
+  checkDestination(http)
+  const { offset, live, cursor } = parseParameters(http.query)
+  const position = offset === '-1' || offset === 'now' ? undefined : parseOffset(offset)
+  const stream = await find(http, topic, 'read')
+  if (position !== undefined && position.topicId !== stream.id)
+    throw gone(stream, 'was deleted and recreated since it had this offset')
+  const end = partitionOfStream(stream).next
+  const from = position?.offset ?? (offset === 'now' ? end : beginningOf(stream))
+  reportStreamRead(http.context, stream)
+  let page = await readPage(http, stream, from)
+  if (live === 'sse') return sendEvents(http, stream, from, page, cursor)
+  if (live !== undefined && page.values.length === 0) {
+    http.markLongLived()
+    const deadline = http.context.broker.clock.now() + longPollMs
+    const hasChanged = await waitForChange(http, stream, from, deadline)
+    page = hasChanged ? await readPage(http, stream, from) : pageOf(stream, [], from)
+  }
+  const headers: Headers = {
+    'stream-next-offset': formatOffset(stream.id, page.next),
+    ...(page.isUpToDate && { 'stream-up-to-date': 'true' }),
+    ...(page.isLast && closedHeaders(stream)),
+    ...(live !== undefined && !page.isLast && { 'stream-cursor': nextCursor(http, cursor) }),
+  }
+  if (live !== undefined && page.values.length === 0) return sendStatus(http, 204, headers)
+  if (offset !== 'now') {
+    const etag = etagOf(stream, from, page)
+    Object.assign(headers, { etag, 'cache-control': cacheControl })
+    const known = headerOf(http, 'if-none-match')?.split(',') ?? []
+    if (known.some(each => each.trim().replace(/^W\//, '') === etag))
+      return sendStatus(http, 304, headers)
+  }
+  respond(http.response, 200, contentTypeOf(stream), contentOf(stream, page.values), headers)
+}
+
+/** Finds the stream in a request of its own, which is authorized and counts toward the quotas. */
+async function find(
+  http: HttpRequest,
+  topic: string,
+  permission: 'describe' | 'read',
+): Promise<TopicState> {
+  const operation: Operation<{ readonly topic: string }> = {
+    api: 'fetch',
+    rule: topicRule(permission),
+    handle: async context => ({ stream: await currentStream(context, topic) }),
+  }
+  const reply = await http.run({
+    op: 'describeStream',
+    operation,
+    parse: () => ({ topic }),
+    bytes: 0,
+  })
+  return reply['stream'] as TopicState
+}
+
+/** A cached response that is up to date must not stand in for one that is not, nor an open one for a closed one. */
+function etagOf({ id, createdAt }: TopicState, from: number, page: Page): string {
+  const suffix = page.isLast ? ':c' : page.isUpToDate ? '' : ':m'
+  return `"${id}.${createdAt}:${from}:${page.next}${suffix}"`
+}
+
+/** The protocol requires that unknown parameters are ignored. @throws INVALID_REQUEST */
+function parseParameters(query: string) {
+  const parameters = new URLSearchParams(query)
+  const [offset, live, cursor] = ['offset', 'live', 'cursor'].map(name => {
+    if (parameters.getAll(name).length > 1) throw invalid(`parameter ${name} is repeated`)
+    return parameters.get(name) ?? undefined
+  })
+  if (live !== undefined && live !== 'long-poll' && live !== 'sse')
+    throw invalid(`live=${live.slice(0, 40)}: use long-poll or sse`)
+  if (live !== undefined && offset === undefined)
+    throw invalid(`live=${live} needs an offset`, 'add offset=-1 or offset=now')
+  return { offset: offset ?? '-1', live, cursor }
+}
+
+/** The response headers do not keep a page of the same origin from loading the content as a script or a worker. */
+function checkDestination(http: HttpRequest): void {
+  const destination = headerOf(http, 'sec-fetch-dest') ?? 'empty'
+  if (destination === 'empty' || destination === 'document') return
+  const message = `a browser cannot load a stream as ${JSON.stringify(destination.slice(0, 40))}`
+  throw new LogloomError('FORBIDDEN_ORIGIN', message, {}, { hint: 'use fetch or EventSource' })
+}

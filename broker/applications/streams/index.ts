@@ -1,0 +1,61 @@
+// Streams: topics with one partition that can be closed and expire (docs/streams.md, protocol.md 18).
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { isStreamTopic } from '../../../wire/streams.ts'
+import type { Broker } from '../../broker.ts'
+import type { Application } from '../../gateway/application.ts'
+import type { TopicChange } from '../../state/application.ts'
+import { streamsLevel } from '../../state/feature-level.ts'
+import { streamKeys } from '../../state/topics/stream-topics.ts'
+import { checkContentType, contentTypeOf } from './content.ts'
+import { expiryCheckMs, StreamExpiry } from './expiry.ts'
+import { streamRoutes } from './http/routes.ts'
+import { streamOperations } from './operations.ts'
+import { streamState } from './state/stream-machine.ts'
+
+export const streams: Application = {
+  state: streamState,
+  start: ({ broker }) => {
+    const expiry = new StreamExpiry(broker)
+    return {
+      operations: streamOperations(expiry),
+      routes: streamRoutes,
+      rules: {
+        checkChange: command => checkRestoredStream(broker, command),
+        streamRead: topic => expiry.touch(topic),
+      },
+      jobs: [
+        {
+          name: 'stream-expiry',
+          consequence: 'streams do not expire, or reads do not keep them from expiring',
+          intervalMs: expiryCheckMs,
+          run: signal => expiry.run(signal),
+        },
+      ],
+      metrics: registry => {
+        registry.scalarGauge('logloom_streams', 'Streams, open or closed', () =>
+          broker.isOldest ? broker.streams.byName.size : undefined,
+        )
+        registry.scalarCounter(
+          'logloom_streams_expired_total',
+          'Streams that this broker has expired as the job leader',
+          () => expiry.expired,
+        )
+      },
+    }
+  },
+}
+
+/** Apply trusts the config of a stream, which here comes from a file. @throws UNSUPPORTED_VERSION, INVALID_REQUEST */
+function checkRestoredStream(broker: Broker, command: TopicChange): void {
+  if (command.type !== 'restoreTopic' || !isStreamTopic(command.topic)) return
+  broker.levels.require('a stream', streamsLevel)
+  const { config, epochs, topic } = command
+  checkContentType(contentTypeOf(command))
+  const isValid =
+    epochs.at(-1)?.[0] === 1 &&
+    ['open', 'ended', 'failed'].includes(config[streamKeys.state] ?? '') &&
+    [streamKeys.ttlMs, streamKeys.expiresAt].every(key => /^\d{1,15}$/.test(config[key] ?? '0'))
+  if (!isValid)
+    throw new LogloomError('INVALID_REQUEST', `${topic} is not a valid stream`, { topic })
+}

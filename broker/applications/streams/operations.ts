@@ -1,0 +1,170 @@
+// The WebSocket operations on streams (protocol.md 18). Clients read a stream with `subscribe`.
+
+import { mapSliced } from '../../../wire/async/time-slice.ts'
+import {
+  map,
+  optArray,
+  optBin,
+  optBool,
+  optStr,
+  optUint,
+  str,
+  uint,
+} from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { streamLimits, streamTopic } from '../../../wire/streams.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import { invalid } from '../../gateway/parse/fields.ts'
+import type { Caller } from '../../service/caller.ts'
+import { anyPrincipal, topic as topicRule } from '../../service/permissions.ts'
+import { currentStream, streamClosed } from '../../service/stream-directory.ts'
+import { isClosedStream } from '../../state/topics/stream-topics.ts'
+import { checkValues, defaultContentType } from './content.ts'
+import type { StreamExpiry } from './expiry.ts'
+import { mayAppend, mayCreate } from './permissions.ts'
+import {
+  type Append,
+  appendToStream,
+  checkText,
+  createStream,
+  deleteStream,
+  describeStream,
+  type NewStream,
+  streamExists,
+  writerId,
+} from './service.ts'
+
+interface StreamRequest {
+  readonly topic: string
+  /** Without it, the request is for whichever stream has the name. */
+  readonly topicId: number | undefined
+}
+
+export function streamOperations(expiry: StreamExpiry): Record<string, ApplicationOperation> {
+  return {
+    createStream: createOperation,
+    appendStream: appendOperation(expiry),
+    describeStream: describeOperation,
+    deleteStream: deleteOperation,
+    listStreams: listOperation,
+  }
+}
+
+const parseStream = (frame: Frame): StreamRequest => ({
+  topic: streamTopic(str(frame, 'stream')),
+  topicId: optUint(frame, 'topicId'),
+})
+
+const createOperation: FrameOperation<NewStream & { readonly ifNotExists: boolean }> = {
+  api: 'produce',
+  rule: mayCreate,
+  parse: frame => {
+    const [ttlMs, expiresAt] = [optUint(frame, 'ttlMs'), optUint(frame, 'expiresAt')]
+    const { streamTtlMsMax } = streamLimits
+    if (ttlMs !== undefined && ttlMs > streamTtlMsMax)
+      throw invalid(frame, `${ttlMs} is above ${streamTtlMsMax} (streamTtlMsMax)`, 'ttlMs')
+    if (ttlMs !== undefined && expiresAt !== undefined)
+      throw invalid(frame, 'set ttlMs or expiresAt, not both', 'expiresAt')
+    return {
+      topic: parseStream(frame).topic,
+      contentType: optStr(frame, 'contentType') ?? defaultContentType,
+      ttlMs,
+      expiresAt,
+      requestId: checkText('requestId', optStr(frame, 'requestId')),
+      ifNotExists: optBool(frame, 'ifNotExists') === true,
+    }
+  },
+  handle: async (context, request, { principal }) => {
+    const { topic, created } = await createStream(context, request, principal)
+    if (!created && !request.ifNotExists) throw streamExists(topic.name)
+    return { topicId: topic.id, created }
+  },
+}
+
+function parseAppend(frame: Frame): StreamRequest & Append {
+  const values = optArray(frame, 'values') ?? []
+  if (!values.every(value => value instanceof Uint8Array))
+    throw invalid(frame, 'each value must be binary', 'values')
+  const close = optStr(frame, 'close')
+  if (close !== undefined && close !== 'ended' && close !== 'failed')
+    throw invalid(frame, 'close must be ended or failed', 'close')
+  const reason = close === 'failed' ? checkText('reason', str(frame, 'reason')) : undefined
+  const given = (frame.writer ?? null) === null ? undefined : map(frame, 'writer')
+  const writer = given && {
+    id: checkText('writer.id', str(given, 'id')),
+    epoch: uint(given, 'epoch'),
+    sequence: uint(given, 'sequence'),
+  }
+  const { topic, topicId } = parseStream(frame)
+  return { topic, topicId, values, key: optBin(frame, 'key'), close, reason, writer }
+}
+
+/** Without values or `close`, it only restarts the TTL and checks that the stream is still open. */
+const appendOperation = (expiry: StreamExpiry): FrameOperation<StreamRequest & Append> => ({
+  api: 'produce',
+  hasRecords: ({ values }) => values.length > 0,
+  rule: mayAppend,
+  parse: parseAppend,
+  handle: async (context, request, { principal }) => {
+    const { topic: name, topicId, values, close } = request
+    const isEmpty = values.length === 0 && close === undefined
+    // Apply rejects an id that is outdated.
+    const known = context.broker.streamByName(name)
+    const isKnown = known !== undefined && known.id === topicId && !isEmpty
+    const topic = isKnown ? known : await currentStream(context, name, topicId)
+    if (isEmpty) {
+      if (isClosedStream(topic)) throw streamClosed(topic)
+      expiry.touch(topic)
+      return { topicId: topic.id, state: 'open' }
+    }
+    await checkValues(topic, values as readonly Uint8Array[])
+    const writer = request.writer && {
+      ...request.writer,
+      id: writerId(principal, request.writer.id),
+    }
+    const { offset, state } = await appendToStream(context, topic, { ...request, writer })
+    return { topicId: topic.id, offset, state }
+  },
+})
+
+const describeOperation: FrameOperation<StreamRequest> = {
+  api: 'fetch',
+  rule: topicRule('describe'),
+  parse: parseStream,
+  handle: async (context, { topic, topicId }) => ({
+    ...describeStream(await currentStream(context, topic, topicId)),
+  }),
+}
+
+export const deleteOperation: FrameOperation<StreamRequest, Caller> = {
+  api: 'admin',
+  auditedFields: ['topic'],
+  rule: topicRule('delete'),
+  parse: parseStream,
+  handle: async (context, { topic, topicId }) => {
+    await deleteStream(context, await currentStream(context, topic, topicId))
+    return {}
+  },
+}
+
+const listOperation: FrameOperation<{ readonly prefix: string; readonly after: number }> = {
+  api: 'admin',
+  isListing: true,
+  rule: anyPrincipal,
+  parse: frame => ({
+    prefix: streamTopic(optStr(frame, 'prefix') ?? ''),
+    after: optUint(frame, 'after') ?? 0,
+  }),
+  handle: async ({ broker }, { prefix, after }, { access }) => {
+    await broker.fresh()
+    const found = await mapSliced([...broker.streams.byName.values()], topic => {
+      const isMatch = topic.id > after && topic.name.startsWith(prefix)
+      return isMatch && access?.mayDescribe('topic', topic.name) !== false ? topic.id : 0
+    })
+    const ids = Uint32Array.from(found.filter(id => id > 0)).sort()
+    const page = [...ids.subarray(0, streamLimits.streamsPerPageMax)]
+    const streams = page.flatMap(id => broker.topicById(id) ?? []).map(describeStream)
+    return { streams, ...(ids.length > page.length && { after: page.at(-1) }) }
+  },
+}

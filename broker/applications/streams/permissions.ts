@@ -1,0 +1,16 @@
+// Authorization rules for streams (protocol.md 18). A stream has the permissions of its topic, `/NAME`.
+
+import type { Rule } from '../../service/permissions.ts'
+import type { Append, NewStream } from './service.ts'
+
+export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, request) => {
+  access.requireCreate(request.topic)
+  if (request.initial !== undefined) mayAppend(access, { topic: request.topic, ...request.initial })
+}
+
+/** `alter` allows only closing, so that a reader can stop a writer but cannot write in its name. */
+export const mayAppend: Rule<Append & { readonly topic: string }> = (access, request) => {
+  const { topic, values, close } = request
+  if (values.length === 0 && close !== undefined && access.may('topic', topic, 'alter')) return
+  access.require('topic', topic, 'write')
+}

@@ -1,0 +1,179 @@
+// Creates, appends to, describes and deletes streams, for the WebSocket operations and the HTTP adapter alike. The
+// callers authorize each request first.
+
+import { createHash } from 'node:crypto'
+import { LogloomError } from '../../../wire/errors.ts'
+import {
+  checkStreamName,
+  type StreamDescription,
+  type StreamState,
+  streamLimits,
+  streamNameOf,
+} from '../../../wire/streams.ts'
+import type { Principal } from '../../security/principal.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { ownerName } from '../../service/producer-owner.ts'
+import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
+import { actionOf } from '../../service/publish.ts'
+import { partitionOfStream, unknownStream } from '../../service/stream-directory.ts'
+import { checkTopicQuota, ownership } from '../../service/topic-quota.ts'
+import { commandOf } from '../../state/application.ts'
+import { streamsLevel } from '../../state/feature-level.ts'
+import { streamKeys, streamStateOf } from '../../state/topics/stream-topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { buildBatches, checkContentType, contentTypeOf, mediaTypeOf } from './content.ts'
+import type { AppendResult, AppendStream, Writer } from './state/commands.ts'
+import { streamState } from './state/stream-machine.ts'
+
+export interface NewStream {
+  /** The name of its topic. */
+  readonly topic: string
+  readonly contentType: string
+  readonly ttlMs: number | undefined
+  readonly expiresAt: number | undefined
+  /** Makes a retry of the request report `created` too. */
+  readonly requestId?: string | undefined
+  /** The initial content. Readers never see the stream without it. */
+  readonly initial?: Pick<Append, 'values' | 'close'> | undefined
+}
+
+export interface Append {
+  readonly values: readonly (Uint8Array | string)[]
+  /** The record key of all values. */
+  readonly key?: Uint8Array | undefined
+  readonly close?: 'ended' | 'failed' | undefined
+  readonly reason?: string | undefined
+  readonly writer?: Writer | undefined
+  readonly seq?: string | undefined
+}
+
+/**
+ * Creates a stream, or returns the one that has this name, whatever its options are.
+ * @throws INVALID_TOPIC_NAME, UNSUPPORTED_VERSION, QUOTA_EXCEEDED, LIMIT_EXCEEDED, TOPIC_EXISTS
+ */
+export async function createStream(
+  context: GatewayContext,
+  request: NewStream,
+  principal: Principal,
+): Promise<{ readonly topic: TopicState; readonly created: boolean }> {
+  const { broker, load } = context
+  const { topic: name, contentType, ttlMs, expiresAt, requestId, initial } = request
+  checkStreamName(streamNameOf(name))
+  checkContentType(contentType)
+  broker.levels.require('a stream', streamsLevel)
+  if (!broker.streams.byName.has(name)) {
+    const more = { topics: 1, partitions: 1 }
+    checkTopicQuota(broker, owner => load.accounts.quotaOf(owner), principal.name, more)
+  }
+  const batches = buildBatches(context, initial?.values ?? [], null)
+  const config = {
+    [streamKeys.state]: initial === undefined ? 'open' : 'creating',
+    [streamKeys.contentType]: contentType,
+    ...(ttlMs !== undefined && { [streamKeys.ttlMs]: String(ttlMs) }),
+    ...(expiresAt !== undefined && { [streamKeys.expiresAt]: String(expiresAt) }),
+    ...ownership(principal),
+  }
+  const creator = requestId === undefined ? null : writerId(principal, requestId)
+  const command = { type: 'createStream', now: broker.now, topic: name, config, creator }
+  const proposal = commandOf(streamState, command, { rows: 3, isBulk: true })
+  const { result } = await proposeOrThrow(context, proposal)
+  const topic = broker.streams.byName.get(name)
+  if (topic === undefined || topic.id !== result?.topicId) throw unknownStream(name)
+  if (streamStateOf(topic) !== 'creating') return { topic, created: result.created === true }
+  // The first of the concurrent requests with the same options provides the content.
+  if (initial === undefined || !hasOptions(topic, request)) throw streamExists(name)
+  const { duplicate } = await propose(context, topic, initial, batches, true)
+  return { topic, created: !duplicate }
+}
+
+/** Whether a request to create the stream would result in the same options. */
+export function hasOptions(topic: TopicState, wanted: NewStream): boolean {
+  const { ttlMs, expiresAt, contentType } = describeStream(topic)
+  const isSameType = mediaTypeOf(contentType) === mediaTypeOf(wanted.contentType)
+  return isSameType && ttlMs === wanted.ttlMs && expiresAt === wanted.expiresAt
+}
+
+export function streamExists(topic: string, hint?: string): LogloomError {
+  const message = `stream ${streamNameOf(topic)} already exists`
+  return new LogloomError('TOPIC_EXISTS', message, { topic }, hint === undefined ? {} : { hint })
+}
+
+/**
+ * Appends values and closes the stream, atomically. The caller has checked the values against its content type.
+ * @throws UNKNOWN_TOPIC, STREAM_CLOSED, MESSAGE_TOO_LARGE, and the rejections of a writer or a `seq`
+ */
+export function appendToStream(
+  context: GatewayContext,
+  topic: TopicState,
+  append: Append,
+): Promise<AppendResult> {
+  const batches = buildBatches(context, append.values, append.key ?? null)
+  return propose(context, topic, append, batches, false)
+}
+
+async function propose(
+  { broker, stats }: GatewayContext,
+  { id: topicId, name }: TopicState,
+  { close, reason, writer, seq }: Append,
+  built: ReturnType<typeof buildBatches>,
+  isInitial: boolean,
+): Promise<AppendResult> {
+  const fields: AppendStream = {
+    type: 'appendStream',
+    now: broker.now,
+    topicId,
+    batches: built.length,
+    isInitial,
+    close: close ?? null,
+    reason: reason ?? null,
+    writer: writer ?? null,
+    seq: seq ?? null,
+  }
+  const batches = built.map(batch => ({ topicId, ...batch }))
+  const action = actionOf({ command: commandOf(streamState, fields, { rows: 2 }), batches })
+  const decision = await broker.propose({ type: 'publish', batches, expect: [], action })
+  if (!decision.ok)
+    throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
+  const result = decision.result as AppendResult
+  if (!result.duplicate)
+    for (const { header, batch } of batches) stats.produced(name, header.count, batch.length)
+  return result
+}
+
+export async function deleteStream(context: GatewayContext, { id }: TopicState): Promise<void> {
+  const command = { type: 'deleteStream', topicId: id }
+  await proposeOrThrow(context, commandOf(streamState, command, { rows: 6, freesSpace: true }))
+}
+
+export function describeStream(topic: TopicState): StreamDescription {
+  const { config } = topic
+  const { next, bytes } = partitionOfStream(topic)
+  const { [streamKeys.reason]: reason, [streamKeys.ttlMs]: ttlMs } = config
+  const expiresAt = config[streamKeys.expiresAt]
+  return {
+    stream: streamNameOf(topic.name),
+    topicId: topic.id,
+    state: streamStateOf(topic) as StreamState,
+    ...(reason !== undefined && { reason }),
+    contentType: contentTypeOf(topic),
+    endOffset: next,
+    bytes,
+    createdAt: topic.createdAt,
+    ...(ttlMs !== undefined && { ttlMs: Number(ttlMs) }),
+    ...(expiresAt !== undefined && { expiresAt: Number(expiresAt) }),
+  }
+}
+
+/** The stored form of the id that a client has chosen for a writer. */
+export function writerId(principal: Principal, id: string): string {
+  const text = JSON.stringify([ownerName(principal), id])
+  return createHash('sha256').update(text).digest('base64url').slice(0, 22)
+}
+
+/** @throws INVALID_REQUEST */
+export function checkText<T extends string | undefined>(field: string, text: T): T {
+  const limit = streamLimits.streamTextLengthMax
+  if (text === undefined || text.length <= limit) return text
+  const message = `${field} has ${text.length} characters, the limit is ${limit} (streamTextLengthMax)`
+  throw new LogloomError('INVALID_REQUEST', message, { field, limit, actual: text.length })
+}

@@ -1,0 +1,37 @@
+// When a stream expires. A stream with a TTL expires between `ttlMs` and `ttlMs + slack` after its last use, so that a
+// busy one needs a new deadline only once per slack.
+
+import { streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
+import { numberOf } from '../../../state/topics/topic-policy.ts'
+import type { TopicState } from '../../../state/topics/topics.ts'
+
+/** How far a command's `now` may be ahead of log time, and so the most that a wrong clock can shorten a TTL. */
+const clockLeadMsMax = 10_000
+/** How long a stream waits for its initial content, in case its broker fails in between. */
+const creatingMs = 30_000
+const slackMsMax = 60_000
+
+/** The time at which a command counts as applied. */
+export function timeOf(now: number, logTime: number): number {
+  return Math.floor(Math.min(Math.max(now, logTime), logTime + clockLeadMsMax))
+}
+
+/** Infinity for a stream that does not expire when it is idle. */
+export function ttlMsOf(topic: TopicState): number {
+  return numberOf(topic, streamKeys.ttlMs, Number.POSITIVE_INFINITY)
+}
+
+/** The deadline of a stream that is used at `time`; null if it never expires. */
+export function deadlineOf(topic: TopicState, time: number): number | null {
+  if (streamStateOf(topic) === 'creating') return time + creatingMs
+  const ttlMs = ttlMsOf(topic)
+  const idleAt = time + ttlMs + Math.min(Math.ceil(ttlMs / 8), slackMsMax)
+  const deadline = Math.min(idleAt, numberOf(topic, streamKeys.expiresAt, Infinity))
+  return Number.isFinite(deadline) ? deadline : null
+}
+
+/** The time until which using the stream does not change its deadline. */
+export function extendsAfter(topic: TopicState, deadline: number | null): number {
+  const ttlMs = ttlMsOf(topic)
+  return deadline === null || !Number.isFinite(ttlMs) ? Infinity : deadline - ttlMs
+}

@@ -1,0 +1,246 @@
+// The replicated state of streams. Their topics and config belong to the core (state/topics/stream-topics.ts); this
+// machine decides which appends take effect, and when a stream is deleted.
+//
+// Guarantees: a closed stream never changes. An append with a writer takes effect at most once, and its retry is
+// reported as a duplicate even after the stream was closed. Nothing expires while a snapshot is running.
+
+import { isStreamTopic, streamLimits, streamNameOf } from '../../../../wire/streams.ts'
+import type {
+  ApplicationHost,
+  ApplicationMachine,
+  PreparedAction,
+  StateApplication,
+  TopicRules,
+} from '../../../state/application.ts'
+import {
+  type ApplyContext,
+  done,
+  limitReached,
+  type Outcome,
+  type Rejection,
+  rejected,
+  unknownTopic,
+} from '../../../state/decisions.ts'
+import { streamsLevel } from '../../../state/feature-level.ts'
+import { topicRestoring } from '../../../state/restore/restore-machine.ts'
+import { isClosedStream, streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
+import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
+import {
+  type AppendResult,
+  type AppendStream,
+  type CreateStream,
+  type StreamCommand,
+  streamsPerCommandMax,
+  type Writer,
+} from './commands.ts'
+import { deadlineOf, extendsAfter, timeOf } from './deadlines.ts'
+import { StreamRows, type WriterRow } from './stream-rows.ts'
+
+export const streamState: StateApplication<StreamMachine> = {
+  name: 'streams',
+  prefix: 37,
+  commands: {
+    createStream: { code: 168, level: streamsLevel },
+    appendStream: { code: 169, level: streamsLevel },
+    deleteStream: { code: 170, level: streamsLevel, isNeverRejected: true },
+    touchStreams: { code: 171, level: streamsLevel, isNeverRejected: true },
+    expireStreams: { code: 172, level: streamsLevel, isNeverRejected: true },
+  },
+  open: host => new StreamMachine(host),
+}
+
+/** The deadline of a stream that a restore has created, or that waits for the end of a snapshot to be deleted. */
+const atOnce = 0
+/** How often a stream that is being restored is checked. Its TTL starts at the first check after the restore. */
+const restoringMs = 10_000
+
+export class StreamMachine implements ApplicationMachine {
+  readonly rows: StreamRows
+  private readonly host: ApplicationHost
+
+  constructor(host: ApplicationHost) {
+    this.host = host
+    this.rows = new StreamRows(host.rows)
+  }
+
+  /** Only restores reach these hooks. */
+  readonly topicRules: TopicRules = {
+    created: ({ id, name }) => {
+      if (isStreamTopic(name)) this.rows.update(id, { deadline: atOnce, isRestored: true })
+    },
+    deleted: ({ id, name }) => {
+      if (isStreamTopic(name)) this.rows.delete(id)
+    },
+    trimLimit: () => Number.POSITIVE_INFINITY,
+  }
+
+  /** Whether `expireStreams` would have an effect, if it were applied at this log time. */
+  hasDue(time: number): boolean {
+    return this.rows.due(time, 1).length > 0 && !this.host.streamTopics.isHeld(time)
+  }
+
+  apply(command: StreamCommand, context: ApplyContext): Outcome {
+    switch (command.type) {
+      case 'createStream':
+        return this.create(command, context)
+      case 'deleteStream': {
+        const topic = this.find(command.topicId)
+        if (topic !== undefined) this.delete(topic, context)
+        return done
+      }
+      case 'touchStreams':
+        for (const id of command.topicIds) {
+          const topic = this.find(id)
+          if (topic !== undefined) this.touch(topic, timeOf(command.now, context.time))
+        }
+        return done
+      case 'expireStreams':
+        break
+    }
+    return {
+      ok: true,
+      result: { expired: this.expire(timeOf(command.now, context.time), context) },
+    }
+  }
+
+  prepare(action: { readonly type: string }, context: ApplyContext): PreparedAction | Rejection {
+    const command = action as AppendStream
+    const { topicId, writer, batches, isInitial } = command
+    const topic = this.find(topicId)
+    const isCreating = topic !== undefined && streamStateOf(topic) === 'creating'
+    if (topic === undefined || (isCreating && !isInitial)) return unknownTopic(topicId)
+    const last = writer === null ? undefined : this.rows.writer(topicId, writer.id)
+    const isRetry =
+      writer?.epoch === last?.epoch && (writer?.sequence ?? 1) <= (last?.sequence ?? 0)
+    const isClosedAgain = batches === 0 && isClosedStream(topic)
+    if (isRetry || isClosedAgain || (isInitial && !isCreating))
+      return () => resultOf(topic, true, isRetry ? last : undefined)
+    const rejection = checkOpen(topic) ?? checkWriter(writer, last) ?? checkSeq(topic, command.seq)
+    if (rejection !== undefined) return rejection
+    const evicted = writer === null || last !== undefined ? [] : this.makeSpace(topicId, context)
+    if ('ok' in evicted) return evicted
+    return ({ append }) => {
+      const offset = endOf(topic)
+      for (let i = 0; i < batches; i++) append(i)
+      this.changeState(topic, command, timeOf(command.now, context.time))
+      if (writer === null) return resultOf(topic, false, { offset })
+      const row = { epoch: writer.epoch, sequence: writer.sequence, offset, time: context.time }
+      if (last === undefined) this.rows.addWriter(topicId, evicted)
+      this.rows.putWriter(topicId, writer.id, row)
+      return resultOf(topic, false, row)
+    }
+  }
+
+  /** The stream with this id, unless it is deleted or being restored. */
+  private find(topicId: number): TopicState | undefined {
+    const topic = this.host.topics.byId.get(topicId)
+    if (topic === undefined || isHidden(topic)) return undefined
+    return (streamStateOf(topic) ?? 'deleted') === 'deleted' ? undefined : topic
+  }
+
+  /** An existing stream is not an error here: the service compares its config with the request. */
+  private create(command: CreateStream, context: ApplyContext): Outcome {
+    const { topic: name, config, creator, now } = command
+    const existing = this.host.streamTopics.get(name)
+    if (existing !== undefined) {
+      if (isHidden(existing)) return topicRestoring(name, existing.restore?.id ?? '')
+      const created = creator !== null && creator === this.rows.get(existing.id).creator
+      return { ok: true, result: { topicId: existing.id, created } }
+    }
+    const topic = this.host.streamTopics.create(name, config, context)
+    if ('ok' in topic) return topic
+    this.rows.update(topic.id, { creator, deadline: deadlineOf(topic, timeOf(now, context.time)) })
+    return { ok: true, result: { topicId: topic.id, created: true } }
+  }
+
+  private changeState(topic: TopicState, command: AppendStream, time: number): void {
+    const { close, isInitial, reason, seq } = command
+    const state = close ?? (isInitial ? 'open' : null)
+    if (state !== null || seq !== null) {
+      this.host.streamTopics.configure(topic, {
+        ...(state !== null && { [streamKeys.state]: state }),
+        ...(reason !== null && { [streamKeys.reason]: reason }),
+        ...(seq !== null && { [streamKeys.seq]: seq }),
+      })
+    }
+    if (isInitial) this.rows.update(topic.id, { deadline: deadlineOf(topic, time) })
+    else this.touch(topic, time)
+  }
+
+  private touch(topic: TopicState, time: number): void {
+    if (time > extendsAfter(topic, this.rows.get(topic.id).deadline))
+      this.rows.update(topic.id, { deadline: deadlineOf(topic, time), isRestored: false })
+  }
+
+  /** @returns the keys of the writers that a new one replaces */
+  private makeSpace(topicId: number, { time }: ApplyContext): readonly Uint8Array[] | Rejection {
+    const { streamWritersMax } = streamLimits
+    if (this.rows.get(topicId).writers < streamWritersMax) return []
+    const idle = this.rows.idleWriters(topicId, time)
+    if (idle.length > 0) return idle
+    return limitReached('recent writers of one stream', streamWritersMax, 'streamWritersMax')
+  }
+
+  private delete(topic: TopicState, context: ApplyContext): void {
+    if (this.host.streamTopics.delete(topic, context)) this.rows.delete(topic.id)
+    else this.rows.update(topic.id, { deadline: atOnce })
+  }
+
+  /** @returns the number of streams that have expired */
+  private expire(time: number, context: ApplyContext): number {
+    if (this.host.streamTopics.isHeld(context.time)) return 0
+    let expired = 0
+    for (const topicId of this.rows.due(time, streamsPerCommandMax)) {
+      const topic = this.host.topics.byId.get(topicId) as TopicState
+      const isDeleted = streamStateOf(topic) === 'deleted'
+      if (isHidden(topic)) this.rows.update(topicId, { deadline: time + restoringMs })
+      else if (!isDeleted && this.rows.get(topicId).isRestored)
+        this.rows.update(topicId, { deadline: deadlineOf(topic, time), isRestored: false })
+      else {
+        this.delete(topic, context)
+        if (!isDeleted) expired++
+      }
+    }
+    return expired
+  }
+}
+
+const endOf = ({ partitions }: TopicState): number => partitions[0]?.next ?? 0
+
+function resultOf(
+  topic: TopicState,
+  duplicate: boolean,
+  last: Partial<WriterRow> = {},
+): AppendResult {
+  const endOffset = endOf(topic)
+  const { offset = endOffset, sequence = null } = last
+  return { offset, endOffset, state: streamStateOf(topic) ?? '', duplicate, sequence }
+}
+
+function checkOpen(topic: TopicState): Rejection | undefined {
+  if (!isClosedStream(topic)) return undefined
+  const details = { topic: topic.name, topicId: topic.id, end: endOf(topic) }
+  return rejected('STREAM_CLOSED', `stream ${streamNameOf(topic.name)} is closed`, details)
+}
+
+function checkWriter(writer: Writer | null, last: WriterRow | undefined): Rejection | undefined {
+  if (writer === null) return undefined
+  const { epoch, sequence } = writer
+  if (last !== undefined && epoch < last.epoch) {
+    const message = `the writer is at epoch ${last.epoch}, but the request has epoch ${epoch}`
+    return rejected('PRODUCER_FENCED', message, { producerEpoch: last.epoch })
+  }
+  const expected = epoch === last?.epoch ? last.sequence + 1 : 0
+  if (sequence === expected) return undefined
+  const details = { expected, actual: sequence }
+  return last !== undefined && epoch > last.epoch
+    ? rejected('INVALID_REQUEST', `a new epoch must start at sequence 0, not ${sequence}`, details)
+    : rejected('OUT_OF_ORDER_SEQUENCE', `expected sequence ${expected}, not ${sequence}`, details)
+}
+
+function checkSeq({ config }: TopicState, seq: string | null): Rejection | undefined {
+  const last = config[streamKeys.seq]
+  if (seq === null || last === undefined || seq > last) return undefined
+  const message = `Stream-Seq ${JSON.stringify(seq)} does not sort after ${JSON.stringify(last)}`
+  return rejected('OFFSET_CONFLICT', message, { expected: last, actual: seq })
+}

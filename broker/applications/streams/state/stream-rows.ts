@@ -1,0 +1,114 @@
+// The rows of the streams application. Snapshots do not include them.
+//
+//   0, topic            → the stream's deadline, creator and number of writers
+//   1, deadline, topic  → nothing: the streams in the order in which they expire
+//   2, topic, writer    → the writer's last append
+//
+// topic: u32; deadline: u64.
+
+import { getU32, putU32, putU64 } from '../../../../wire/bytes/u64.ts'
+import { packFrame } from '../../../../wire/frames/frame.ts'
+import { streamLimits } from '../../../../wire/streams.ts'
+import type { Rows } from '../../../state/application.ts'
+import { unpackTrusted } from '../../../state/trusted-frame.ts'
+
+export type StreamRow = {
+  /** Unix time in ms; null if it never expires. */
+  readonly deadline: number | null
+  readonly creator: string | null
+  readonly writers: number
+  /** It came from a snapshot, and `deadline` is only when to start its TTL. */
+  readonly isRestored: boolean
+}
+
+export type WriterRow = {
+  readonly epoch: number
+  readonly sequence: number
+  readonly offset: number
+  /** Log time. */
+  readonly time: number
+}
+
+const noRow: StreamRow = { deadline: null, creator: null, writers: 0, isRestored: false }
+const noValue = new Uint8Array()
+
+export class StreamRows {
+  private readonly rows: Rows
+
+  constructor(rows: Rows) {
+    this.rows = rows
+  }
+
+  get(topicId: number): StreamRow {
+    const row = this.rows.get(topicKey(0, topicId))
+    return row === undefined ? noRow : (unpackTrusted(row) as StreamRow)
+  }
+
+  update(topicId: number, change: Partial<StreamRow>): void {
+    const before = this.get(topicId)
+    const after = { ...before, ...change }
+    this.rows.put(topicKey(0, topicId), packFrame(after))
+    if (after.deadline === before.deadline) return
+    if (before.deadline !== null) this.rows.delete(deadlineKey(before.deadline, topicId))
+    if (after.deadline !== null) this.rows.put(deadlineKey(after.deadline, topicId), noValue)
+  }
+
+  delete(topicId: number): void {
+    const { deadline, writers } = this.get(topicId)
+    this.rows.delete(topicKey(0, topicId))
+    if (deadline !== null) this.rows.delete(deadlineKey(deadline, topicId))
+    if (writers > 0) this.rows.deleteRange(writerRange(topicId))
+  }
+
+  /** The ids of the streams whose deadline is `time` or earlier, earliest first. */
+  due(time: number, limit: number): readonly number[] {
+    return this.rows
+      .range({ from: deadlineKey(0, 0), to: deadlineKey(Math.floor(time) + 1, 0), limit })
+      .map(([key]) => getU32(key, 9))
+  }
+
+  writer(topicId: number, id: string): WriterRow | undefined {
+    const row = this.rows.get(topicKey(2, topicId, id))
+    return row && (unpackTrusted(row) as WriterRow)
+  }
+
+  putWriter(topicId: number, id: string, row: WriterRow): void {
+    this.rows.put(topicKey(2, topicId, id), packFrame(row))
+  }
+
+  /** The keys of the writers that may be forgotten at log time `time`. */
+  idleWriters(topicId: number, time: number): readonly Uint8Array[] {
+    const { streamWriterIdleMs, streamWritersMax } = streamLimits
+    return this.rows
+      .range({ ...writerRange(topicId), limit: streamWritersMax })
+      .filter(([, row]) => time - (unpackTrusted(row) as WriterRow).time >= streamWriterIdleMs)
+      .map(([key]) => key)
+  }
+
+  /** Counts a new writer, which replaces those with the keys `evicted`. */
+  addWriter(topicId: number, evicted: readonly Uint8Array[]): void {
+    for (const key of evicted) this.rows.delete(key)
+    this.update(topicId, { writers: this.get(topicId).writers + 1 - evicted.length })
+  }
+}
+
+function topicKey(kind: number, topicId: number, suffix = ''): Uint8Array {
+  const key = Buffer.allocUnsafe(5 + suffix.length)
+  key[0] = kind
+  putU32(key, 1, topicId)
+  key.write(suffix, 5, 'latin1')
+  return key
+}
+
+function deadlineKey(deadline: number, topicId: number): Uint8Array {
+  const key = Buffer.allocUnsafe(13)
+  key[0] = 1
+  putU64(key, 1, deadline)
+  putU32(key, 9, topicId)
+  return key
+}
+
+const writerRange = (topicId: number) => ({
+  from: topicKey(2, topicId),
+  to: topicKey(2, topicId + 1),
+})

@@ -1,0 +1,139 @@
+// Copies an iterable to a stream and closes it.
+//
+// Guarantees: the stream gets a prefix of the source, and ends only after all of it. Memory is bounded. While the
+// source is silent, the stream does not expire, and a close by someone else is noticed within a second.
+
+import { abortable, linkSignals } from '../../wire/async/abortable.ts'
+import { LogloomError } from '../../wire/index.ts'
+import { streamTopic } from '../../wire/streams.ts'
+import { invalidRequest } from '../base/failures.ts'
+import { Notifier } from '../base/notifier.ts'
+import { typeName } from '../base/values.ts'
+import {
+  heldBytes,
+  queuedBytesMax,
+  type StreamWrites,
+  type Target,
+  type Write,
+} from './stream-writes.ts'
+
+/** A `ReadableStream` counts even where it is not async iterable. */
+export type Chunks<T> = AsyncIterable<T> | Iterable<T> | ReadableStream<T>
+
+/** What to pipe: the chunks, or a function that starts them. Its signal aborts when the pipe stops early. */
+export type StreamSource<T> = Chunks<T> | ((signal: AbortSignal) => Chunks<T> | Promise<Chunks<T>>)
+
+/** Turns chunks into values. `end` throws if some of the input is incomplete. */
+export interface ChunkEncoder {
+  encode(chunk: unknown): Uint8Array | undefined
+  end(): void
+}
+
+const pendingBytesMax = 1 << 20
+const silenceMs = 500
+
+export class Pipe {
+  readonly #writes: StreamWrites
+  readonly #target: Target
+  /** Aborted with the first error of a write or of the source. */
+  readonly #stop = new AbortController()
+  readonly #progress = new Notifier()
+  #pendingBytes = 0
+  #hasWritten = false
+  #cancelTimer = (): void => {}
+
+  constructor(writes: StreamWrites, target: Target) {
+    this.#writes = writes
+    this.#target = target
+  }
+
+  /** Resolves once the stream has ended. @throws the error of the source or of a write, or the signal's reason */
+  async run(
+    source: StreamSource<unknown>,
+    encoder: ChunkEncoder,
+    abort?: AbortSignal,
+  ): Promise<void> {
+    const { signal, release } = linkSignals(this.#stop.signal, this.#writes.closing, abort)
+    let chunks: AsyncIterator<unknown> | Iterator<unknown> | undefined
+    try {
+      signal.throwIfAborted()
+      this.#watch()
+      const started = typeof source === 'function' ? source(signal) : source
+      chunks = iteratorOf(await abortable(Promise.resolve(started), signal))
+      for (;;) {
+        const next = await abortable(Promise.resolve(chunks.next()), signal)
+        signal.throwIfAborted()
+        if (next.done === true) break
+        const value = encoder.encode(next.value)
+        if (value !== undefined) this.#push({ value })
+        while (this.#isFull) await abortable(this.#progress.wait(), signal)
+      }
+      encoder.end()
+      this.#cancelTimer()
+      this.#push({ close: { close: 'ended' } })
+      // An abort can no longer keep the stream from ending.
+      while (this.#pendingBytes > 0) await this.#progress.wait()
+      this.#stop.signal.throwIfAborted()
+    } catch (error) {
+      this.#stop.abort(error)
+      // A generator that is suspended in an await would block this. Its own error adds nothing to the first one.
+      void Promise.resolve(chunks?.return?.()).catch(() => {})
+      throw error
+    } finally {
+      this.#cancelTimer()
+      release()
+    }
+  }
+
+  get #isFull(): boolean {
+    const isClientFull = this.#pendingBytes > 0 && this.#writes.queuedBytes > queuedBytesMax / 2
+    return isClientFull || this.#pendingBytes >= pendingBytesMax
+  }
+
+  #push(write: Pick<Write, 'value' | 'close'>): void {
+    const bytes = heldBytes(write)
+    const settle = (): void => {
+      this.#pendingBytes -= bytes
+      this.#progress.notify()
+    }
+    const fail = (error: Error): void => {
+      this.#stop.abort(error)
+      settle()
+    }
+    const succeed = (_: number, state: unknown): void => {
+      if (state !== 'failed' || write.close === undefined) return settle()
+      const message = `stream ${this.#target.name} has already failed`
+      fail(new LogloomError('STREAM_CLOSED', message, { topic: streamTopic(this.#target.name) }))
+    }
+    this.#writes.push({ target: this.#target, ...write, succeed, fail })
+    this.#pendingBytes += bytes
+    this.#hasWritten ||= write.value !== undefined
+  }
+
+  #watch(): void {
+    this.#cancelTimer = this.#writes.connection.clock.schedule(silenceMs, () => {
+      try {
+        if (!this.#hasWritten && this.#pendingBytes === 0) this.#push({})
+        this.#hasWritten = false
+        this.#watch()
+      } catch (error) {
+        this.#stop.abort(error)
+      }
+    })
+  }
+}
+
+function iteratorOf<T>(chunks: Chunks<T>): AsyncIterator<T> | Iterator<T> {
+  if (typeof chunks === 'object' && chunks !== null && 'getReader' in chunks) {
+    // Unlike the `return` of its own iterator, `cancel` interrupts a pending read.
+    const reader = chunks.getReader()
+    return {
+      next: () => reader.read() as Promise<IteratorResult<T>>,
+      return: () => reader.cancel().then(() => ({ done: true, value: undefined })),
+    }
+  }
+  const { [Symbol.asyncIterator]: asynchronous, [Symbol.iterator]: synchronous } = Object(chunks)
+  const start: unknown = asynchronous ?? synchronous
+  if (typeof start === 'function') return start.call(chunks) as Iterator<T>
+  throw invalidRequest(`pipeFrom expects an iterable or a ReadableStream, not ${typeName(chunks)}`)
+}

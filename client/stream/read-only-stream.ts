@@ -1,0 +1,102 @@
+// The reading side of a stream. It is separate from the writing side, so that the read-only client does not bundle
+// that.
+
+import { LogloomError } from '../../wire/index.ts'
+import { type StreamDescription, streamTopic } from '../../wire/streams.ts'
+import { checkOptions } from '../base/check-options.ts'
+import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { isResumeToken, parseResumeToken } from '../base/positions.ts'
+import type { Connection } from '../connection/connection.ts'
+import type { ReadRecord } from '../reader/read-record.ts'
+import type { Readers } from '../reader/read-topics.ts'
+import type { Reader } from '../reader/reader.ts'
+import {
+  formatOf,
+  readableTopic,
+  type StreamCallOptions,
+  type StreamOptions,
+  type StreamReadOptions,
+  streamReadOptions,
+} from './stream-options.ts'
+
+/** A record of a stream. It always has a value. */
+export type StreamRecord<V> = ReadRecord<V> & { readonly value: V }
+
+/** A {@link Reader} of a stream. */
+export type StreamReader<V> = AsyncIterable<StreamRecord<V>> &
+  Pick<Reader<V>, 'batches' | 'opened' | 'close' | typeof Symbol.asyncDispose>
+
+/** A handle to a stream that can only read it. Get one from {@link ReadClient.stream}. */
+export class ReadOnlyStream<V = string> {
+  readonly name: string
+  readonly #connection: Connection
+  readonly #readers: Readers
+  readonly #as: ReturnType<typeof formatOf>
+
+  /** Use {@link ReadClient.stream} instead. */
+  constructor(connection: Connection, readers: Readers, name: string, options: StreamOptions) {
+    this.#as = formatOf(name, options)
+    this.name = name
+    this.#connection = connection
+    this.#readers = readers
+  }
+
+  /**
+   * Reads the records from the beginning, waits for new ones, and resumes across reconnects. Without `until` or
+   * `limit`, the loop ends without an error only if the stream has ended.
+   * @throws during iteration: UNKNOWN_TOPIC if the stream is missing or expires; STREAM_FAILED after its last record
+   */
+  read(options: StreamReadOptions = {}): StreamReader<V> {
+    checkOptions(streamReadOptions, options)
+    const { from = 'beginning', onGap } = options
+    const topic = streamTopic(this.name)
+    const isToken = typeof from === 'string' && isResumeToken(from)
+    if (isToken && !parseResumeToken(from).some(each => each.topic === topic))
+      throw invalidRequest(`the resume token ${from} is not from stream ${this.name}`)
+    // A power failure would otherwise leave a hole with only a warning.
+    const onLost = onGap === undefined ? 'error' : 'skip'
+    const settings = { ...options, from, onLost, partition: 0 } as const
+    const reader = this.#readers.open(readableTopic(this.name, this.#as), settings)
+    return reader as unknown as StreamReader<V>
+  }
+
+  /** Like {@link read}, as a `ReadableStream` of the values. Cancelling it stops only this read. */
+  readable(options: StreamReadOptions = {}): ReadableStream<V> {
+    const reader = this.read(options)
+    const records = reader[Symbol.asyncIterator]()
+    let isCancelled = false
+    const pull = async (controller: ReadableStreamDefaultController<V>): Promise<void> => {
+      const next = await records.next()
+      if (isCancelled) return
+      if (next.done === true) controller.close()
+      else controller.enqueue(next.value.value)
+    }
+    const cancel = (): Promise<void> => {
+      isCancelled = true
+      return reader.close()
+    }
+    return new ReadableStream<V>({ pull, cancel }, { highWaterMark: 0 })
+  }
+
+  /** Resolves with undefined if the stream does not exist. It does not restart the TTL. */
+  async describe({ signal }: StreamCallOptions = {}): Promise<StreamDescription | undefined> {
+    try {
+      const response = await this.#connection.call(
+        'describeStream',
+        { stream: this.name },
+        { signal },
+      )
+      const { id: _, throttleMs: __, ...description } = response
+      return description as unknown as StreamDescription
+    } catch (error) {
+      return isMissingTopic(error) ? undefined : explainNoStreams(error)
+    }
+  }
+}
+
+/** Rethrows the error, with a clearer message if it comes from a broker that predates streams. */
+export function explainNoStreams(cause: unknown): never {
+  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
+  const hint = 'upgrade the broker'
+  throw new LogloomError('UNKNOWN_OP', 'this broker does not support streams', {}, { cause, hint })
+}

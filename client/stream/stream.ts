@@ -1,0 +1,180 @@
+// A handle to a stream: a sequence of values that can be closed and expires (docs/streams.md).
+
+import { LogloomError } from '../../wire/index.ts'
+import { type StreamDescription, streamLimits } from '../../wire/streams.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import type { Offset } from '../base/positions.ts'
+import { randomId } from '../base/random-id.ts'
+import { numberOption } from '../base/validate-number.ts'
+import { typeName, withoutUndefined } from '../base/values.ts'
+import { uintOf } from '../connection/validate-response.ts'
+import type { Readers } from '../reader/read-topics.ts'
+import { chunkEncoder, contentTypeFor, encodeValue } from './encoding.ts'
+import { Pipe, type StreamSource } from './pipe.ts'
+import { explainNoStreams, ReadOnlyStream, type StreamReader } from './read-only-stream.ts'
+import type { StreamCallOptions, StreamOptions, StreamReadOptions } from './stream-options.ts'
+import type { StreamWrites, Target, Write } from './stream-writes.ts'
+
+/** Options of {@link Stream.create}. */
+export interface CreateStreamOptions extends StreamCallOptions {
+  /** The stream is deleted after this long without a read or write. Default: 24 hours. `Infinity` keeps it. */
+  readonly ttlMs?: number
+  /** What HTTP readers get. Default: by `as`. */
+  readonly contentType?: string
+  /** Accepts an existing stream, whatever its options and state. */
+  readonly ifNotExists?: boolean
+}
+
+/** Options of {@link Stream.pipeFrom}. */
+export interface PipeOptions extends StreamCallOptions {
+  /**
+   * The reason that readers get if the pipe fails. By default they do not learn the error, which may be confidential.
+   */
+  readonly reason?: (error: unknown) => string
+}
+
+const createOptions: KnownOptions<CreateStreamOptions> = {
+  call: 'stream.create',
+  names: { ttlMs: true, contentType: true, ifNotExists: [true, false], signal: true },
+  isStrict: true,
+}
+const appendOptions = { call: 'stream.append', names: { key: true }, isStrict: true } as const
+const pipeOptions: KnownOptions<PipeOptions> = {
+  call: 'stream.pipeFrom',
+  names: { reason: true, signal: true },
+  isStrict: true,
+}
+
+const ttlMsDefault = 86_400_000
+const ttlMsMin = 1000
+
+/**
+ * A handle to a stream. Get one from {@link Client.stream}. It holds no resources, so it needs no closing. Once it has
+ * created or written to a stream, it never writes to a later one of the same name, except after {@link create}.
+ */
+export class Stream<V = string, Input = V> {
+  readonly name: string
+  readonly #source: ReadOnlyStream<V>
+  readonly #writes: StreamWrites
+  readonly #as: NonNullable<StreamOptions['as']>
+  #target: Target
+
+  /** Use {@link Client.stream} instead. */
+  constructor(writes: StreamWrites, readers: Readers, name: string, options: StreamOptions) {
+    this.#source = new ReadOnlyStream(writes.connection, readers, name, options)
+    this.name = name
+    this.#writes = writes
+    this.#as = options.as ?? 'text'
+    this.#target = { name, topicId: undefined }
+  }
+
+  /**
+   * Creates the stream, empty and open. Readers can wait on it from then on.
+   * @returns false if it existed, with `ifNotExists`
+   * @throws TOPIC_EXISTS, QUOTA_EXCEEDED, LIMIT_EXCEEDED
+   */
+  async create(options: CreateStreamOptions = {}): Promise<boolean> {
+    checkOptions(createOptions, options)
+    const { contentType = contentTypeFor(this.#as), ifNotExists, signal } = options
+    const ttlMs =
+      options.ttlMs === Number.POSITIVE_INFINITY
+        ? undefined
+        : numberOption('ttlMs', options.ttlMs, ttlMsDefault, ttlMsMin, streamLimits.streamTtlMsMax)
+    const fields = { stream: this.name, contentType, ttlMs, ifNotExists, requestId: randomId() }
+    const response = await this.#writes.connection
+      .call('createStream', withoutUndefined(fields), { signal })
+      .catch(explainNoStreams)
+    this.#target = { name: this.name, topicId: uintOf(response, 'topicId') }
+    return response['created'] === true
+  }
+
+  /**
+   * Appends a value exactly once. Appends take effect in call order. If one fails, so do those that wait behind it.
+   * @param options `key` is the record's key, which a token's grant can fix
+   * @returns its offset
+   * @throws STREAM_CLOSED, UNKNOWN_TOPIC, MESSAGE_TOO_LARGE; TIMEOUT, after which it may or may not be in the stream
+   */
+  async append(value: Input, options: { readonly key?: string } = {}): Promise<Offset> {
+    checkOptions(appendOptions, options)
+    const { key } = options
+    if (key !== undefined && typeof key !== 'string')
+      throw invalidRequest(`key must be a string, not ${typeName(key)}`, { field: 'key' })
+    return (await this.#write({ value: encodeValue(this.#as, value), key })) as Offset
+  }
+
+  /**
+   * Appends all chunks of the source, and then closes the stream. If the source throws, `signal` aborts or the client
+   * closes, it fails the stream instead, and rethrows. A text stream also takes chunks of UTF-8, such as a response
+   * body.
+   * @throws STREAM_CLOSED if someone else has closed the stream. The source is then cancelled.
+   */
+  async pipeFrom(
+    source: StreamSource<Input | (Input extends string ? Uint8Array : never)>,
+    options: PipeOptions = {},
+  ): Promise<void> {
+    checkOptions(pipeOptions, options)
+    return this.#writes.track(this.#pipe(source, options))
+  }
+
+  async #pipe(source: StreamSource<unknown>, options: PipeOptions): Promise<void> {
+    const { reason = () => 'the writer stopped with an error', signal } = options
+    try {
+      await new Pipe(this.#writes, this.#target).run(source, chunkEncoder(this.#as), signal)
+    } catch (error) {
+      // The caller needs the first error. If this fails too, readers learn of the end when the stream expires.
+      const failing = this.fail(reason(error)).catch(() => {})
+      // After a timeout, it would take as long again.
+      if (!(error instanceof LogloomError && error.code === 'TIMEOUT')) await failing
+      throw error
+    }
+  }
+
+  /**
+   * Ends the stream after the earlier appends of this handle. Readers finish, and writers get STREAM_CLOSED. It has no
+   * effect on a closed stream.
+   * @throws UNKNOWN_TOPIC
+   */
+  async close(): Promise<void> {
+    await this.#write({ close: { close: 'ended' } })
+  }
+
+  /** Like {@link close}, but readers get STREAM_FAILED with the first 256 characters of `reason`. */
+  async fail(reason: string): Promise<void> {
+    const text = String(reason).slice(0, streamLimits.streamTextLengthMax)
+    await this.#write({ close: { close: 'failed', reason: text.replace(/\p{Surrogate}/gu, '') } })
+  }
+
+  /** Deletes the stream, if it exists. Its readers and writers get UNKNOWN_TOPIC. */
+  async delete({ signal }: StreamCallOptions = {}): Promise<void> {
+    // With the id, a retry cannot delete a later stream of this name.
+    const topicId = this.#target.topicId ?? (await this.describe({ signal }))?.topicId
+    if (topicId === undefined) return
+    try {
+      await this.#writes.connection.call('deleteStream', { stream: this.name, topicId }, { signal })
+    } catch (error) {
+      if (!isMissingTopic(error)) throw error
+    }
+  }
+
+  /** See {@link ReadOnlyStream.read}. */
+  read(options?: StreamReadOptions): StreamReader<V> {
+    return this.#source.read(options)
+  }
+
+  /** See {@link ReadOnlyStream.readable}. */
+  readable(options?: StreamReadOptions): ReadableStream<V> {
+    return this.#source.readable(options)
+  }
+
+  /** See {@link ReadOnlyStream.describe}. */
+  describe(options?: StreamCallOptions): Promise<StreamDescription | undefined> {
+    return this.#source.describe(options)
+  }
+
+  #write(write: Pick<Write, 'value' | 'key' | 'close'>): Promise<number> {
+    return new Promise((succeed, fail) =>
+      this.#writes.push({ target: this.#target, ...write, succeed, fail }),
+    )
+  }
+}
