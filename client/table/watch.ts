@@ -3,10 +3,11 @@
 // Changes are staged until a push marks a state of the table, so the application never sees part of a snapshot or of
 // a transaction. A snapshot after the first one is yielded as its difference from the replica.
 
-import type { Frame } from '../../wire/index.ts'
+import { type Frame, LogloomError } from '../../wire/index.ts'
 import { keyText } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
+import { numberOption } from '../base/validate-number.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
 import type { TableContext } from './context.ts'
 import { encodeBound, encodeKey, type RawRow, type Row } from './row.ts'
@@ -16,6 +17,8 @@ import { RowMap } from './row-map.ts'
 export interface WatchOptions<K = string> {
   readonly prefix?: K
   readonly key?: K
+  /** With more rows than this, the watch fails with LIMIT_EXCEEDED instead of loading them. Default: no limit. */
+  readonly maxRows?: number
   readonly signal?: AbortSignal
 }
 
@@ -39,7 +42,7 @@ export interface TableState<V, K = string> {
 
 export const watchOptions: KnownOptions<WatchOptions> = {
   call: 'table.watch',
-  names: { prefix: true, key: true, signal: true },
+  names: { prefix: true, key: true, maxRows: true, signal: true },
   critical: ['prefix', 'key'],
 }
 
@@ -54,7 +57,7 @@ export function watchTable<V, K>(
     throw invalidRequest('watch takes key or prefix, not both', { field: 'key' })
   const keys =
     'key' in options ? { key: encodeKey(key) } : { prefix: encodeBound('prefix', prefix) }
-  return watchRows(context, keys, signal)
+  return watchRows(context, keys, signal, numberOption('maxRows', options.maxRows, Infinity, 1))
 }
 
 /** Like {@link watchTable}, with the fields of the request. */
@@ -62,11 +65,12 @@ export function watchRows<V, K>(
   context: TableContext<V, K>,
   request: Frame,
   signal: AbortSignal | undefined,
+  maxRows = Infinity,
 ): AsyncGenerator<TableState<V, K>, void, void> {
   const { connection, name } = context
   if (connection.closedBy) throw connection.closedBy
   return statesOf(
-    new Replica(context),
+    new Replica(context, maxRows),
     streamChanges(connection, { table: name, ...request }, signal),
   )
 }
@@ -84,26 +88,30 @@ async function* statesOf<V, K>(
 
 class Replica<V, K> {
   readonly #context: TableContext<V, K>
+  readonly #maxRows: number
   readonly #rows = new RowMap<K, Row<V, K>>()
   #staged: RawChange[] = []
   /** The rows of a snapshot that is being received, by key ID. */
   #snapshot: Map<string, RawRow> | undefined
 
-  constructor(context: TableContext<V, K>) {
+  constructor(context: TableContext<V, K>, maxRows: number) {
     this.#context = context
+    this.#maxRows = maxRows
   }
 
-  /** @returns the new state, if there is one @throws INVALID_REQUEST if a value cannot be decoded */
+  /** @returns the new state, if there is one @throws INVALID_REQUEST if a value cannot be decoded; LIMIT_EXCEEDED */
   apply(pushes: readonly Push[]): TableState<V, K> | undefined {
     const changes: RowChange<V, K>[] = []
     let isSnapshot = false
     for (const push of pushes) {
       this.#stage(push)
+      this.#checkSize(this.#snapshot?.size ?? 0)
       if (push.position === undefined) continue
       if (this.#snapshot !== undefined) this.#commitSnapshot(this.#snapshot, changes)
       isSnapshot ||= this.#snapshot !== undefined
       for (const change of this.#staged) this.#commit(change, changes)
       this.discardStaged()
+      this.#checkSize(this.#rows.size)
     }
     return isSnapshot || changes.length > 0 ? { rows: this.#rows, changes, isSnapshot } : undefined
   }
@@ -111,6 +119,14 @@ class Replica<V, K> {
   discardStaged(): void {
     this.#staged = []
     this.#snapshot = undefined
+  }
+
+  #checkSize(rows: number): void {
+    const limit = this.#maxRows
+    if (rows <= limit) return
+    const message = `watching at least ${rows} rows of ${this.#context.name}, the limit is ${limit} (maxRows)`
+    const hint = 'watch a longer prefix, or raise maxRows'
+    throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual: rows }, { hint })
   }
 
   #stage({ reset, topicId, changes }: Push): void {
