@@ -1,7 +1,7 @@
-// Packs `logloom-client`, which is `logloom/client` without the broker: `npm run pack:client -- [DIRECTORY]` writes the
-// tarball there, by default to the root. Requires a build.
+// Packs `logloom-client`, which is `logloom/client` and `logloom/react` without the broker:
+// `npm run pack:client -- [DIRECTORY]` writes the tarball there, by default to the root. Requires a build.
 //
-// The package has the built files that the SDK's entry point reaches, unbundled so that applications can tree-shake
+// The package has the built files that the SDK's entry points reach, unbundled so that applications can tree-shake
 // them. It has no native code and no install scripts, also in its dependencies. That is why it contains a copy of
 // msgpackr's JavaScript: as a dependency, msgpackr would install its optional native addon, which the SDK never loads.
 
@@ -14,6 +14,12 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const logloom = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const { types, default: entryPoint } = logloom.exports['./client']
+const entryPoints = { '.': { types, default: entryPoint }, './react': logloom.exports['./react'] }
+const peers = {
+  '@node-rs/crc32': logloom.optionalDependencies['@node-rs/crc32'],
+  '@opentelemetry/api': logloom.peerDependencies['@opentelemetry/api'],
+  react: logloom.peerDependencies.react,
+}
 const msgpackrCopy = 'dist/msgpackr'
 const specifiers = /(?:^(?:import|export|\})[^'"\n]*\bfrom |^import |\bimport\()['"]([^'"]+)['"]/gm
 
@@ -32,9 +38,13 @@ try {
   rmSync(staging, { recursive: true, force: true })
 }
 
-/** Copies the modules and declarations that the entry point reaches. @returns the packages that they import */
+/** Copies the modules and declarations that the entry points reach. @returns the dependencies that they import */
 function copyModules() {
-  const files = new Set([join(entryPoint), join(types)])
+  const files = new Set(
+    Object.values(entryPoints)
+      .flatMap(Object.values)
+      .map(path => join(path)),
+  )
   const packages = new Set()
   for (const file of files) {
     const code = readFileSync(join(root, file), 'utf8')
@@ -48,7 +58,7 @@ function copyModules() {
     const msgpackr = relative(dirname(file), `${msgpackrCopy}/pack.js`)
     write(file, code.replace("from 'msgpackr/pack'", `from '${msgpackr}'`))
   }
-  return [...packages].sort((a, b) => (a < b ? -1 : 1))
+  return [...packages].filter(name => !(name in peers)).sort((a, b) => (a < b ? -1 : 1))
 }
 
 /** The files that an import of our own code can refer to, under any condition. */
@@ -74,10 +84,6 @@ function manifest(packages, msgpackrVersion) {
   const unknown = packages.filter(name => logloom.dependencies[name] === undefined)
   if (unknown.length > 0)
     throw new Error(`the SDK imports ${unknown.join()}, which is no dependency`)
-  const peers = {
-    '@node-rs/crc32': logloom.optionalDependencies['@node-rs/crc32'],
-    '@opentelemetry/api': logloom.peerDependencies['@opentelemetry/api'],
-  }
   return {
     name: 'logloom-client',
     version: logloom.version,
@@ -87,7 +93,7 @@ function manifest(packages, msgpackrVersion) {
     engines: logloom.engines,
     sideEffects: false,
     imports: logloom.imports,
-    exports: { '.': { types, default: entryPoint }, './package.json': './package.json' },
+    exports: { ...entryPoints, './package.json': './package.json' },
     dependencies: Object.fromEntries(packages.map(name => [name, logloom.dependencies[name]])),
     peerDependencies: peers,
     peerDependenciesMeta: Object.fromEntries(

@@ -29,7 +29,8 @@ const bundled: Readonly<Record<string, RegExp>> = { uplot: /^broker\/console\/pl
 /** Optional peers with an exact version, which only the SQL engine's process loads. */
 const peers = ['@duckdb/node-api', '@duckdb/node-bindings']
 const isPeer = ({ file, target }: Import): boolean =>
-  peers.includes(target) && file.startsWith('broker/applications/sql/duckdb/')
+  (peers.includes(target) && file.startsWith('broker/applications/sql/duckdb/')) ||
+  (target === 'react' && file.startsWith('client/react/'))
 
 const projects = ['wire', 'loglets', 'client', 'broker'] as const
 const imports = projects.flatMap(importsOf)
@@ -166,6 +167,11 @@ describe('folders', () => {
           remaining.delete(file)
     }
     expect([...remaining.keys()]).toEqual([])
+  })
+
+  it('keep the SDK free of the React hooks', () => {
+    const isHook = (file: string): boolean => file.startsWith('client/react/')
+    expect(imports.filter(({ file, target }) => isHook(target) && !isHook(file))).toEqual([])
   })
 
   it('keep the log free of topics, partitions and groups', () => {
