@@ -1,4 +1,5 @@
-// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/sdk.md states the sizes.
+// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/sdk.md and docs/react.md state
+// the sizes.
 
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
@@ -10,11 +11,23 @@ it.each([
   ['connectWriter', 52_000, "await client.producer().send('t', { value: 1 })"],
 ])('a page with %s loads one file of at most %i bytes gzipped', async (name, bytesMax, code) => {
   const contents = `import { ${name} } from 'logloom/client'; const client = await ${name}(url); ${code}`
+  expect(await pageBytes(contents)).toBeLessThanOrEqual(bytesMax)
+})
+
+it.each([
+  ['LogloomReaderProvider, useRecords, useStatus', 46_000],
+  ['LogloomProvider, useRecords, useRows, useStatus, useClient', 115_000],
+])('a page with %s loads at most %i bytes gzipped, besides React', async (names, bytesMax) => {
+  expect(await pageBytes(`export { ${names} } from 'logloom/react'`)).toBeLessThanOrEqual(bytesMax)
+})
+
+async function pageBytes(contents: string): Promise<number> {
   const { metafile, outputFiles } = await build({
     stdin: { contents, resolveDir: rootDirectory },
     absWorkingDir: rootDirectory,
     outdir: '.',
     bundle: true,
+    external: ['react'],
     minify: true,
     splitting: true,
     format: 'esm',
@@ -23,7 +36,9 @@ it.each([
   })
   // A static import means that a chunk which is loaded on demand shares a module with the page.
   const imports = metafile.outputs['stdin.js']?.imports
-  expect(imports?.filter(({ kind }) => kind !== 'dynamic-import')).toEqual([])
+  expect(imports?.filter(({ kind, external }) => kind !== 'dynamic-import' && !external)).toEqual(
+    [],
+  )
   const page = outputFiles.find(({ path }) => path.endsWith('stdin.js'))
-  expect(gzipSync(page?.contents ?? '').length).toBeLessThanOrEqual(bytesMax)
-})
+  return gzipSync(page?.contents ?? '').length
+}

@@ -17,6 +17,7 @@ import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { packageVersion } from '../../broker/host/package-version.ts'
 import * as sdk from '../../client/index.ts'
+import * as hooks from '../../client/react/index.ts'
 import { sideOf } from '../broker/kafka/side-of.ts'
 import { type KafkaTestBroker, startKafkaBroker } from '../broker/kafka/start-kafka-broker.ts'
 import { rootDirectory } from '../repo/sources.ts'
@@ -145,6 +146,21 @@ describe('the installed package', () => {
       (error: { readonly stdout: string }) => error,
     )
     expect(stdout).toBe('')
+  })
+
+  it('has the React hooks, which import only React from outside', async () => {
+    const { metafile } = await build({
+      stdin: { contents: "export * from 'logloom-client/react'", resolveDir: project },
+      bundle: true,
+      format: 'esm',
+      external: ['react'],
+      write: false,
+      metafile: true,
+    })
+    expect(metafile.outputs['stdin.js']?.exports.sort()).toEqual(Object.keys(hooks).sort())
+    const entryPoint = join(project, 'node_modules/logloom-client/dist/client/react/index')
+    expect(readFileSync(`${entryPoint}.js`, 'utf8')).toMatch(/^(\/\/.*\n)*'use client'/)
+    expect(installedFiles()).toContain(`${entryPoint}.d.ts`)
   })
 
   it('bundles for browsers', async () => {
