@@ -69,9 +69,11 @@ let project: string
 beforeAll(() => {
   project = mkdtempSync(join(tmpdir(), 'logloom-samples-'))
   mkdirSync(join(project, 'node_modules', '@opentelemetry'), { recursive: true })
+  mkdirSync(join(project, 'node_modules', '@types'))
   symlinkSync(root, join(project, 'node_modules', 'logloom'))
   for (const path of [
     'node_modules/@opentelemetry/api',
+    'node_modules/@types/react',
     'node_modules/kafkajs',
     'node_modules/zod',
   ])
@@ -140,7 +142,7 @@ describe.each(pages)('$page', ({ samples }) => {
     expect(warnings).toEqual([])
     // The bundle contains the SDK, unless the sample uses the HTTP API.
     const isBundled = (outputFiles[0]?.text.length ?? 0) > 10_000
-    expect(isBundled).toBe(text.includes("from 'logloom/client'"))
+    expect(isBundled).toBe(/from 'logloom\/(client|react)'/.test(text))
   })
 })
 
@@ -166,11 +168,7 @@ it('all samples type-check', async () => {
     lib: ['esnext', 'dom'],
     types: [`${root}node_modules/@types/node`],
   }
-  const reactTypes = `${root}test/docs/react-types.d.ts`
-  writeFileSync(
-    join(project, 'tsconfig.json'),
-    JSON.stringify({ compilerOptions, files: [...files, reactTypes] }),
-  )
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }))
   const compiler = `${root}node_modules/typescript/bin/tsc`
   const { stdout } = await promisify(execFile)(process.execPath, [compiler, '-p', project]).catch(
     (error: { readonly stdout: string }) => error,
