@@ -6,7 +6,7 @@ import type { Connection } from './connection/connection.ts'
 import { type ClientOptions, openConnection } from './connection/open-connection.ts'
 import type { ClientStatus } from './connection/status.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
-import { ReadOnlyStream } from './stream/read-only-stream.ts'
+import { type ReadOnlyStream, StreamReads } from './stream/read-only-stream.ts'
 import type { StreamOptions } from './stream/stream-options.ts'
 
 /** A read-only client. Create one with {@link connectReader}. */
@@ -43,7 +43,7 @@ export class ReadClient {
   stream<T>(name: string, options: { readonly as: Topic<T, never> }): ReadOnlyStream<T>
   stream(name: string, options: StreamOptions): ReadOnlyStream<unknown>
   stream(name: string, options: StreamOptions = {}): ReadOnlyStream<unknown> {
-    return new ReadOnlyStream(this.#connection, this.#readers, name, options)
+    return new StreamReads(this.#connection, this.#readers, name, options)
   }
 
   /** Closes readers and the connection. Idempotent. */

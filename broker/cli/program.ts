@@ -30,6 +30,7 @@ import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
 import { addSqlCommand } from './sql/sql-command.ts'
 import { addDevCommand } from './start/dev-command.ts'
 import { addStartCommand } from './start/start-command.ts'
+import { addStreamCommand } from './stream/stream-command.ts'
 import { addTableCommand } from './table/table-command.ts'
 
 export function buildProgram(version: string, format: Format): Command {
@@ -62,6 +63,7 @@ export function buildProgram(version: string, format: Format): Command {
   addConsumeCommand(program)
   addTableCommand(program)
   addJobCommand(program)
+  addStreamCommand(program)
   addSqlCommand(program)
   addProofCommand(program)
   addLogCommand(program)

@@ -12,3 +12,9 @@ export type { RecordGap } from './record-window.ts'
 export { type StatusResult, useClient, useStatus } from './use-connection.ts'
 export { type RecordsOptions, type RecordsResult, useRecords } from './use-records.ts'
 export { type RowsOptions, type RowsResult, useRows } from './use-rows.ts'
+export {
+  type StreamHookOptions,
+  type StreamResult,
+  type TextStreamResult,
+  useStream,
+} from './use-stream.ts'

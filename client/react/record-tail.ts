@@ -123,14 +123,8 @@ export class RecordTail<V> {
     const { partition, from, to } = range
     const records: ReadRecord<V>[] = []
     const gaps: RecordGap[] = []
-    // A small buffer limits how far the broker sends beyond `to`.
-    const reader = this.#read({ partition, from, until: 'end', maxBytes: 64 << 10 }, gap => {
-      if (gap.offset < to) gaps.push(gap)
-    })
-    for await (const record of reader) {
-      if (record.offset < to) records.push(record)
-      if (record.offset + 1 >= to) break
-    }
+    for await (const record of this.#read({ partition, from, until: to }, gap => gaps.push(gap)))
+      records.push(record)
     return { ...range, records, gaps }
   }
 

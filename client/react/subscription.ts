@@ -9,7 +9,7 @@ import { asLogloomError } from '../base/failures.ts'
 import type { ReadClient } from '../read-client.ts'
 
 /** What every client that a provider accepts can do. */
-export type BaseClient = Pick<ReadClient, 'read' | 'status' | 'currentStatus' | 'close'>
+export type BaseClient = Pick<ReadClient, 'read' | 'stream' | 'status' | 'currentStatus' | 'close'>
 
 /** The fields that a failure of the source sets. */
 export interface LoadState {

@@ -27,13 +27,26 @@ export type StreamReader<V> = AsyncIterable<StreamRecord<V>> &
   Pick<Reader<V>, 'batches' | 'opened' | 'close' | typeof Symbol.asyncDispose>
 
 /** A handle to a stream that can only read it. Get one from {@link ReadClient.stream}. */
-export class ReadOnlyStream<V = string> {
+export interface ReadOnlyStream<V = string> {
+  readonly name: string
+  /**
+   * Reads the records from the beginning, waits for new ones, and resumes across reconnects. Without `until` or
+   * `limit`, the loop ends without an error only if the stream has ended.
+   * @throws during iteration: UNKNOWN_TOPIC if the stream is missing or expires; STREAM_FAILED after its last record
+   */
+  read(options?: StreamReadOptions): StreamReader<V>
+  /** Like {@link read}, as a `ReadableStream` of the values. Cancelling it stops only this read. */
+  readable(options?: StreamReadOptions): ReadableStream<V>
+  /** Resolves with undefined if the stream does not exist. It does not restart the TTL. */
+  describe(options?: StreamCallOptions): Promise<StreamDescription | undefined>
+}
+
+export class StreamReads<V> implements ReadOnlyStream<V> {
   readonly name: string
   readonly #connection: Connection
   readonly #readers: Readers
   readonly #as: ReturnType<typeof formatOf>
 
-  /** Use {@link ReadClient.stream} instead. */
   constructor(connection: Connection, readers: Readers, name: string, options: StreamOptions) {
     this.#as = formatOf(name, options)
     this.name = name
@@ -41,11 +54,6 @@ export class ReadOnlyStream<V = string> {
     this.#readers = readers
   }
 
-  /**
-   * Reads the records from the beginning, waits for new ones, and resumes across reconnects. Without `until` or
-   * `limit`, the loop ends without an error only if the stream has ended.
-   * @throws during iteration: UNKNOWN_TOPIC if the stream is missing or expires; STREAM_FAILED after its last record
-   */
   read(options: StreamReadOptions = {}): StreamReader<V> {
     checkOptions(streamReadOptions, options)
     const { from = 'beginning', onGap } = options
@@ -60,7 +68,6 @@ export class ReadOnlyStream<V = string> {
     return reader as unknown as StreamReader<V>
   }
 
-  /** Like {@link read}, as a `ReadableStream` of the values. Cancelling it stops only this read. */
   readable(options: StreamReadOptions = {}): ReadableStream<V> {
     const reader = this.read(options)
     const records = reader[Symbol.asyncIterator]()
@@ -78,7 +85,6 @@ export class ReadOnlyStream<V = string> {
     return new ReadableStream<V>({ pull, cancel }, { highWaterMark: 0 })
   }
 
-  /** Resolves with undefined if the stream does not exist. It does not restart the TTL. */
   async describe({ signal }: StreamCallOptions = {}): Promise<StreamDescription | undefined> {
     try {
       const response = await this.#connection.call(

@@ -12,7 +12,12 @@ import { uintOf } from '../connection/validate-response.ts'
 import type { Readers } from '../reader/read-topics.ts'
 import { chunkEncoder, contentTypeFor, encodeValue } from './encoding.ts'
 import { Pipe, type StreamSource } from './pipe.ts'
-import { explainNoStreams, ReadOnlyStream, type StreamReader } from './read-only-stream.ts'
+import {
+  explainNoStreams,
+  type ReadOnlyStream,
+  type StreamReader,
+  StreamReads,
+} from './read-only-stream.ts'
 import type { StreamCallOptions, StreamOptions, StreamReadOptions } from './stream-options.ts'
 import type { StreamWrites, Target, Write } from './stream-writes.ts'
 
@@ -53,7 +58,7 @@ const ttlMsMin = 1000
  * A handle to a stream. Get one from {@link Client.stream}. It holds no resources, so it needs no closing. Once it has
  * created or written to a stream, it never writes to a later one of the same name, except after {@link create}.
  */
-export class Stream<V = string, Input = V> {
+export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   readonly name: string
   readonly #source: ReadOnlyStream<V>
   readonly #writes: StreamWrites
@@ -62,7 +67,7 @@ export class Stream<V = string, Input = V> {
 
   /** Use {@link Client.stream} instead. */
   constructor(writes: StreamWrites, readers: Readers, name: string, options: StreamOptions) {
-    this.#source = new ReadOnlyStream(writes.connection, readers, name, options)
+    this.#source = new StreamReads(writes.connection, readers, name, options)
     this.name = name
     this.#writes = writes
     this.#as = options.as ?? 'text'
@@ -157,17 +162,14 @@ export class Stream<V = string, Input = V> {
     }
   }
 
-  /** See {@link ReadOnlyStream.read}. */
   read(options?: StreamReadOptions): StreamReader<V> {
     return this.#source.read(options)
   }
 
-  /** See {@link ReadOnlyStream.readable}. */
   readable(options?: StreamReadOptions): ReadableStream<V> {
     return this.#source.readable(options)
   }
 
-  /** See {@link ReadOnlyStream.describe}. */
   describe(options?: StreamCallOptions): Promise<StreamDescription | undefined> {
     return this.#source.describe(options)
   }
