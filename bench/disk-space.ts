@@ -1,5 +1,6 @@
 // Skips a scenario whose log would not fit on the disk.
 
+import { execFileSync } from 'node:child_process'
 import { statfsSync } from 'node:fs'
 import { benchRoot } from './context.ts'
 import { bytesText } from './report/text.ts'
@@ -17,4 +18,9 @@ export function requireDiskSpace(length: number): void {
       `a ${bytesText(length)} log needs ${bytesText(needed)} of disk space, ` +
         `but only ${bytesText(bavail * bsize)} is free (set BENCH_DIR to use another disk)`,
     )
+}
+
+/** Allocated blocks; hard links count once. */
+export function diskBytesOf(path: string): number {
+  return Number.parseInt(execFileSync('du', ['-sk', path], { encoding: 'utf8' }), 10) * 1024
 }

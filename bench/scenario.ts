@@ -12,6 +12,7 @@ export const groups = [
   'switch',
   'peers',
   'jobs',
+  'streams',
   'tables',
   'sql',
   'zookeeper',

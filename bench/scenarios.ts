@@ -33,6 +33,8 @@ import { sdk } from './sdk/scenario.ts'
 import { sql } from './sql/scenario.ts'
 import { storage } from './storage/scenario.ts'
 import { storageStart } from './storage/start.ts'
+import { streamAppends } from './streams/appends.ts'
+import { streamChurn } from './streams/churn.ts'
 import { saturatedScenario } from './switch/saturated.ts'
 import { switchScenario } from './switch/scenario.ts'
 import { tableCalls } from './tables/calls.ts'
@@ -67,6 +69,8 @@ export const scenarios: readonly Scenario[] = [
   peers,
   jobThroughput,
   scheduledJobs,
+  streamAppends,
+  streamChurn,
   tableCalls,
   tableRows,
   tableWatchers,

@@ -18,6 +18,7 @@ const headings: Readonly<Record<Group, string>> = {
   switch: '## Switching the log under load',
   peers: '## Other brokers',
   jobs: '## Jobs',
+  streams: '## Streams',
   tables: '## Tables',
   sql: '## SQL',
   zookeeper: '## ZooKeeper protocol',

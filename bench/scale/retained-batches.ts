@@ -1,12 +1,12 @@
 // What millions of retained batches cost a broker with default settings: state size, memory, checkpoints, restarts, and
 // another client's latency while half of them expire. Everything is measured from outside the broker.
 
-import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Admin, type Client, connect } from '../../client/index.ts'
 import { commitState, type Server, startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { diskBytesOf } from '../disk-space.ts'
 import { latencyDuring, probeLoad } from '../load/common-loads.ts'
 import { startGenerator } from '../load/generator.ts'
 import type { Latency } from '../load/load.ts'
@@ -215,11 +215,6 @@ async function measure(
 async function memoryOf(server: Server): Promise<Memory> {
   const { heapBytes } = await server.gauges()
   return { anonymousBytes: anonymousBytesOf(server.process.pid), heapBytes }
-}
-
-/** Allocated blocks; hard links count once. */
-function diskBytesOf(path: string): number {
-  return Number.parseInt(execFileSync('du', ['-sk', path], { encoding: 'utf8' }), 10) * 1024
 }
 
 /** Measures a trim to `lsn`, which must write a checkpoint first. */

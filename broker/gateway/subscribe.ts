@@ -200,9 +200,9 @@ async function resolveStreamStart(
 ): Promise<StreamStart> {
   const topic = await currentStream(context, request.topic, request.topicId)
   reportStreamRead(context, topic)
-  const from = request.from === 'beginning' ? beginningOf(topic) : request.from
   const isFresh = (): Promise<void> => Promise.resolve()
-  return startIn(context, topic, { ...request, from }, undefined, format, isFresh)
+  const start = await startIn(context, topic, request, undefined, format, isFresh)
+  return request.from === 'beginning' ? { ...start, next: beginningOf(topic) } : start
 }
 
 async function startIn(

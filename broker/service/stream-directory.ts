@@ -40,8 +40,8 @@ export const partitionOfStream = (topic: TopicState): PartitionState =>
   topic.partitions[0] as PartitionState
 
 /**
- * The offset of a stream's first value, even if an operator has trimmed it: a read from the beginning must fail then.
- * It is 0 unless the end of the log was once discarded.
+ * The offset of a stream's first value, even if an operator has trimmed it: a read from the beginning must see that
+ * gap. It is 0 unless the end of the log was once discarded.
  */
 export function beginningOf(topic: TopicState): number {
   const { start } = partitionOfStream(topic)

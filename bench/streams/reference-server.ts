@@ -1,0 +1,7 @@
+// Runs the Durable Streams protocol's own Node server on files, and prints its URL.
+
+import { DurableStreamTestServer } from '@durable-streams/server'
+
+const [dataDir = ''] = process.argv.slice(2)
+const server = new DurableStreamTestServer({ host: '127.0.0.1', port: 0, dataDir })
+process.stdout.write(`listening ${await server.start()}\n`)
