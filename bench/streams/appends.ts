@@ -177,8 +177,8 @@ function section(rows: readonly Row[], { streams }: Params): Section {
   return {
     body: blocks(
       `Appends per second of ${value.length} B each, to ${count(streams)} streams in turn. The reference is
-      \`@durable-streams/server\` 0.3.7 on files, and both servers sync before they respond. With readers, each stream has
-      a live one. The last column has the server's CPU time per append, in the order of the other columns.`,
+      \`@durable-streams/server\` 0.3.7 on files, and both servers sync before they respond. With readers, each
+      stream has a live one. The last column has the server's CPU time per append, in the same order.`,
       table(['in flight', 'reference', 'Logloom, HTTP', 'ratio', 'SDK', 'CPU, µs'], cells),
     ),
   }

@@ -52,8 +52,8 @@ const fixedParts: TestList = {
   },
   applications: {
     files: longFiles({
-      'broker/applications': `large-heads leases/scale tables/cluster tables/expiry tables/repair
-        tables/slow-store tables/snapshots tables/storage tables/watch verifiable/cluster
+      'broker/applications': `large-heads leases/scale streams/conformance-cluster tables/cluster
+        tables/expiry tables/repair tables/slow-store tables/snapshots tables/storage tables/watch verifiable/cluster
         verifiable/storage zookeeper/limits zookeeper/storage`,
       sql: `clients/catalog clients/drivers clients/psql confinement engine postgres/connection
         postgres/queries pushdown read/consistency server tpch`,

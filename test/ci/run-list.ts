@@ -17,7 +17,7 @@ export const runList: TestList = {
       acceptance: 'applications',
       backends: 'etcd-store kafka-loglet s3-store versions zookeeper-session',
       'broker/applications':
-        'leases/faults tables/table-model verifiable/proof zookeeper/differential',
+        'leases/faults streams/conformance tables/table-model verifiable/proof zookeeper/differential',
       'broker/cli': 'admin/health',
       'broker/cluster': 'decommission five-nodes handover members repair/repair storage',
       'broker/engine': 'check-store checkpoint-crash',

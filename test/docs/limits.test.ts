@@ -24,12 +24,14 @@ import { groupsMax } from '../../broker/state/groups/registry.ts'
 import { transactionalIdsMax } from '../../broker/state/producers/producers.ts'
 import { aclBindingsMax, apiKeysMax } from '../../broker/state/security/security-registry.ts'
 import * as queues from '../../broker/state/share-limits.ts'
+import { streamIdsMax, streamsMax } from '../../broker/state/topics/stream-host.ts'
 import { partitionsMax } from '../../broker/state/topics/topics.ts'
 import { entryBytesMax, stripesMax } from '../../loglets/index.ts'
 import { groupNameBytesMax } from '../../wire/group-name.ts'
 import { jobLimits } from '../../wire/jobs.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { searchLimits } from '../../wire/search.ts'
+import { streamLimits } from '../../wire/streams.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
@@ -93,13 +95,16 @@ it('docs/limits.md has the values that the broker enforces', () => {
   })
 })
 
-it('docs/limits.md has each limit of jobs, tables, searches and SQL, by its name', () => {
+it('docs/limits.md has each limit of jobs, streams, tables, searches and SQL, by its name', () => {
   const named = Object.entries(documented).map(([label, value]) => [
     /\(`(\w+)`\)$/.exec(label)?.[1],
     value,
   ])
   expect(Object.fromEntries(named)).toMatchObject({
     ...jobLimits,
+    ...streamLimits,
+    streamsMax,
+    streamIdsMax,
     ...tableLimits,
     ...searchLimits,
     sqlEnginesMax,

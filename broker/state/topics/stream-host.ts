@@ -10,7 +10,7 @@ import type { TouchedPartitions } from './touched-partitions.ts'
 
 /** Streams leave some partitions and ids unused, so that topics can still be created. */
 export const streamsMax = partitionsMax - 10_000
-const streamIdsMax = 2 ** 31 - 2 ** 24
+export const streamIdsMax = 2 ** 31 - 2 ** 24
 
 export interface StreamHostDependencies {
   readonly topics: TopicRegistry

@@ -2,6 +2,7 @@
 // docs/http.md.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { streamRoutes } from '../../../broker/applications/streams/http/routes.ts'
 import { tableRoutes } from '../../../broker/applications/tables/http/routes.ts'
 import { routes } from '../../../broker/gateway/http/routes.ts'
 import { packageVersion } from '../../../broker/host/package-version.ts'
@@ -166,11 +167,12 @@ describe('the HTTP API', () => {
     const all = [
       ...routes,
       ...tableRoutes(() => Promise.resolve()),
+      ...streamRoutes,
       { method: 'POST', path: '/sql' },
       { method: 'GET', path: '/topics/{topic}/partitions/{partition}/checkpoint' },
       { method: 'GET', path: '/topics/{topic}/partitions/{partition}/tile/{tile}' },
     ].map(({ method, path }) => `${method} ${path}`)
-    expect(described.sort()).toEqual(all.map(route => route.replace('{key+}', '{key}')).sort())
+    expect(described.sort()).toEqual(all.map(route => route.replace('+}', '}')).sort())
     expect(info.version).toBe(packageVersion())
     expect(packageVersion()).toMatch(/^\d+\.\d+/)
   })
