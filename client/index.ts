@@ -62,6 +62,7 @@ export type {
   ClientQuotaListing,
   Quota,
   QuotaEntity,
+  RevokedSubject,
   ScopeGrant,
   ScramCredential,
   TokenListing,
@@ -88,6 +89,7 @@ export type {
   NewAclBinding,
   NewScopedToken,
   NewToken,
+  RevokeSubjectOptions,
 } from './admin/security-admin.ts'
 export type { NewTopic, TopicSettings } from './admin/topic-admin.ts'
 export type { ClientClock } from './base/clock.ts'

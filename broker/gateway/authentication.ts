@@ -1,21 +1,29 @@
 // `authenticate` and `mintToken` (protocol.md 12.1). API keys are managed in service/security-admin.ts.
 
-import { optUint } from '../../wire/frames/fields.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { optUint, str } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { Grant } from '../security/grant.ts'
+import type { Principal } from '../security/principal.ts'
 import { readScope } from '../security/scope.ts'
+import { needsVersion2 } from '../security/scoped-tokens.ts'
+import { checkSubject, isMinter } from '../security/subject.ts'
 import type { GatewayContext } from '../service/context.ts'
+import { subjectsLevel } from '../state/feature-level.ts'
 import { principalReply } from './hello.ts'
 import type { Session } from './session.ts'
 
 interface MintRequest {
   readonly scope: readonly Grant[]
   readonly ttlMs: number | undefined
+  readonly subject: string | undefined
 }
 
 export function parseMintRequest(frame: Frame): MintRequest {
-  return { scope: readScope(frame), ttlMs: optUint(frame, 'ttlMs') }
+  // Null is rejected, because a missing user id must not result in a token that cannot be revoked.
+  const subject = 'subject' in frame ? checkSubject(str(frame, 'subject')) : undefined
+  return { scope: readScope(frame), ttlMs: optUint(frame, 'ttlMs'), subject }
 }
 
 /** Replaces the connection's credential before it expires. */
@@ -27,11 +35,38 @@ export async function authenticate(
   return principalReply(await session.authenticate(token), context.broker.clock)
 }
 
-/** Creates a short-lived token with the requested scope, limited by the principal's own permissions. */
-export function mintToken(
-  { authenticator }: GatewayContext,
-  { scope, ttlMs }: MintRequest,
+/**
+ * Creates a short-lived token with the requested scope, limited by the principal's own permissions.
+ * @throws AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, LOG_UNAVAILABLE, and the errors of `Authenticator.mint`
+ */
+export async function mintToken(
+  context: GatewayContext,
+  { scope, ttlMs, subject }: MintRequest,
   { principal }: Session,
-): ServiceResponse<'mintToken'> {
-  return { ...authenticator.mint(principal, scope, ttlMs) }
+): Promise<ServiceResponse<'mintToken'>> {
+  const { authenticator, broker } = context
+  if (!authenticator.required || !needsVersion2(subject, scope))
+    return { ...authenticator.mint(principal, scope, ttlMs) }
+  const isInherited = subject === undefined || subject === principal.subject
+  const issuer = isInherited ? principal : await withSubject(context, principal, subject)
+  broker.levels.require('a token with a subject or a key', subjectsLevel)
+  return { ...authenticator.mint(issuer, scope, ttlMs), tokenVersion: 2 }
+}
+
+async function withSubject(
+  { broker }: GatewayContext,
+  principal: Principal,
+  subject: string,
+): Promise<Principal> {
+  if (!isMinter(principal))
+    throw new LogloomError(
+      'AUTHORIZATION_FAILED',
+      'mintToken: a scoped token or a JWT may not choose a subject',
+      { principal: principal.name },
+      { hint: 'omit the subject, or mint with an API key' },
+    )
+  // Another broker may just have revoked the subject.
+  await broker.fresh()
+  const revocation = broker.security.revocation(principal.name, subject)
+  return { ...principal, subject, ...(revocation && { issuedAt: revocation.time }) }
 }

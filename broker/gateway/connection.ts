@@ -19,7 +19,7 @@ import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
-import { anonymous, type Principal } from '../security/principal.ts'
+import { describePrincipal, type Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
@@ -126,11 +126,11 @@ export class Connection
 
   /** The connection's entry in `listConnections`. */
   describe(): ConnectionDescription {
-    const { pushes, memberships, principal = anonymous } = this.authenticated?.session ?? {}
+    const { pushes, memberships, principal } = this.authenticated?.session ?? {}
     return {
       id: this.id,
       client: this.handshake.client.name,
-      principal: principal.name,
+      ...describePrincipal(principal),
       remoteAddress: this.address,
       openedAt: this.openedAt,
       requestsInFlight: this.inbound.requestsInFlight,
@@ -181,7 +181,10 @@ export class Connection
     }
   }
 
-  /** Called periodically and when a key is revoked. Closes the connection if its credential is no longer valid. */
+  /**
+   * Called periodically and when a key or a subject is revoked. Closes the connection if its credential is no longer
+   * valid.
+   */
   checkCredential(): void {
     const { closed, authenticated } = this
     if (closed || authenticated === undefined) return

@@ -7,6 +7,7 @@ import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { Account } from '../load/account.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
+import { userKey } from '../security/subject.ts'
 import type { MemberCaller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { type LaneSlot, Lanes } from '../service/lanes.ts'
@@ -72,16 +73,16 @@ export class Session implements MemberCaller, Receiver {
   }
 
   /**
-   * Replaces the credential with another one for the same principal (protocol.md 12.1).
+   * Replaces the credential with another one for the same principal and subject (protocol.md 12.1).
    * @throws AUTHENTICATION_FAILED, AUTHENTICATION_REQUIRED, INVALID_REQUEST
    */
   async authenticate(token: string | undefined): Promise<Principal> {
     try {
       const principal = await this.context.authenticator.authenticate(token, this.address)
-      if (principal.name !== this.currentPrincipal.name)
+      if (userKey(principal) !== userKey(this.currentPrincipal))
         throw new LogloomError(
           'AUTHENTICATION_FAILED',
-          'the token belongs to a different principal than this connection: open a new connection',
+          'the token belongs to a different principal or subject than this connection: open a new connection',
         )
       this.currentPrincipal = principal
       this.access = this.context.authorizer.accessOf(principal, this.address)

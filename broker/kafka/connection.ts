@@ -16,7 +16,7 @@ import { SocketMonitor } from '../gateway/socket-monitor.ts'
 import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
-import { anonymous, type Principal } from '../security/principal.ts'
+import { anonymous, describePrincipal, type Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
@@ -113,7 +113,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     return {
       id: this.id,
       client: this.name,
-      principal: (this.requests?.caller.principal ?? anonymous).name,
+      ...describePrincipal(this.requests?.caller.principal),
       remoteAddress: this.socket.remoteAddress,
       openedAt: this.openedAt,
       requestsInFlight: this.inbound.requestsInFlight,

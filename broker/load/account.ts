@@ -3,6 +3,8 @@
 //
 // Rate quotas are enforced after the fact (token-bucket.ts) by delaying the principal's next request on any connection.
 // Without a quota, the hot path only updates two counters. Quotas apply per broker, as in Kafka.
+//
+// Each subject has an account too. Its load also counts toward a parent, which all subjects of the minter share.
 
 import type { Quota, QuotaKind } from '../security/quota.ts'
 import { type ReadQuota, readQuota } from './read-quota.ts'
@@ -19,6 +21,8 @@ export const rateOf = {
 
 export class Account {
   readonly name: string
+  /** For a subject, the total of its minter's subjects. */
+  readonly parent: Account | undefined
   connections = 0
   /** Size of the admitted writes that are still in flight, including overhead. */
   admittedBytes = 0
@@ -33,8 +37,9 @@ export class Account {
   /** Resume callbacks of the connections that are paused on the `inFlightBytes` quota. */
   private waiters: Set<() => void> | undefined
 
-  constructor(name: string) {
+  constructor(name: string, parent?: Account) {
     this.name = name
+    this.parent = parent
   }
 
   get quota(): Quota {
@@ -42,13 +47,18 @@ export class Account {
   }
 
   get readQuota(): ReadQuota | undefined {
-    return readQuota(this.limits.consumerByteRate, this.connections)
+    const own = readQuota(this.limits.consumerByteRate, this.connections)
+    const shared = this.parent?.readQuota
+    return shared === undefined || (own !== undefined && own.bytesMax <= shared.bytesMax)
+      ? own
+      : shared
   }
 
   /** True if no rate quota applies. */
   get isUnthrottled(): boolean {
     const { producerByteRate, consumerByteRate, requestRate } = this.limits
-    return (producerByteRate ?? consumerByteRate ?? requestRate) === undefined
+    const hasRate = (producerByteRate ?? consumerByteRate ?? requestRate) !== undefined
+    return !hasRate && this.parent?.isUnthrottled !== false
   }
 
   setQuota(quota: Quota, now: number): void {
@@ -64,33 +74,50 @@ export class Account {
 
   /** Charges for a request that was served. @returns how long to delay the next one, in ms */
   charge(kind: ThrottleKind, amount: number, now: number): number {
-    return this.buckets[kind]?.take(amount, now) ?? 0
+    const ownMs = this.buckets[kind]?.take(amount, now) ?? 0
+    return Math.max(ownMs, this.parent?.charge(kind, amount, now) ?? 0)
   }
 
   debtMs(kind: ThrottleKind, now: number): number {
-    return this.buckets[kind]?.debtMs(now) ?? 0
+    return Math.max(this.buckets[kind]?.debtMs(now) ?? 0, this.parent?.debtMs(kind, now) ?? 0)
   }
 
-  hasDebt(now: number): boolean {
-    return throttleKinds.some(kind => this.debtMs(kind, now) > 0)
+  /** True if the account is as good as new, whatever its parent's load. */
+  isIdle(now: number): boolean {
+    return (
+      this.connections === 0 &&
+      throttleKinds.every(kind => this.buckets[kind]?.isFull(now) !== false)
+    )
   }
 
   /** True if the principal's connections must be paused. */
   get isFull(): boolean {
+    return this.isOverOwnLimit || this.parent?.isFull === true
+  }
+
+  private get isOverOwnLimit(): boolean {
     const { inFlightBytes } = this.limits
     return inFlightBytes !== undefined && this.inFlightBytes >= inFlightBytes
   }
 
-  /** Calls `fn` once, when capacity is available again. */
+  /** Calls `fn` once, when capacity may be available again. */
   onceAvailable(fn: () => void): void {
-    this.waiters ??= new Set()
-    this.waiters.add(fn)
+    const full = this.isOverOwnLimit ? this : (this.parent ?? this)
+    full.waiters ??= new Set()
+    full.waiters.add(fn)
+  }
+
+  /** Call this when requests start. */
+  acquire(bytes: number): void {
+    this.inFlightBytes += bytes
+    this.parent?.acquire(bytes)
   }
 
   /** Call this when requests complete. */
   release(bytes: number): void {
     this.inFlightBytes -= bytes
-    if (this.waiters !== undefined && !this.isFull) this.wake()
+    this.parent?.release(bytes)
+    if (this.waiters !== undefined && !this.isOverOwnLimit) this.wake()
   }
 
   private wake(): void {

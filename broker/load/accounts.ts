@@ -1,9 +1,13 @@
 // The accounts of principals. A throttled account outlives its connections, so reconnecting does not evade a quota.
+//
+// Each subject has the default quota. A minter's own quota limits the sum over its subjects, and separately its own
+// connections, so that its users cannot lock it out.
 
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { Settings } from '../config/settings.ts'
+import { everyone } from '../security/acl.ts'
 import type { Principal } from '../security/principal.ts'
 import { type Quota, type QuotaKind, quotaKinds } from '../security/quota.ts'
 import { Account } from './account.ts'
@@ -13,6 +17,8 @@ export interface QuotaSource {
   /** Changes whenever the quotas do. */
   readonly version: number
   quota(principal: string): Quota | undefined
+  /** Without the limits of `User:*`. */
+  ownQuota(principal: string): Quota | undefined
 }
 
 /** The setting that holds the default for each quota kind. */
@@ -26,10 +32,20 @@ const quotaSettings = {
   partitions: 'quotaPartitions',
 } as const satisfies Record<QuotaKind, keyof Settings>
 
+/** The subjects of one minter that can be connected or throttled on a broker at the same time. */
+export const subjectsPerMinterMax = 100_000
+
+interface Minter {
+  /** The parent of its subjects' accounts. */
+  readonly total: Account
+  readonly subjects: Map<string, Account>
+}
+
 export class Accounts {
   private readonly source: QuotaSource
   private readonly defaults: Quota
   private readonly byName = new Map<string, Account>()
+  private readonly minters = new Map<string, Minter>()
   private readonly clock: Clock
 
   constructor(settings: Settings, source: QuotaSource, clock: Clock) {
@@ -38,12 +54,16 @@ export class Accounts {
     this.defaults = defaultQuota(settings)
   }
 
-  /** Counts a new connection and returns its account. @throws QUOTA_EXCEEDED */
+  /** Counts a new connection and returns its account. @throws QUOTA_EXCEEDED, LIMIT_EXCEEDED */
   connect(principal: Principal): Account {
+    this.checkSubjectCount(principal)
     const account = this.of(principal)
-    const limit = account.quota.connections
-    if (limit !== undefined && account.connections >= limit)
-      throw quotaExceeded('connections', principal.name, limit, account.connections + 1, true)
+    const { parent } = account
+    checkConnections(account, parent === undefined ? principal.name : everyone)
+    if (parent !== undefined) {
+      checkConnections(parent, principal.name)
+      parent.connections++
+    }
     account.connections++
     return account
   }
@@ -56,17 +76,23 @@ export class Accounts {
   }
 
   disconnect(account: Account): void {
+    const { name, parent } = account
     account.connections--
-    const isIdle = account.connections === 0 && !account.hasDebt(this.clock.now())
-    if (isIdle && this.byName.get(account.name) === account) this.byName.delete(account.name)
+    if (parent !== undefined) parent.connections--
+    const accounts = parent === undefined ? this.byName : this.minters.get(parent.name)?.subjects
+    if (account.isIdle(this.clock.now()) && accounts?.get(name) === account) accounts.delete(name)
   }
 
   /** Reloads the account's quota if it has changed. */
   refresh(account: Account): void {
-    const { version } = this.source
-    if (account.version === version) return
-    account.version = version
-    account.setQuota(this.quotaOf(account.name), this.clock.now())
+    const { source, clock } = this
+    if (account.version === source.version) return
+    account.version = source.version
+    const { name, parent } = account
+    account.setQuota(this.quotaOf(parent === undefined ? name : everyone), clock.now())
+    if (parent === undefined || parent.version === source.version) return
+    parent.version = source.version
+    parent.setQuota(source.ownQuota(parent.name) ?? {}, clock.now())
   }
 
   /** The effective quota: for each kind the principal's own limit, else that of `User:*`, else the setting. */
@@ -74,27 +100,68 @@ export class Accounts {
     return { ...this.defaults, ...this.source.quota(principal) }
   }
 
-  /** Removes accounts that have no connections and are not throttled. */
+  /** Removes accounts that have no connections and no recent load. */
   sweep(now: number): void {
-    for (const [name, account] of this.byName)
-      if (account.connections === 0 && !account.hasDebt(now)) this.byName.delete(name)
+    removeIdle(this.byName, now)
+    for (const [name, { total, subjects }] of this.minters) {
+      removeIdle(subjects, now)
+      if (subjects.size === 0 && total.isIdle(now)) this.minters.delete(name)
+    }
   }
 
-  /** The accounts of authenticated principals. */
-  all(): Iterable<Account> {
-    return this.byName.values()
+  /** The accounts of authenticated principals and subjects. */
+  *all(): Iterable<Account> {
+    yield* this.byName.values()
+    for (const { total, subjects } of this.minters.values()) yield* [total, ...subjects.values()]
   }
 
-  private accountOf({ name, mechanism }: Principal): Account {
+  private accountOf(principal: Principal): Account {
+    const { name, mechanism, subject } = principal
     // Without authentication, fairness is per connection.
     if (mechanism === 'none') return new Account(name)
-    let account = this.byName.get(name)
-    if (account === undefined) {
-      account = new Account(name)
-      this.byName.set(name, account)
-    }
-    return account
+    if (subject === undefined) return findOrAdd(this.byName, name)
+    const minter = this.minters.get(name) ?? { total: new Account(name), subjects: new Map() }
+    this.minters.set(name, minter)
+    return findOrAdd(minter.subjects, subjectAccountName(principal), minter.total)
   }
+
+  private checkSubjectCount(principal: Principal): void {
+    const subjects =
+      principal.subject === undefined ? undefined : this.minters.get(principal.name)?.subjects
+    if (subjects === undefined || subjects.size < subjectsPerMinterMax) return
+    if (subjects.has(subjectAccountName(principal))) return
+    throw new LogloomError(
+      'LIMIT_EXCEEDED',
+      `${principal.name} has reached the limit of ${subjects.size} active subjects (subjectsPerMinterMax)`,
+      { limit: subjectsPerMinterMax, actual: subjects.size + 1 },
+      { retriable: true, hint: 'retry, or spread the users over more brokers' },
+    )
+  }
+}
+
+function subjectAccountName({ name, subject }: Principal): string {
+  return `subject ${subject} of ${name}`
+}
+
+function findOrAdd(accounts: Map<string, Account>, name: string, parent?: Account): Account {
+  const account = accounts.get(name) ?? new Account(name, parent)
+  accounts.set(name, account)
+  return account
+}
+
+function removeIdle(accounts: Map<string, Account>, now: number): void {
+  for (const [name, account] of accounts) if (account.isIdle(now)) accounts.delete(name)
+}
+
+/** `quotaName` is the principal whose quota sets the limit. @throws QUOTA_EXCEEDED */
+function checkConnections({ name, quota, connections }: Account, quotaName: string): void {
+  const limit = quota.connections
+  if (limit === undefined || connections < limit) return
+  const shown = quotaName === everyone ? `'${everyone}'` : quotaName
+  throw quotaExceeded('connections', name, limit, connections + 1, {
+    retriable: true,
+    hint: `close a connection, or raise the quota: \`logloom quota set ${shown} --connections …\``,
+  })
 }
 
 /** The default quota from the settings, where 0 means unlimited. */
@@ -111,20 +178,13 @@ export function quotaExceeded(
   principal: string,
   limit: number,
   actual: number,
-  retriable = false,
+  options: { readonly retriable: boolean; readonly hint?: string } = { retriable: false },
 ): LogloomError {
   const unit = kind === 'inFlightBytes' ? 'in-flight byte' : kind.replace(/s$/, '')
   return new LogloomError(
     'QUOTA_EXCEEDED',
     `${principal} is limited to ${pluralize(limit, unit)} (quota ${kind}); this request would make it ${actual}`,
     { quota: kind, principal, limit, actual },
-    {
-      retriable,
-      ...(kind === 'connections'
-        ? {
-            hint: `close a connection, or raise the quota: \`logloom quota set ${principal} --connections …\``,
-          }
-        : {}),
-    },
+    options,
   )
 }

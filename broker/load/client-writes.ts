@@ -1,5 +1,7 @@
 // Admission control and load metering for the client writes of all protocols. Control commands, such as heartbeats,
 // lease renewals and offset commits, must not pass through here: shedding them would only add load.
+//
+// All subjects of a minter have one share, so that minting more of them does not displace other principals.
 
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Account } from './account.ts'
@@ -22,7 +24,11 @@ export function beginWrite(
   bytes: number,
   isForced = false,
 ): LogloomError | undefined {
-  const rejection = load.admission.admit(account, bytes + requestOverheadBytes, isForced)
+  const rejection = load.admission.admit(
+    account.parent ?? account,
+    bytes + requestOverheadBytes,
+    isForced,
+  )
   if (rejection === undefined) stats.meter.writeStarted()
   return rejection
 }
@@ -35,6 +41,6 @@ export function endWrite(
   latencyMs: number,
   hasFailed: boolean,
 ): void {
-  load.admission.release(account, bytes + requestOverheadBytes)
+  load.admission.release(account.parent ?? account, bytes + requestOverheadBytes)
   stats.meter.writeEnded(bytes, latencyMs, hasFailed)
 }

@@ -7,7 +7,7 @@
 // Subscriptions are long-lived, so later clients cannot wait for capacity: some must stay free. A principal that holds
 // as many subscriptions as are free gets no more. One principal therefore stops at half of the limit and two at a third
 // each, which always leaves capacity for those with fewer (Choudhury and Hahne's dynamic thresholds for switch
-// buffers).
+// buffers). The subjects of a minter count as one principal, and divide its share by the same rule.
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from './account.ts'
@@ -43,19 +43,28 @@ export class SubscriptionLimiter {
         `${count} subscriptions are open across all connections, and the limit is ${limit} ${setting}`,
         { limit, actual: count, retryAfterMs },
       )
-    if (account.subscriptions >= free)
+    const requireShare = ({ name, subscriptions }: Account, available: number): void => {
+      if (subscriptions < available) return
       throw new LogloomError(
         'THROTTLED',
-        `${account.name} has ${account.subscriptions} subscriptions open; a client may not hold more than ` +
-          `remain free, which is ${free} of ${limit} ${setting}`,
-        { limit: free, actual: account.subscriptions, retryAfterMs },
+        `${name} has ${subscriptions} subscriptions open; a client may not hold more than ` +
+          `remain free, which is ${available} of ${limit} ${setting}`,
+        { limit: available, actual: subscriptions, retryAfterMs },
       )
+    }
+    const { parent } = account
+    requireShare(parent ?? account, free)
+    if (parent !== undefined) {
+      requireShare(account, Math.ceil((free - parent.subscriptions) / 2))
+      parent.subscriptions++
+    }
     account.subscriptions++
     this.count++
   }
 
   remove(account: Account, count: number): void {
     account.subscriptions -= count
+    if (account.parent !== undefined) account.parent.subscriptions -= count
     this.count -= count
   }
 }

@@ -5,7 +5,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { type Group, isExpired } from '../state/groups/group.ts'
-import { isRemovable } from '../state/security/security-machine.ts'
+import { hasExpired, isRemovable } from '../state/security/security-machine.ts'
 import { dueOf } from '../state/share/share-group.ts'
 import { deadlineOf } from '../state/transactions/transaction.ts'
 import type { JobContext } from './job-context.ts'
@@ -24,6 +24,8 @@ const groupsPerSweepMax = 500
 const shareGroupsPerSweepMax = 100
 const nameCharactersPerSweepMax = 250_000
 const tokensPerSweepMax = 1000
+/** Their names can be long. */
+const revocationsPerCommandMax = 250
 const idsPerCommandMax = 1000
 
 /** Finds members whose session has timed out, revoked partitions that were not released in time, and unused groups. */
@@ -60,7 +62,7 @@ export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<
   return due.length
 }
 
-/** Removes API keys some time after they expire, so that short-lived keys do not accumulate. */
+/** Removes API keys some time after they expire, so that short-lived keys do not accumulate, and old revocations. */
 export async function sweepTokensOnce(context: JobContext): Promise<number> {
   const { machine, now, isJobLeader, propose } = context
   if (!isJobLeader()) return 0
@@ -71,7 +73,14 @@ export async function sweepTokensOnce(context: JobContext): Promise<number> {
     if (ids.length >= tokensPerSweepMax) break
   }
   if (ids.length > 0) await propose({ type: 'sweepTokens', ids })
-  return ids.length
+  const expired: (readonly [string, string])[] = []
+  for (const revocation of machine.security.registry.revocations.all())
+    if (hasExpired(revocation, time)) expired.push([revocation.minter, revocation.subject])
+  for (let at = 0; at < expired.length; at += revocationsPerCommandMax) {
+    const revocations = expired.slice(at, at + revocationsPerCommandMax)
+    await propose({ type: 'sweepTokens', ids: [], revocations })
+  }
+  return ids.length + expired.length
 }
 
 /** Removes producers that have been idle for `idleMs` (Kafka's producer.id.expiration.ms). */

@@ -16,7 +16,7 @@ import { FailureLog } from './failure-log.ts'
 import type { Grant } from './grant.ts'
 import type { JwtChecker, JwtSettings } from './jwt.ts'
 import { anonymous, type Mechanism, type Principal } from './principal.ts'
-import { isWithin } from './scope.ts'
+import { inheritKeys, isWithin } from './scope.ts'
 import type { ScopedTokens } from './scoped-tokens.ts'
 import {
   fakeVerifier,
@@ -28,6 +28,7 @@ import {
 } from './scram.ts'
 import type { ScramCredential, ScramMechanism, ScramVerifier } from './scram-credential.ts'
 import { kindOf, type TokenKind, tokenCharactersMax } from './secrets.ts'
+import { isSubjectRevoked, type Revocations } from './subject.ts'
 
 export interface AuthenticatorOptions {
   readonly settings: JwtSettings & {
@@ -36,7 +37,7 @@ export interface AuthenticatorOptions {
   }
   readonly adminToken: AdminToken | undefined
   readonly scopedTokens: ScopedTokens
-  readonly keys: KnownKeys & ScramUsers
+  readonly keys: KnownKeys & ScramUsers & Revocations
   /** Catches up with the log, so that keys created on other brokers are known. */
   readonly catchUp: () => Promise<void>
   readonly logger: BrokerLogger
@@ -182,6 +183,7 @@ export class Authenticator {
       return this.options.keys.scramCredential(name, scram.mechanism)?.createdAt === scram.createdAt
     const now = this.clock.wall()
     if (expiresAt !== undefined && expiresAt <= now) return false
+    if (isSubjectRevoked(this.options.keys, principal)) return false
     if (tokenId === undefined) return true
     if (principal.superUser) return tokenId === this.options.adminToken?.id
     const key = this.options.keys.apiKey(tokenId)
@@ -193,13 +195,13 @@ export class Authenticator {
   }
 
   /**
-   * Mints a token for `issuer`, limited to `scope`. It is valid for `requestedTtlMs` (default: 15 minutes or the
-   * configured limit, whichever is lower) but never outlives the issuer's credential.
-   * @throws INVALID_REQUEST, LIMIT_EXCEEDED; AUTHORIZATION_FAILED if `scope` is wider than the issuer's
+   * Mints a token for `issuer` and its subject, limited to `requestedScope`. It is valid for `requestedTtlMs` (default:
+   * 15 minutes or the configured limit, whichever is lower) but never outlives the issuer's credential.
+   * @throws INVALID_REQUEST, LIMIT_EXCEEDED; AUTHORIZATION_FAILED if the scope is wider than the issuer's
    */
   mint(
     issuer: Principal,
-    scope: readonly Grant[],
+    requestedScope: readonly Grant[],
     requestedTtlMs?: number,
   ): { readonly token: string; readonly expiresAt: number } {
     if (!this.required)
@@ -224,6 +226,7 @@ export class Authenticator {
         `mintToken: ttlMs=${ttlMs} must be between 1 and ${limit} (mintedTokenLifetimeMaxMs)`,
         { limit, actual: ttlMs },
       )
+    const scope = inheritKeys(requestedScope, issuer.scope ?? [])
     if (issuer.scope !== undefined && !isWithin(scope, issuer.scope))
       throw new LogloomError(
         'AUTHORIZATION_FAILED',
@@ -269,6 +272,7 @@ export class Authenticator {
     return this.withFreshKeys(() => {
       const found = scopedTokens.check(token, this.clock.wall())
       if (typeof found === 'string' || this.isCurrent(found)) return found
+      if (isSubjectRevoked(this.options.keys, found)) return revokedReason(found)
       if (found.superUser) return 'the scoped token was minted with a different admin token'
       return `the API key ${found.tokenId} that minted the scoped token was revoked or has expired`
     })
@@ -312,7 +316,9 @@ export class Authenticator {
           reason => this.warnAboutKeys(reason),
         ),
     )
-    return (await this.jwt).check(token)
+    const found = await (await this.jwt).check(token)
+    const isRevoked = typeof found === 'object' && isSubjectRevoked(this.options.keys, found)
+    return isRevoked ? revokedReason(found) : found
   }
 
   private count(kind: Mechanism | 'missing'): void {
@@ -327,6 +333,10 @@ export class Authenticator {
     const from = jwtJwksUrl === '' ? jwtJwksFile : jwtJwksUrl
     this.options.logger.warn({ from, error }, 'cannot load the JWT signing keys')
   }
+}
+
+function revokedReason({ name, subject }: Principal): string {
+  return `the token predates the revocation of ${subject === undefined ? '' : `subject ${subject} of `}${name}`
 }
 
 function scramPrincipal({ principal, mechanism, createdAt }: ScramCredential): Principal {

@@ -186,6 +186,12 @@ export class Access {
     return this.authorizer.allowsUnscoped(this.principal, permission, this.address)
   }
 
+  /** Whether the token could write the topic if it had only this grant. */
+  mayWriteWith(grant: Grant, topic: string): boolean {
+    const permission: Permission = { resource: 'topic', name: topic, operation: 'write' }
+    return this.authorizer.allows({ ...this.principal, scope: [grant] }, permission, this.address)
+  }
+
   /** See {@link Authorizer.governs}. */
   isGoverned(transactionalId: string): boolean {
     return this.authorizer.governs(transactionalId)

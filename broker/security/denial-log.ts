@@ -44,8 +44,9 @@ export class DenialLog {
       this.window = new Map()
       this.after(windowMs, () => this.flush())
     }
-    const { principal, mechanism, tokenId, op, operation, resource, name } = denial
-    const key = JSON.stringify([principal, mechanism, tokenId, op, operation, resource, name])
+    const { principal, mechanism, tokenId, tokenSubject, op, operation, resource, name } = denial
+    const caller = [principal, mechanism, tokenId, tokenSubject]
+    const key = JSON.stringify([...caller, op, operation, resource, name])
     const known = this.window.get(key)
     if (known !== undefined) {
       known.again++

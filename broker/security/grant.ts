@@ -58,6 +58,8 @@ export interface Grant {
   readonly pattern: PatternType
   readonly name: string
   readonly operations: readonly GrantOperation[]
+  /** Limits `write` to records with this key (record-key.ts). */
+  readonly key?: string
 }
 
 /** Splits the name of a `row` grant. A key may contain slashes, but a table's name cannot. */
@@ -84,7 +86,7 @@ export function implies(granted: AclOperation, requested: AclOperation): boolean
   return granted === requested || impliedBy[requested]?.includes(granted) === true
 }
 
-/** True if any of the grants includes the permission. */
+/** True if any of the grants includes the permission. One with a key does not allow `write` as such. */
 export function allows(
   grants: readonly Grant[],
   { resource, name, operation }: Permission,
@@ -92,6 +94,7 @@ export function allows(
   return grants.some(
     grant =>
       grant.resource === resource &&
+      (grant.key === undefined || operation !== 'write') &&
       covers(grant.pattern, grant.name, name) &&
       grant.operations.some(granted => implies(granted, includedIn[operation] ?? operation)),
   )

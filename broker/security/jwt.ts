@@ -88,6 +88,7 @@ export class JwtChecker {
       mechanism: 'jwt',
       superUser: false,
       issuer: jwtIssuer,
+      ...(payload.iat === undefined ? {} : { issuedAt: payload.iat * 1000 }),
       expiresAt: Number(payload.exp) * 1000 + jwtClockToleranceMs,
       ...(jwtScopeClaim === '' ? {} : { scope: scopeOf(payload[jwtScopeClaim]) }),
     }

@@ -30,6 +30,10 @@ export interface Principal {
   readonly expiresAt?: number
   /** Restricts a scoped token to a subset of its principal's permissions. */
   readonly scope?: readonly Grant[]
+  /** The end user that a scoped token was minted for. */
+  readonly subject?: string
+  /** Orders the token relative to the revocations of its subject, see subject.ts. */
+  readonly issuedAt?: number
 }
 
 /** The principal of all clients while authentication is off. */
@@ -45,13 +49,24 @@ export interface Identity {
   readonly mechanism: Mechanism
   readonly tokenId?: string
   readonly issuer?: string
+  /** Not `subject`, which holds the arguments in an audit line. */
+  readonly tokenSubject?: string
 }
 
-export function identityOf({ name, mechanism, tokenId, issuer }: Principal): Identity {
+export function identityOf({ name, mechanism, tokenId, issuer, subject }: Principal): Identity {
   return {
     principal: name,
     mechanism,
     ...(tokenId === undefined ? {} : { tokenId }),
     ...(issuer === undefined ? {} : { issuer }),
+    ...(subject === undefined ? {} : { tokenSubject: subject }),
   }
+}
+
+/** The fields that name a client in `listConnections`. */
+export function describePrincipal({ name, subject }: Principal = anonymous): {
+  readonly principal: string
+  readonly subject?: string
+} {
+  return subject === undefined ? { principal: name } : { principal: name, subject }
 }

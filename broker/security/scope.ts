@@ -26,6 +26,9 @@ export const scopeGrantsMax = 32
 const nameCharactersMax = 249
 /** As in an ACL. A longer group name needs a prefix, so that the token stays small. */
 const groupCharactersMax = 1000
+const grantKeyBytesMax = 1024
+/** Malformed text is decoded as U+FFFD, so different keys would get the same grant. */
+const malformedText = /[\p{Surrogate}\uFFFD]/u
 
 /** Parses the scope of a request. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
 export function readScope(frame: Frame): readonly Grant[] {
@@ -43,8 +46,10 @@ export function readScope(frame: Frame): readonly Grant[] {
       operations: [
         ...new Set(array(grant, 'operations').map(op => oneOf(aclOperations, op, 'operations'))),
       ],
+      // Null is rejected, because a missing user id must not result in a wider token.
+      ...('key' in grant ? { key: str(grant, 'key') } : {}),
     }
-    const problem = problemOf(parsed)
+    const problem = problemOf(parsed) ?? keyProblem(parsed)
     if (problem !== undefined) throw invalid(problem)
     return parsed
   })
@@ -76,12 +81,22 @@ export function isWithin(inner: readonly Grant[], outer: readonly Grant[]): bool
           wider =>
             wider.resource === grant.resource &&
             containsPattern(wider, grant) &&
+            (operation !== 'write' || wider.key === undefined || wider.key === grant.key) &&
             wider.operations.some(granted => implies(granted, operation)),
         ) ||
         (grant.resource === 'row' &&
           allows(outer, { resource: 'topic', name: splitRowName(grant.name).table, operation })),
     ),
   )
+}
+
+/** Gives a grant without a key that of `outer`, if it would be wider than `outer` otherwise. */
+export function inheritKeys(inner: readonly Grant[], outer: readonly Grant[]): readonly Grant[] {
+  const keys = outer.flatMap(({ key }) => key ?? [])
+  return inner.map(grant => {
+    if (grant.key !== undefined || isWithin([grant], outer)) return grant
+    return keys.map(key => ({ ...grant, key })).find(keyed => isWithin([keyed], outer)) ?? grant
+  })
 }
 
 function containsPattern(outer: Grant, inner: Grant): boolean {
@@ -101,13 +116,23 @@ function problemOf({ resource, pattern, name, operations }: Grant): string | und
   const { table, key } = splitRowName(name)
   if (!isTopicName(table) || (key === '' && pattern === 'literal'))
     return 'a row grant must name one table, and a key or a key prefix: TABLE/KEY'
-  // Malformed text is decoded as U+FFFD, so different keys would get the same grant.
-  if (/[\p{Surrogate}\uFFFD]/u.test(key)) return 'the key of a row grant must be valid UTF-8'
+  if (malformedText.test(key)) return 'the key of a row grant must be valid UTF-8'
   if (Buffer.byteLength(key) > tableLimits.rowKeyBytesMax)
     return `the key of a row grant has more than ${tableLimits.rowKeyBytesMax} bytes (rowKeyBytesMax)`
   return operations.every(operation => operation === 'read' || operation === 'write')
     ? undefined
     : 'the operations of a row grant are read and write'
+}
+
+function keyProblem({ resource, operations, key }: Grant): string | undefined {
+  if (key === undefined) return undefined
+  if (['group', 'cluster', 'row'].includes(resource)) return `a ${resource} grant cannot have a key`
+  if (!operations.includes('write')) return 'a key limits only write: add write, or remove the key'
+  if (malformedText.test(key)) return 'the key of a grant must be valid UTF-8'
+  const bytes = Buffer.byteLength(key)
+  return bytes >= 1 && bytes <= grantKeyBytesMax
+    ? undefined
+    : `the key of a grant has ${bytes} bytes: use 1 to ${grantKeyBytesMax} (grantKeyBytesMax)`
 }
 
 function checkCount(count: number): void {

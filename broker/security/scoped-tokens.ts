@@ -3,6 +3,9 @@
 // A token names its principal and the API key that minted it, so revoking the key invalidates the token. It never
 // outlives that credential or has more permissions. The signing key is never written to the log: brokers in a cluster
 // derive it from the cluster secret (HKDF, RFC 5869), and a standalone broker keeps it in its data directory.
+//
+// Brokers below feature level 23 would ignore a subject or a record key. Tokens with either have version 2, which those
+// brokers reject: `llt_<claims>.<mac>.2`, whose MAC also covers the suffix.
 
 import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -12,6 +15,7 @@ import type { Principal } from './principal.ts'
 import { secretFile } from './secret-file.ts'
 
 const prefix = 'llt_'
+const version2Suffix = '.2'
 const keyBytes = 32
 const keyPattern = /^[A-Za-z0-9_-]{43}$/
 
@@ -26,8 +30,17 @@ interface Claims {
   /** Expiry as Unix time in ms. */
   readonly e: number
   readonly g: readonly Grant[]
+  /** Subject. */
+  readonly u?: string
+  /** See `Principal.issuedAt`. */
+  readonly i?: number
   /** A nonce that makes each token unique. */
   readonly n: string
+}
+
+/** Whether a token needs version 2. */
+export function needsVersion2(subject: string | undefined, scope: readonly Grant[]): boolean {
+  return subject !== undefined || scope.some(({ key }) => key !== undefined)
 }
 
 export class ScopedTokens {
@@ -59,18 +72,23 @@ export class ScopedTokens {
       ...(issuer.superUser ? { s: true } : {}),
       e: expiresAt,
       g: scope,
+      ...(issuer.subject === undefined ? {} : { u: issuer.subject }),
+      ...(issuer.issuedAt === undefined ? {} : { i: issuer.issuedAt }),
       n: randomBytes(6).toString('base64url'),
     }
     const text = Buffer.from(JSON.stringify(claims)).toString('base64url')
-    return `${prefix}${text}.${macOf(this.key, text).toString('base64url')}`
+    const suffix = needsVersion2(issuer.subject, scope) ? version2Suffix : ''
+    return `${prefix}${text}.${macOf(this.key, text + suffix).toString('base64url')}${suffix}`
   }
 
   /** Returns the token's principal, or the failure reason, which is for the broker's log only. */
   check(token: string, now: number): Principal | string {
-    const [text = '', mac = '', ...rest] = token.slice(prefix.length).split('.')
+    const suffix = token.endsWith(version2Suffix) ? version2Suffix : ''
+    const signed = token.slice(prefix.length, token.length - suffix.length)
+    const [text = '', mac = '', ...rest] = signed.split('.')
     const presented = Buffer.from(mac, 'base64url')
     const isValid = this.accepted
-      .map(key => macOf(key, text))
+      .map(key => macOf(key, text + suffix))
       .some(
         expected => presented.length === expected.length && timingSafeEqual(presented, expected),
       )
@@ -86,6 +104,8 @@ export class ScopedTokens {
       ...(claims.k === undefined ? {} : { tokenId: claims.k }),
       expiresAt: claims.e,
       scope: claims.g,
+      ...(claims.u === undefined ? {} : { subject: claims.u }),
+      ...(claims.i === undefined ? {} : { issuedAt: claims.i }),
     }
   }
 }

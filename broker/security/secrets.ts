@@ -2,7 +2,7 @@
 //
 //   lla_<secret>          one broker's admin token                (admin-token.ts)
 //   llk_<id>_<secret>     an API key, stored in the log as a hash (api-keys.ts)
-//   llt_<claims>.<mac>    a short-lived scoped token              (scoped-tokens.ts)
+//   llt_<claims>.<mac>…   a short-lived scoped token              (scoped-tokens.ts)
 //   a.b.c                 anything else: a JSON Web Token         (jwt.ts)
 //
 // A secret is 32 random bytes and cannot be brute-forced, so one round of SHA-256 suffices. All comparisons take

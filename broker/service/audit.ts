@@ -47,6 +47,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['removeNode', fields('node', 'force')],
   ['createToken', fields('tokenId', 'principal', 'description', 'expiresAt', 'ttlMs')],
   ['revokeToken', fields('tokenId')],
+  ['revokeSubject', fields('subject', 'minter', 'jwtLifetimeMs')],
   ['createAcls', fields('bindings')],
   ['deleteAcls', fields('filter', 'dryRun')],
   ['setQuota', fields('principal', 'quota')],

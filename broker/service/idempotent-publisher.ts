@@ -16,6 +16,7 @@ import { createHash } from 'node:crypto'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { readPage } from '../engine/read/read-range.ts'
+import { userKey } from '../security/subject.ts'
 import { integrityLevel } from '../state/feature-level.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'
@@ -73,8 +74,8 @@ export class IdempotentPublisher {
   }
 
   /**
-   * Like `publish`, but at most once per principal and key. `replayed` means that the write had already taken effect;
-   * the response then has no offsets if that was on another broker or before a restart.
+   * Like `publish`, but at most once per principal, subject and key. `replayed` means that the write had already taken
+   * effect; the response then has no offsets if that was on another broker or before a restart.
    * @throws IDEMPOTENCY_KEY_REUSED if the key was used with a different body or topic
    */
   async publish(
@@ -88,7 +89,7 @@ export class IdempotentPublisher {
         'INVALID_REQUEST',
         `an Idempotency-Key must have 1 to ${keyCharactersMax} characters, got ${key.length}`,
       )
-    const id = hash(`${caller.principal.name}\n${key}`)
+    const id = hash(`${userKey(caller.principal)}\n${key}`)
     const partition = Number.parseInt(id.slice(0, 2), 16) % keyPartitions
     const markers = this.partitions[partition] as MarkerPartition
     const work = markers.lastWrite.then(() =>

@@ -44,6 +44,7 @@ import {
   mayCommit,
   mayFetch,
   mayJoin,
+  mayProduce,
   mayPublish,
   mayReset,
   mayShareConsume,
@@ -54,6 +55,7 @@ import { produce } from './produce.ts'
 import { publish } from './publish.ts'
 import type { Requests } from './requests.ts'
 import type { HandlerResponse } from './responses.ts'
+import { revokeSubject } from './revoke-subject.ts'
 import { searchRecords } from './search/search-records.ts'
 import {
   createAcls,
@@ -151,7 +153,7 @@ const clusterAdmin = <R, T>(
 
 export const operations: Operations = {
   // Both auto-create topics only with the create permission (topic-directory.ts).
-  produce: { api: 'produce', rule: topic('write'), handle: produce },
+  produce: { api: 'produce', rule: mayProduce, handle: produce },
   publish: {
     api: 'produce',
     rule: mayPublish,
@@ -219,6 +221,8 @@ export const operations: Operations = {
   createToken: clusterAdmin('alter', createToken),
   listTokens: clusterAdmin('describe', listTokens),
   revokeToken: clusterAdmin('alter', revokeToken),
+  // The handler checks that the caller is the minter or an administrator.
+  revokeSubject: admin(anyPrincipal, revokeSubject),
   createAcls: clusterAdmin('alter', createAcls),
   deleteAcls: clusterAdmin('alter', deleteAcls),
   listAcls: clusterAdmin('describe', listAcls),

@@ -8,6 +8,7 @@ import { sourceTopicName } from '../../wire/topic-name.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { AclOperation } from '../security/grant.ts'
 import { literalPrefix } from '../security/literal-prefix.ts'
+import { type AllowedKeys, requireWrite } from '../security/record-key.ts'
 import type {
   AcknowledgeRequest,
   AlterTopicRequest,
@@ -86,10 +87,20 @@ export const mayReset: Rule<ResetOffsetsRequest> = (access, { group: name, topic
     access.require('topic', typeof each === 'string' ? each : each.topic, 'read')
 }
 
+/** The handler checks the keys in the batch. */
+export const mayProduce: Rule<HasTopic> = (access, request) =>
+  void requireWrite(access, request.topic)
+
+/** The handler checks the keys in `batches`. */
 export const mayPublish: Rule<PublishRequest> = (access, request) => {
   const { records = [], batches = [], expect = [], commit, ack } = request
-  eachTopic(access, records, 'write')
-  eachTopic(access, batches, 'write')
+  const allowed = new Map<string, AllowedKeys | undefined>()
+  const keysFor = (name: string): AllowedKeys | undefined => {
+    if (!allowed.has(name)) allowed.set(name, requireWrite(access, name))
+    return allowed.get(name)
+  }
+  for (const record of records) keysFor(record.topic)?.require(record.key)
+  for (const batch of batches) keysFor(batch.topic)
   // The outcome reveals where the partition ends.
   eachTopic(access, expect, 'describe')
   if (commit !== undefined) mayCommit(access, commit)

@@ -4,6 +4,7 @@ import { type BatchHeader, findKeyless } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
+import { type AllowedKeys, requireWrite } from '../security/record-key.ts'
 import type { Command } from '../state/commands.ts'
 import { cleanupPolicy } from '../state/topics/topic-policy.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -11,7 +12,12 @@ import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
-import { checkBatchFor, checkDecodable, checkTimestamps } from './record-limits.ts'
+import {
+  checkAllowedKeys,
+  checkBatchFor,
+  checkDecodable,
+  checkTimestamps,
+} from './record-limits.ts'
 import type { ProduceRequest } from './requests.ts'
 import { hooksOf, needsDecoding, prepareBatch } from './topic-hooks.ts'
 
@@ -25,13 +31,14 @@ export function produce(
   caller: Caller,
   call: Call,
 ): Promise<ServiceResponse<'produce'>> {
+  const keys = requireWrite(caller.access, request.topic)
   const topic = context.topics.find(
     request.topic,
     request.autoCreate === false ? undefined : caller,
   )
   return topic instanceof Promise
-    ? topic.then(found => produceTo(context, request, caller, call, found))
-    : produceTo(context, request, caller, call, topic)
+    ? topic.then(found => produceTo(context, request, caller, call, found, keys))
+    : produceTo(context, request, caller, call, topic, keys)
 }
 
 async function produceTo(
@@ -40,6 +47,7 @@ async function produceTo(
   caller: Caller,
   call: Call,
   topic: TopicState,
+  keys: AllowedKeys | undefined,
 ): Promise<ServiceResponse<'produce'>> {
   if (topic.partitions[partition] === undefined)
     await context.topics.findPartition(topic, partition)
@@ -48,6 +56,7 @@ async function produceTo(
   const slot =
     producerId === 0 ? undefined : caller.enterLane(`${producerId}/${topic.id}/${partition}`)
   try {
+    if (keys !== undefined) await checkAllowedKeys(keys, batch)
     const hooks = hooksOf(context, topic)
     const keyCheck = hooks === undefined ? checkKeys(topic, header, batch) : undefined
     if (keyCheck !== undefined) await keyCheck

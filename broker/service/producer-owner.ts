@@ -2,8 +2,8 @@
 // could fence that producer and see the outcomes of its requests.
 //
 // Ids are sequential and easy to guess, so to other principals an id looks as if it had never been issued. Scoped
-// tokens, which browser apps use, count as an owner separate from their principal. An id's owner never changes, so it
-// can be cached.
+// tokens, which browser apps use, count as an owner separate from their principal, and so does each subject. An id's
+// owner never changes, so it can be cached.
 //
 // Once an ACL allows some principal to write a transactional id, the id works as in Kafka: its owner is `User:*`, and
 // all principals that are allowed share it. A producer that was initialized earlier continues until it is replaced.
@@ -12,14 +12,25 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
 import { everyone } from '../security/acl.ts'
 import type { Principal } from '../security/principal.ts'
+import { hashOf } from '../security/secrets.ts'
 import type { Producer } from '../state/producers/producers.ts'
+import { subjectOwner } from '../state/producers/subject-owner.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 
+/** Saves a hash for each batch. */
+const subjectOwners = new WeakMap<Principal, string>()
+
 /** The owner name stored in the state; no principal name can start with `Page:`. Undefined if authentication is off. */
-export function ownerName({ mechanism, name }: Principal): string | undefined {
-  if (mechanism === 'none') return undefined
-  return mechanism === 'scoped-token' ? name.replace(/^User:/, 'Page:') : name
+export function ownerName(principal: Principal): string | undefined {
+  const { mechanism, name, subject } = principal
+  if (mechanism !== 'scoped-token') return mechanism === 'none' ? undefined : name
+  const page = name.replace(/^User:/, 'Page:')
+  if (subject === undefined) return page
+  const owner =
+    subjectOwners.get(principal) ?? subjectOwner(page, hashOf(subject).toString('base64url'))
+  subjectOwners.set(principal, owner)
+  return owner
 }
 
 /**

@@ -9,6 +9,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
+import { requireWrite } from '../security/record-key.ts'
 import type {
   ApplicationCommand,
   Conditions,
@@ -30,6 +31,7 @@ import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
 import {
   batchTooLarge,
+  checkAllowedKeys,
   checkBatchFor,
   checkDecodable,
   checkTimestamps,
@@ -135,7 +137,7 @@ async function publishInSlot(
   const isRecords = batches === undefined
   let prepared = await (isRecords
     ? prepareRecords(context, request, caller)
-    : prepareBatches(context, batches))
+    : prepareBatches(context, batches, caller))
   const expect = await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
   const acknowledged = ack === undefined ? undefined : await shareAckOf(context, ack)
@@ -287,6 +289,7 @@ async function prepareRecords(
 async function prepareBatches(
   context: GatewayContext,
   requested: readonly ProduceRequest[],
+  { access }: Caller,
 ): Promise<PreparedPublish> {
   const batches: PartitionBatch[] = []
   // Keep all distinct counts of a topic, so that the state machine rejects the stale ones.
@@ -302,6 +305,9 @@ async function prepareBatches(
         checkPartitions(context, partitionCount),
       ])
     const header = checkBatchFor(context, topic, batch)
+    // The connection may have another token by now, which must allow the write by itself.
+    const keys = requireWrite(access, name)
+    if (keys !== undefined) await checkAllowedKeys(keys, batch)
     if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
     if (needsDecoding(context, topic)) await checkDecodable(batch)
     await checkTimestamps(topic, header, batch, context.broker.clock)

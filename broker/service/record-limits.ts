@@ -1,8 +1,11 @@
-// A topic's limits on batch size and record timestamps, for all protocols.
+// The limits on batch size, record timestamps and record keys, for all protocols.
 
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type BatchHeader, checkBatch, walkBatch } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { wireLimits } from '../../wire/limits.ts'
+import { walkStored } from '../batches/stored-batch.ts'
+import type { AllowedKeys } from '../security/record-key.ts'
 import { kafka4Level } from '../state/feature-level.ts'
 import { limitOf } from '../state/topics/topic-policy.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -129,6 +132,21 @@ export function checkTimestamps(
 /** @throws BATCH_CORRUPT */
 export function checkDecodable(batch: Uint8Array): Promise<void> {
   return walkBatch(batch, { from: 0, recordBytesMax: 0, visit: () => true })
+}
+
+/**
+ * Checks the key of each record in a batch of either format. Like all decompression, it is limited to
+ * `batchRawBytesMax`, and waits for its memory. @throws AUTHORIZATION_FAILED, BATCH_CORRUPT, UNSUPPORTED_CODEC
+ */
+export function checkAllowedKeys(keys: AllowedKeys, batch: Uint8Array): Promise<void> {
+  return walkStored(batch, {
+    from: 0,
+    recordBytesMax: wireLimits.batchRawBytesMax,
+    visit: ({ key }) => {
+      keys.require(key)
+      return true
+    },
+  })
 }
 
 /** @throws INVALID_RECORD */

@@ -61,7 +61,7 @@ export class RequestPipeline<C extends Caller> {
     const { accounts, budget } = context.load
     const heldBytes = bytes + requestOverheadBytes
     accounts.refresh(account)
-    account.inFlightBytes += bytes
+    account.acquire(bytes)
     budget.add('requests', heldBytes)
     const { clock } = context.broker
     const start = clock.now()

@@ -312,6 +312,11 @@ export interface Requests {
   readonly createToken: CreateTokenRequest
   readonly listTokens: { readonly after?: string | undefined; readonly limit?: number | undefined }
   readonly revokeToken: Idempotent & { readonly tokenId: string }
+  readonly revokeSubject: {
+    readonly subject: string
+    readonly minter?: string | undefined
+    readonly jwtLifetimeMs?: number | undefined
+  }
   readonly createAcls: Idempotent & { readonly bindings: readonly AclBinding[] }
   readonly deleteAcls: Idempotent & {
     readonly filter: AclFilter

@@ -468,6 +468,7 @@ function securityEntryName(entry: RestoredSecurityEntry): string {
   if (entry.kind === 'key') return entry.key.id
   if (entry.kind === 'acl') return bindingKey(entry.binding)
   if (entry.kind === 'quota') return entry.principal
+  if (entry.kind === 'revocation') return `${entry.revocation.minter}\0${entry.revocation.subject}`
   if (entry.kind === 'clientQuota') return entityKey(entry.entity)
   return credentialKey(entry.credential.principal, entry.credential.mechanism)
 }

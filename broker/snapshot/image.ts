@@ -197,7 +197,10 @@ function* securityEntriesOf({
   quotas,
   clientQuotas,
   credentials,
+  revocations,
 }: SecurityCopy): Generator<RestoredSecurityEntry> {
+  // First, so that a restore never accepts a revoked token, not even briefly.
+  for (const revocation of revocations) yield { kind: 'revocation', revocation }
   for (const key of keys) yield { kind: 'key', key }
   for (const binding of bindings) yield { kind: 'acl', binding }
   for (const [principal, quota] of quotas) yield { kind: 'quota', principal, quota }

@@ -20,8 +20,10 @@ import { checkPrincipal, principalLengthMax } from '../security/principal-name.t
 import { type Quota, quotaKinds } from '../security/quota.ts'
 import { isScramVerifier, verifierProblem } from '../security/scram.ts'
 import { type ScramCredential, scramMechanisms } from '../security/scram-credential.ts'
+import { checkSubject, jwtMinter, type Revocation } from '../security/subject.ts'
 import { memberIdLengthMax, offsetMetadataLengthMax } from '../state/group-limits.ts'
 import { type Assignor, assignors } from '../state/groups/group.ts'
+import { subjectOwnerOverhead } from '../state/producers/subject-owner.ts'
 import type {
   RestoredGroup,
   RestoredGroupConfig,
@@ -58,7 +60,7 @@ export interface TopicRow {
   readonly compactedEnds?: readonly number[]
 }
 
-const ownedIdLengthMax = principalLengthMax + 1 + memberIdLengthMax
+const ownedIdLengthMax = subjectOwnerOverhead + principalLengthMax + 1 + memberIdLengthMax
 
 /** An invalid page. The caller adds its source to the message. */
 export class RowsError extends Error {
@@ -130,6 +132,7 @@ export function securityRow(entry: RestoredSecurityEntry): unknown {
     return { k: entry.binding.host === undefined ? 'acl' : 'hostAcl', ...entry.binding }
   if (entry.kind === 'clientQuota') return { k: 'clientQuota', e: entry.entity, q: entry.quota }
   if (entry.kind === 'scram') return { k: 'scram', ...entry.credential }
+  if (entry.kind === 'revocation') return { k: 'revocation', ...entry.revocation }
   if (entry.kind === 'quota') return { k: 'quota', p: entry.principal, q: { ...entry.quota } }
   const { id, principal, hash, scram, description, createdAt, expiresAt } = entry.key
   const row = { k: 'key', i: id, p: principal, h: hash, d: description, c: createdAt, x: expiresAt }
@@ -323,6 +326,7 @@ function securityEntryOf(value: unknown): RestoredSecurityEntry {
     return { kind: 'acl', binding: { ...readAnyBinding(row), ...mark } }
   }
   if (k === 'scram') return { kind: 'scram', credential: credentialOf(row) }
+  if (k === 'revocation') return { kind: 'revocation', revocation: revocationOf(row) }
   if (k === 'clientQuota') {
     const entity = readEntity(mapOf(row['e']))
     return { kind: 'clientQuota', entity, quota: readClientQuota(entity, mapOf(q)) }
@@ -342,6 +346,17 @@ function securityEntryOf(value: unknown): RestoredSecurityEntry {
   const createdAt = uint(c, 'a time')
   const key = { id, principal, hash: h, ...scram, description, createdAt, ...expires }
   return { kind: 'key', key }
+}
+
+function revocationOf(row: Frame): Revocation {
+  const minter = text(row['minter'], 'a minter', 1000)
+  const { expiresAt } = row
+  return {
+    minter: minter === jwtMinter ? minter : checkPrincipal(minter),
+    subject: checkSubject(text(row['subject'], 'a subject', 1000)),
+    time: uint(row['time'], 'a time'),
+    ...(expiresAt === undefined ? {} : { expiresAt: uint(expiresAt, 'a time') }),
+  }
 }
 
 function credentialOf(row: Frame): ScramCredential {

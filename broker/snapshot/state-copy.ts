@@ -7,6 +7,7 @@ import type { ApiKey } from '../security/api-key.ts'
 import type { ClientQuotaEntry } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
 import type { ScramCredential } from '../security/scram-credential.ts'
+import type { Revocation } from '../security/subject.ts'
 import type { ApplicationSnapshot } from '../state/application.ts'
 import type { Assignor, CommittedOffset } from '../state/groups/group.ts'
 import type { RestoredGroupConfig, RestoredProducer } from '../state/restore/commands.ts'
@@ -65,6 +66,7 @@ export interface SecurityCopy {
   readonly quotas: readonly (readonly [principal: string, quota: Quota])[]
   readonly clientQuotas: readonly ClientQuotaEntry[]
   readonly credentials: readonly ScramCredential[]
+  readonly revocations: readonly Revocation[]
 }
 
 export interface StateCopy {
@@ -88,7 +90,7 @@ export interface StateCopy {
   readonly applications: ReadonlyMap<string, ApplicationSnapshot>
 }
 
-/** With `security`, the copy includes API key hashes, SCRAM users, ACLs and quotas. */
+/** With `security`, the copy includes API key hashes, SCRAM users, revocations, ACLs and quotas. */
 export function* copyState(machine: StateMachine, security: boolean): Steps<StateCopy> {
   const { applied: position, logTime: time } = machine
   // Each partition ends where a read as of the position would. Such a read treats open transactions as aborted.
@@ -115,6 +117,7 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
         quotas: [...registry.quotas()],
         clientQuotas: [...registry.clientQuotas()],
         credentials: [...registry.scramCredentials()],
+        revocations: [...registry.revocations.all()],
       }
     : undefined
   const { nextProducerId } = machine.producers

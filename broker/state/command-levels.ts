@@ -21,6 +21,7 @@ import {
   securityLevel,
   sharesLevel,
   snapshotsLevel,
+  subjectsLevel,
   tooOld,
 } from './feature-level.ts'
 import type { RestoredSecurityEntry, RestoredShareGroup } from './restore/commands.ts'
@@ -105,7 +106,8 @@ const levels: LevelTable = {
 
   createToken: c => max(securityLevel, ifSet(c.scram, kafkaLevel)),
   revokeToken: () => securityLevel,
-  sweepTokens: () => securityLevel,
+  revokeSubject: () => subjectsLevel,
+  sweepTokens: c => max(securityLevel, ifSet(c.revocations, subjectsLevel)),
   createAcls: c => (c.bindings.every(isLegacyBinding) ? securityLevel : kafka4Level),
   deleteAcls: ({ filter }) =>
     max(securityLevel, ifSet(filter.host, kafka4Level), ifSet(filter.separate, kafka4Level)),
@@ -247,6 +249,7 @@ function restoredShareLevel(share: RestoredShareGroup): number {
 
 function restoredSecurityLevel(entry: RestoredSecurityEntry): number {
   if (entry.kind === 'key') return ifSet(entry.key.scram, kafkaLevel)
+  if (entry.kind === 'revocation') return subjectsLevel
   if (entry.kind === 'acl') return isLegacyBinding(entry.binding) ? securityLevel : kafka4Level
   return entry.kind === 'scram' || entry.kind === 'clientQuota' ? kafka4Level : securityLevel
 }

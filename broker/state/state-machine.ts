@@ -479,6 +479,7 @@ export class StateMachine {
         return toDecision(this.groupConfigs.alter(command), context)
       case 'createToken':
       case 'revokeToken':
+      case 'revokeSubject':
       case 'sweepTokens':
       case 'createAcls':
       case 'deleteAcls':

@@ -40,6 +40,7 @@ import type {
   ClientQuotaListing,
   Quota,
   QuotaEntity,
+  RevokedSubject,
   ScopeGrant,
   ScramCredential,
   TokenListing,
@@ -83,11 +84,14 @@ import {
   createToken,
   deleteAcls,
   listTokens,
+  mintToken,
   type NewAclBinding,
   type NewScopedToken,
   type NewToken,
   newScopedTokenFields,
   newTokenFields,
+  type RevokeSubjectOptions,
+  revokeSubjectOptions,
 } from './security-admin.ts'
 import { type NewTopic, newTopicFields, type TopicSettings } from './topic-admin.ts'
 
@@ -524,7 +528,8 @@ export class Admin {
   /**
    * Mints a short-lived scoped token, for example so that a browser app never sees an API key. The token allows the
    * intersection of `grants` and its principal's permissions, and never outlives this client's own credential.
-   * @throws LIMIT_EXCEEDED; AUTHORIZATION_FAILED if `grants` exceed the scope of this client's own token
+   * @throws LIMIT_EXCEEDED; AUTHORIZATION_FAILED if `grants` exceed the scope of this client's own token, or if
+   * that is a scoped token or a JWT and `subject` is not its own; UNSUPPORTED_VERSION
    */
   async mintToken(
     token: Omit<NewScopedToken, 'grants'> & {
@@ -533,11 +538,26 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<{ readonly token: string; readonly expiresAt: number }> {
     checkOptions(newScopedTokenFields, token)
-    const { ttlMs } = token
     const grants = unwrapEach(token.grants, grant =>
       unwrapTopicField<ScopeGrant, 'name'>(grant, 'name'),
     )
-    return this.#query('mintToken', ttlMs === undefined ? { grants } : { grants, ttlMs }, options)
+    return mintToken(this.#calls, { ...token, grants }, options)
+  }
+
+  /**
+   * Invalidates the tokens that an end user has been given so far, and closes their connections on all brokers. New
+   * tokens work, so to ban a user, also stop issuing them. For JWTs, it resolves only after `jwtClockToleranceMs`.
+   * @throws AUTHORIZATION_FAILED, LIMIT_EXCEEDED, UNSUPPORTED_VERSION
+   */
+  async revokeSubject(
+    subject: string,
+    options: RevokeSubjectOptions = {},
+  ): Promise<RevokedSubject> {
+    checkOptions(revokeSubjectOptions, options)
+    const { minter, jwtLifetimeMs, signal, timeoutMs } = options
+    const fields = withoutUndefined({ subject, minter, jwtLifetimeMs })
+    // A retry is harmless, and the wait for JWTs must not delay the commands of this client's lane.
+    return this.#query('revokeSubject', fields, withoutUndefined({ signal, timeoutMs }))
   }
 
   /**
@@ -740,9 +760,7 @@ export class Admin {
     const link = await this.#connection.waitForLink({ timeoutMs, signal: options.signal })
     try {
       const signal = options.signal ? { signal: options.signal } : {}
-      return withoutId(
-        await link.channel.request(op, fields, { timeoutMs, ...signal }),
-      ) as Responses[Op]
+      return withoutId(await link.request(op, fields, { timeoutMs, ...signal })) as Responses[Op]
     } catch (cause) {
       const code = cause instanceof LogloomError ? cause.code : ''
       if (code !== 'CONNECTION_CLOSED' && code !== 'TIMEOUT') throw cause

@@ -4,6 +4,7 @@
 // receives only its hash.
 
 import { formatApiKey } from '../../wire/api-key.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import type { AclBinding, ScopeGrant, TokenListing } from '../../wire/responses/security.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
@@ -31,15 +32,32 @@ export const newTokenFields: KnownOptions<NewToken> = {
 
 export interface NewScopedToken {
   readonly grants: readonly ScopeGrant[]
+  /** The end user, who gets their own quota and can be revoked. A token that is minted from this one inherits it. */
+  readonly subject?: string
   /** The token's lifetime in ms. Default: 15 minutes. The broker's `mintedTokenLifetimeMaxMs` caps it. */
   readonly ttlMs?: number
 }
 
 export const newScopedTokenFields: KnownOptions<NewScopedToken> = {
   call: 'mintToken',
-  names: { grants: true, ttlMs: true },
-  critical: ['grants', 'ttlMs'],
-  aliases: { ttl: 'ttlMs' },
+  names: { grants: true, subject: true, ttlMs: true },
+  critical: ['grants', 'subject', 'ttlMs'],
+  aliases: { ttl: 'ttlMs', sub: 'subject', user: 'subject' },
+}
+
+export interface RevokeSubjectOptions extends AdminOptions {
+  /** The principal that minted the tokens, or `jwt` for JWTs. Default: this client's. Others need an administrator. */
+  readonly minter?: string
+  /** The longest lifetime of the issuer's JWTs in ms, after which the revocation is dropped. Default: it is kept. */
+  readonly jwtLifetimeMs?: number
+}
+
+export const revokeSubjectOptions: KnownOptions<RevokeSubjectOptions> = {
+  call: 'revokeSubject',
+  names: { minter: true, jwtLifetimeMs: true, signal: true, timeoutMs: true },
+  // A misspelled name would revoke another user.
+  critical: ['minter'],
+  aliases: { principal: 'minter', issuer: 'minter', jwt: 'minter' },
 }
 
 export interface CreatedToken extends TokenListing {
@@ -80,6 +98,35 @@ export async function createToken(
   const fields = { tokenId, hash, scram, principal, ...optional }
   const created = await calls.mutate('createToken', fields, o)
   return { ...created, expiresAt: created.expiresAt ?? null, token: apiKey }
+}
+
+export async function mintToken(
+  calls: AdminCalls,
+  token: NewScopedToken,
+  o: AdminOptions,
+): Promise<{ readonly token: string; readonly expiresAt: number }> {
+  const { grants, subject, ttlMs } = token
+  // Anything but a list of objects is left for the broker to reject.
+  const restrictions = [
+    [token, 'subject'] as const,
+    ...(Array.isArray(grants) ? grants : []).map(
+      grant => [Object(grant) as object, 'key'] as const,
+    ),
+  ].filter(([fields, name]) => name in fields)
+  // A missing user id must not result in a wider token.
+  for (const [fields, field] of restrictions) {
+    if (Reflect.get(fields, field) === undefined)
+      throw invalidRequest(`mintToken: ${field} is undefined: pass a string, or omit it`, { field })
+  }
+  const fields = withoutUndefined({ grants, subject, ttlMs })
+  const { tokenVersion, ...minted } = await calls.query('mintToken', fields, o)
+  if (restrictions.length === 0 || tokenVersion !== undefined) return minted
+  throw new LogloomError(
+    'UNSUPPORTED_VERSION',
+    'mintToken: this broker does not support a subject or a key',
+    {},
+    { hint: 'upgrade all brokers' },
+  )
 }
 
 export async function listTokens(

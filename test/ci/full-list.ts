@@ -91,7 +91,7 @@ const fixedParts: TestList = {
       'broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',
       'broker/schemas': 'decoding',
-      'broker/security': 'sdk-revocation secrets three-nodes',
+      'broker/security': 'sdk-revocation secrets subject-commands three-nodes',
       'broker/service': 'large-records',
       'broker/snapshot': 'command hostile',
       'broker/state': 'assignment retention',

@@ -17,11 +17,20 @@ import { sqlFrameBytesMax } from '../../broker/applications/sql/session/confinem
 import { treeLevels } from '../../broker/applications/verifiable/state/tree.ts'
 import { treesPerPartitionMax } from '../../broker/applications/verifiable/state/verifiable-machine.ts'
 import { limits as zookeeperLimits } from '../../broker/applications/zookeeper/state/limits.ts'
+import { subjectsPerMinterMax } from '../../broker/load/accounts.ts'
+import { subjectLengthMax } from '../../broker/security/subject.ts'
 import * as groups from '../../broker/state/group-limits.ts'
 import { groupMembersMax } from '../../broker/state/groups/group-machine.ts'
 import { longGroupNamesLengthMax } from '../../broker/state/groups/group-map.ts'
 import { groupsMax } from '../../broker/state/groups/registry.ts'
-import { transactionalIdsMax } from '../../broker/state/producers/producers.ts'
+import {
+  producersPerSubjectMax,
+  transactionalIdsMax,
+} from '../../broker/state/producers/producers.ts'
+import {
+  revocationsMax,
+  revocationsPerMinterMax,
+} from '../../broker/state/security/revocation-registry.ts'
 import { aclBindingsMax, apiKeysMax } from '../../broker/state/security/security-registry.ts'
 import * as queues from '../../broker/state/share-limits.ts'
 import { partitionsMax } from '../../broker/state/topics/topics.ts'
@@ -93,7 +102,7 @@ it('docs/limits.md has the values that the broker enforces', () => {
   })
 })
 
-it('docs/limits.md has each limit of jobs, tables, searches and SQL, by its name', () => {
+it('docs/limits.md has each limit of jobs, tables, searches, SQL and subjects, by its name', () => {
   const named = Object.entries(documented).map(([label, value]) => [
     /\(`(\w+)`\)$/.exec(label)?.[1],
     value,
@@ -110,6 +119,11 @@ it('docs/limits.md has each limit of jobs, tables, searches and SQL, by its name
     sqlStatementsMax,
     treeLevels,
     treesPerPartitionMax,
+    subjectLengthMax,
+    subjectsPerMinterMax,
+    producersPerSubjectMax,
+    revocationsMax,
+    revocationsPerMinterMax,
   })
 })
 

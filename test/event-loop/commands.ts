@@ -389,6 +389,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   ],
   listTokens: plain,
   revokeToken: [{ fields: () => ({ tokenId: 'z'.repeat(16) }), refused: 'UNKNOWN_TOKEN' }],
+  revokeSubject: [{ fields: () => ({ subject: 's'.repeat(200) }), refused: 'INVALID_REQUEST' }],
   createAcls: [
     {
       fields: () => ({

@@ -73,6 +73,8 @@ export interface ConnectionDescription {
   readonly client: string
   /** The authenticated principal, like `User:alice`. */
   readonly principal: string
+  /** The end user that the connection's token was minted for. */
+  readonly subject?: string
   readonly remoteAddress: string
   /** Unix time in ms. */
   readonly openedAt: number

@@ -41,6 +41,7 @@ import type {
   ClientQuotaListing,
   Quota,
   QuotaEntity,
+  RevokedSubject,
   ScramCredential,
   TokenListing,
 } from './security.ts'
@@ -125,7 +126,9 @@ export interface Responses {
   createToken: Omit<TokenListing, 'expiresAt'> & { expiresAt?: number }
   listTokens: { tokens: readonly TokenListing[]; more: boolean }
   revokeToken: { tokenId: string; principal: string }
-  mintToken: { token: string; expiresAt: number }
+  revokeSubject: RevokedSubject
+  /** `tokenVersion` confirms that the broker has applied the request's subject and keys. */
+  mintToken: { token: string; expiresAt: number; tokenVersion?: 2 }
   createAcls: { created: number }
   deleteAcls: { deleted: readonly AclBinding[]; more: boolean }
   listAcls: { bindings: readonly AclBinding[] }

@@ -7,6 +7,16 @@ export interface ScopeGrant {
   readonly pattern: 'literal' | 'prefixed'
   readonly name: string
   readonly operations: readonly ('read' | 'write' | 'create' | 'delete' | 'alter' | 'describe')[]
+  /** Limits `write` to records with exactly this key, so that readers can trust `record.key` as the sender. */
+  readonly key?: string
+}
+
+export interface RevokedSubject {
+  readonly subject: string
+  /** The principal that minted the subject's tokens, or `jwt`. */
+  readonly minter: string
+  /** For JWTs: those with an earlier `iat`, or with none, are rejected. Unix time in ms. */
+  readonly issuedBefore?: number
 }
 
 export interface TokenListing {

@@ -74,6 +74,14 @@ async function commitJobs(
 
 /** Adding and cancelling are writes. A worker needs what it needs to consume the job. */
 function requirePermission(access: Access, action: RequestedAction): void {
+  // It would run without the user's quota, and after the user's revocation.
+  if (action.type === 'repeat' && access.principal.subject !== undefined)
+    throw new LogloomError(
+      'AUTHORIZATION_FAILED',
+      'a token with a subject may not add a repeating job',
+      { principal: access.principal.name },
+      { hint: 'add it from your backend' },
+    )
   if (!('position' in action)) {
     access.require('topic', action.topic, 'write')
     return

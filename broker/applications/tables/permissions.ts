@@ -4,6 +4,7 @@
 import { compareKeys, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../wire/tables.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { type Grant, splitRowName } from '../../security/grant.ts'
+import { grantedKeys } from '../../security/record-key.ts'
 import { mayPublish, type Rule } from '../../service/permissions.ts'
 import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
 
@@ -32,11 +33,15 @@ export function requireRows(
   operation: 'read' | 'write',
 ): void {
   if (access === undefined || access.may('topic', table, operation)) return
+  const keyed = operation === 'write' ? grantedKeys(access, table) : undefined
+  if (keys instanceof Uint8Array && keyed?.includes(keys) === true) return
   const grants = (access.principal.scope ?? []).filter(
     ({ resource, name }) => resource === 'row' && splitRowName(name).table === table,
   )
-  if (grants.length === 0 || !access.mayUnscoped(table, operation))
+  if (grants.length === 0 || !access.mayUnscoped(table, operation)) {
+    if (keys instanceof Uint8Array) keyed?.require(keys)
     throw access.denial('topic', table, operation)
+  }
   const range = keys instanceof Uint8Array ? rangeOfKey(keys) : keys
   if (grants.some(grant => grant.operations.includes(operation) && contains(grant, range))) return
   const name = `${table}/${Buffer.from(range.from).toString()}${range === keys ? '…' : ''}`

@@ -43,9 +43,10 @@ function list(options: { readonly limit?: number }, { url, format }: GlobalOptio
       each.memberships,
       formatBytes(each.bufferedBytes),
       each.paused ? 'paused' : 'active',
+      each.subject ?? null,
     ])
     const headers = ['ID', 'CLIENT', 'PRINCIPAL', 'ADDRESS', 'OPENED', 'REQUESTS', 'SUBSCRIPTIONS']
-    await writeText(formatTable([...headers, 'GROUPS', 'SEND BUFFER', 'STATE'], rows))
+    await writeText(formatTable([...headers, 'GROUPS', 'SEND BUFFER', 'STATE', 'SUBJECT'], rows))
     if (total > connections.length) printStderr(`${connections.length} of ${total} connections\n`)
   })
 }

@@ -18,8 +18,15 @@ interface MintOptions {
   readonly topic?: readonly string[]
   readonly group?: readonly string[]
   readonly row?: readonly string[]
+  readonly subject?: string
+  readonly key?: string
   readonly operation: readonly ScopeGrant['operations'][number][]
   readonly ttl?: number
+}
+
+interface RevokeSubjectOptions {
+  readonly minter?: string
+  readonly jwtLifetime?: number
 }
 
 /** The broker checks the upper limit. */
@@ -53,6 +60,27 @@ export function addTokenCommand(program: Command): void {
     .addHelpText('after', examples('logloom token revoke k3j9x0q2m5v8t1aa'))
     .action((id: string, _, command: Command) => revoke(id, globalsOf(command)))
   token
+    .command('revoke-subject')
+    .description("invalidate an end user's existing tokens, and close their connections")
+    .argument('<subject>', 'subject of the minted tokens, or the user name in the JWTs')
+    .option('--minter <name>', 'principal that minted the tokens, or jwt (default: you)')
+    .option(
+      '--jwt-lifetime <time>',
+      'longest lifetime of the JWTs, after which the revocation is dropped (default: never)',
+      ttl,
+    )
+    .addHelpText(
+      'after',
+      examples(
+        'logloom token revoke-subject ann',
+        'logloom token revoke-subject ann --minter User:app',
+        'logloom token revoke-subject ann --minter jwt --jwt-lifetime 12h',
+      ),
+    )
+    .action((subject: string, o: RevokeSubjectOptions, command: Command) =>
+      revokeSubject(subject, { ...o, ...globalsOf(command) }),
+    )
+  token
     .command('mint')
     .description('create a short-lived token with a subset of your permissions, for browsers')
     .option('--topic <name>', 'topic name, or PREFIX*; repeatable', collect)
@@ -63,6 +91,8 @@ export function addTokenCommand(program: Command): void {
       'read, write, create, delete, alter, describe',
       operations,
     )
+    .option('--subject <name>', 'end user, who gets their own quota and can be revoked')
+    .option('--key <key>', 'the only record key that the token may write to its topics')
     .option('--ttl <time>', 'lifetime: 90s, 15m, 24h (default: 15m)', ttl)
     .addHelpText(
       'after',
@@ -70,6 +100,7 @@ export function addTokenCommand(program: Command): void {
         'logloom token mint --topic chat --operation read,write --ttl 15m',
         "logloom token mint --topic 'orders-*' --group page --operation read",
         "logloom token mint --row 'carts/ann/*' --operation read,write",
+        'logloom token mint --topic chat --operation read,write --subject ann --key ann',
       ),
     )
     .action((o: MintOptions, command: Command) => mint({ ...o, ...globalsOf(command) }))
@@ -109,18 +140,35 @@ function revoke(id: string, o: GlobalOptions): Promise<void> {
   })
 }
 
+function revokeSubject(subject: string, o: RevokeSubjectOptions & GlobalOptions): Promise<void> {
+  return withBroker(o.url, async client => {
+    const { minter, jwtLifetime } = o
+    const revoked = await client.admin().revokeSubject(subject, {
+      ...(minter === undefined ? {} : { minter }),
+      ...(jwtLifetime === undefined ? {} : { jwtLifetimeMs: jwtLifetime }),
+    })
+    return writeResult(o.format, revoked, `revoked subject ${subject} of ${revoked.minter}\n`)
+  })
+}
+
 function mint(o: MintOptions & GlobalOptions): Promise<void> {
+  const { subject, key } = o
+  if (key !== undefined && o.topic === undefined)
+    throw new UsageError('token mint: --key needs --topic')
+  const keyed = key === undefined ? {} : { key }
   const grants = [
-    ...(o.topic ?? []).map(name => grant('topic', name, o.operation)),
+    ...(o.topic ?? []).map(name => ({ ...grant('topic', name, o.operation), ...keyed })),
     ...(o.group ?? []).map(name => grant('group', name, o.operation)),
     ...(o.row ?? []).map(name => grant('row', name, o.operation)),
   ]
   if (grants.length === 0) throw new UsageError('token mint: specify --topic, --group or --row')
   return withBroker(o.url, async client => {
     const { ttl } = o
-    const minted = await client
-      .admin()
-      .mintToken({ grants, ...(ttl === undefined ? {} : { ttlMs: ttl }) })
+    const minted = await client.admin().mintToken({
+      grants,
+      ...(subject === undefined ? {} : { subject }),
+      ...(ttl === undefined ? {} : { ttlMs: ttl }),
+    })
     return writeResult(o.format, minted, `${minted.token}\n`)
   })
 }

@@ -15,6 +15,7 @@ export const connectionsView: View = context => {
       numberColumn('ID', c => c.id, String),
       textColumn('Client', c => c.client),
       textColumn('Principal', c => c.principal),
+      textColumn('Subject', c => c.subject ?? ''),
       textColumn('Address', c => c.remoteAddress),
       numberColumn('Age', c => Math.max(0, Date.now() - c.openedAt) / 1000, seconds),
       numberColumn('Requests', c => c.requestsInFlight),

@@ -3,7 +3,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isListedOrigin } from '../../security/origin.ts'
-import { anonymous } from '../../security/principal.ts'
+import { anonymous, type Principal } from '../../security/principal.ts'
+import { isFromJwt, isSubjectRevoked } from '../../security/subject.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
@@ -102,6 +103,7 @@ export class HttpApi {
     const { authenticator, load } = this.context
     const { accounts } = load
     let account: ReturnType<typeof accounts.connect> | undefined
+    let stopWatching: (() => void) | undefined
     try {
       const { drainReason } = this.requests
       if (drainReason !== undefined) throw new LogloomError('SHUTTING_DOWN', drainReason)
@@ -111,6 +113,7 @@ export class HttpApi {
         ? await authenticator.authenticate(token, address)
         : anonymous
       account = accounts.connect(principal)
+      stopWatching = this.disconnectIfRevoked(principal, message)
       const caller = new HttpCaller(this.context, principal, message, response, this.requests)
       const http = new HttpRequest(this.context, message, response, caller, account)
       await route.run(http, namesOf(match), this.routeContext)
@@ -122,8 +125,24 @@ export class HttpApi {
         toClientError(this.context, error, 'http'),
       )
     } finally {
+      stopWatching?.()
       if (account !== undefined) accounts.disconnect(account)
     }
+  }
+
+  /** Ends the event streams, long polls and uploads of a revoked subject. @returns a function that stops watching */
+  private disconnectIfRevoked(
+    principal: Principal,
+    { socket }: IncomingMessage,
+  ): (() => void) | undefined {
+    if (principal.subject === undefined && !isFromJwt(principal)) return undefined
+    const { security } = this.context.broker
+    const check = (): void => {
+      if (isSubjectRevoked(security, principal)) socket.destroy()
+    }
+    // A revocation may have been applied since the token was checked.
+    check()
+    return security.onChange(check)
   }
 }
 

@@ -43,7 +43,14 @@ function readOnlyScope(scope: readonly Grant[] = readOnly): readonly Grant[] {
   const grants = scope
     .filter(({ resource }) => resource === 'topic' || resource === 'row')
     .filter(({ operations }) => operations.includes('read'))
-    .map((grant): Grant => ({ ...grant, operations: ['read'] }))
+    .map(
+      ({ resource, pattern, name: granted }): Grant => ({
+        resource,
+        pattern,
+        name: granted,
+        operations: ['read'],
+      }),
+    )
   return grants.length === 0 ? readOnly : grants
 }
 

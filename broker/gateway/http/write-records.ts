@@ -6,6 +6,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import type { LargeRequestPermit } from '../../load/large-request-permit.ts'
+import { grantedKeys } from '../../security/record-key.ts'
 import type { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
 import { messageBytesMax } from '../../service/record-limits.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
@@ -69,8 +70,12 @@ async function bodyLimitOf(
   // Another broker may have just created or altered the topic.
   if (Number(message.headers['content-length']) > frameBytesMax) await context.broker.fresh()
   const topic = context.broker.topicByName(name)
-  const mayWrite = topic !== undefined && caller.access?.may('topic', name, 'write') !== false
-  const bytes = mayWrite ? messageBytesMax(context, topic) : 0
+  const { access } = caller
+  const mayWrite =
+    access === undefined ||
+    access.may('topic', name, 'write') ||
+    grantedKeys(access, name) !== undefined
+  const bytes = topic !== undefined && mayWrite ? messageBytesMax(context, topic) : 0
   const hint =
     "send smaller requests, or NDJSON with ?atomic=false; for a larger record, raise the topic's max.message.bytes"
   return bytes > batchBytesMax && 2 * bytes > frameBytesMax

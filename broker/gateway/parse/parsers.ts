@@ -80,6 +80,11 @@ export const parsers: Parsers = {
   removeNode: frame => ({ node: str(frame, 'node'), force: optBool(frame, 'force') }),
   createToken: administration.createToken,
   listTokens: frame => ({ after: optStr(frame, 'after'), limit: optUint(frame, 'limit') }),
+  revokeSubject: frame => ({
+    subject: str(frame, 'subject'),
+    minter: optStr(frame, 'minter'),
+    jwtLifetimeMs: optUint(frame, 'jwtLifetimeMs'),
+  }),
   revokeToken: frame => ({ tokenId: str(frame, 'tokenId'), producer: producerOf(frame) }),
   createAcls: administration.createAcls,
   deleteAcls: administration.deleteAcls,

@@ -7,6 +7,7 @@ import {
   addOffsetsToTxn as addOffsetsApi,
   addPartitionsToTxn as addPartitionsApi,
 } from '../../../wire/kafka/messages/transactions.ts'
+import { requireWrite } from '../../security/record-key.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { checkTopicChange } from '../../service/topic-hooks.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
@@ -88,7 +89,8 @@ async function resolvePartition(
   index: number,
 ): Promise<ResolvedPartition> {
   try {
-    caller.access?.require('topic', name, 'write')
+    // Produce checks the keys.
+    requireWrite(caller.access, name)
     const topic = await topics.find(name)
     await topics.findPartition(topic, index)
     checkTopicChange(context, { type: 'addToTransaction' }, topic)

@@ -7,9 +7,11 @@ import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-sl
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
+import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
 import { rejectionError } from '../../service/propose.ts'
 import {
   batchTooLarge,
+  checkAllowedKeys,
   hasTimestampLimit,
   messageBytesMax,
   timestampRange,
@@ -145,7 +147,7 @@ function prepare(
       `invalid acks ${acks}: use -1, 0 or 1`,
     )
   try {
-    ctx.caller.access?.require('topic', name, 'write')
+    requireWrite(ctx.caller.access, name)
   } catch (error) {
     return failureResult(ctx, index, error, -1)
   }
@@ -204,6 +206,7 @@ function validate(
     return check === undefined ? valid : check.then(() => valid)
   }
   try {
+    const keys = requireWrite(ctx.caller.access, topic.name)
     const read = validateProduced(records, {
       bytesMax,
       tooLarge: actual => batchTooLarge(ctx.context, topic, actual),
@@ -214,7 +217,8 @@ function validate(
       needsDecoding: needsDecoding(ctx.context, topic),
       recordErrors,
     })
-    const valid = read instanceof Promise ? read.then(accept) : accept(read)
+    const checked = keys === undefined ? read : withAllowedKeys(keys, read)
+    const valid = checked instanceof Promise ? checked.then(accept) : accept(checked)
     if (!(valid instanceof Promise)) return valid
     return valid.catch(error => {
       ctx.caller.firstBatches.refuse(topic.name, index, records, error)
@@ -223,6 +227,15 @@ function validate(
   } catch (error) {
     return failureResult(ctx, index, error, start)
   }
+}
+
+async function withAllowedKeys(
+  keys: AllowedKeys,
+  read: ProducedBatch | Promise<ProducedBatch>,
+): Promise<ProducedBatch> {
+  const produced = await read
+  await checkAllowedKeys(keys, produced.batch)
+  return produced
 }
 
 /**

@@ -7,6 +7,7 @@
 // Guarantees: sessions and their partitions are bounded; beyond that, clients fetch without a session. A session serves
 // one request at a time, and only the principal that created it. It survives a reconnect.
 
+import { userKey } from '../../security/subject.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
@@ -26,6 +27,7 @@ const int32Max = 2 ** 31 - 1
 
 interface CachedSession {
   readonly session: FetchSession
+  /** With its subject, see `userKey`. */
   readonly principal: string
   readonly usesTopicIds: boolean
   /** The partitions that count toward the limit. */
@@ -59,7 +61,7 @@ export class FetchSessionCache {
     version: number,
   ): Promise<FetchSession | number> {
     const { sessionEpoch, sessionId } = request
-    const principal = caller.principal.name
+    const principal = userKey(caller.principal)
     const usesTopicIds = version >= 13
     const found = this.sessions.get(sessionId)
     const cached = found?.principal === principal ? found : undefined

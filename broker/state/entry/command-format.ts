@@ -94,6 +94,7 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   createAcls: 54,
   deleteAcls: 55,
   setQuota: 56,
+  revokeSubject: 57,
   setClientQuota: 98,
   setScramCredential: 99,
   restoreBatches: 60,

@@ -5,7 +5,14 @@ import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import { type ApplyContext, accepted, rejectedUnstored } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
-import { type Producers, transactionalIdsMax, transactionalIdsPerOwnerMax } from './producers.ts'
+import {
+  holdersOf,
+  type Producers,
+  producersPerSubjectMax,
+  transactionalIdsMax,
+  transactionalIdsPerOwnerMax,
+} from './producers.ts'
+import { minterOwnerIn } from './subject-owner.ts'
 
 type Of<T extends ParsedCommand['type']> = ParsedCommand & { readonly type: T }
 
@@ -62,13 +69,19 @@ export class ProducerMachine {
         `the cluster has reached the limit of ${names} transactional ids`,
         { limit: transactionalIdsMax, actual: names + 1 },
       )
-    const owned = owner === undefined ? 0 : this.producers.namedCountOf(owner)
-    if (transactionalId !== undefined && owned >= transactionalIdsPerOwnerMax)
-      return rejectedUnstored(
-        'LIMIT_EXCEEDED',
-        `this principal already has ${owned} transactional ids (transactionalIdsPerOwnerMax)`,
-        { limit: transactionalIdsPerOwnerMax, actual: owned + 1 },
-      )
+    for (const holder of transactionalId === undefined ? [] : holdersOf(owner)) {
+      const owned = this.producers.namedCountOf(holder)
+      const [kind, limit, name] =
+        minterOwnerIn(holder) === undefined
+          ? ['principal', transactionalIdsPerOwnerMax, 'transactionalIdsPerOwnerMax']
+          : ['subject', producersPerSubjectMax, 'producersPerSubjectMax']
+      if (owned >= limit)
+        return rejectedUnstored(
+          'LIMIT_EXCEEDED',
+          `this ${kind} already has ${owned} transactional ids (${name})`,
+          { limit, actual: owned + 1 },
+        )
+    }
     if (producerId === undefined) {
       const { id } = this.producers.allocate(context.time, transactionalId, owner)
       this.hash.number(id)

@@ -14,6 +14,7 @@ import { unpackTrusted } from '../trusted-frame.ts'
 import { Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 import { PartitionLanes } from './partition-lanes.ts'
+import { minterOwnerIn } from './subject-owner.ts'
 
 /** Sequences wrap here, as Kafka's do. */
 export const sequenceModulus = 2 ** 31
@@ -22,8 +23,10 @@ export const transactionalIdsMax = 100_000
 export const transactionalIdsPerOwnerMax = 10_000
 /** Maximum non-transactional producers per owner. Beyond this, the least recently used ones are evicted. */
 export const producersPerOwnerMax = 10_000
-/** Producers evicted at a time. */
-const evictionBatchSize = producersPerOwnerMax / 10
+/** Both limits, for one subject. The subjects of a minter also count as one owner. */
+export const producersPerSubjectMax = 100
+/** One in this many producers of an owner is evicted at a time. */
+const evictedOneIn = 10
 /** Log time after which an idle transactional id expires (Kafka's transactional.id.expiration.ms). */
 export const transactionalIdExpirationMs = 7 * 86_400_000
 
@@ -288,7 +291,7 @@ export class Producers {
       ...(transactionalId === undefined ? {} : { transactionalId }),
       ...(owner === undefined ? {} : { owner }),
     }
-    if (owner !== undefined) this.evictIfOverLimit(owner)
+    for (const holder of holdersOf(owner)) this.evictIfOverLimit(holder)
     this.index(producer)
     this.dirtyProducers.add(producer)
     return producer
@@ -297,35 +300,43 @@ export class Producers {
   /** Evicts by replicated data only, never by insertion order, so that all brokers evict the same producers. */
   private evictIfOverLimit(owner: string): void {
     const { unnamed } = this.byOwner.get(owner) ?? {}
-    if (unnamed === undefined || unnamed.size < producersPerOwnerMax) return
+    const limit = minterOwnerIn(owner) === undefined ? producersPerOwnerMax : producersPerSubjectMax
+    if (unnamed === undefined || unnamed.size < limit) return
     const byIdleTime = [...unnamed].sort((a, b) => a.lastSeen - b.lastSeen || a.id - b.id)
-    this.expire(byIdleTime.slice(0, evictionBatchSize))
+    this.expire(byIdleTime.slice(0, limit / evictedOneIn))
   }
 
   private index(producer: Producer): void {
     const { id, transactionalId, owner } = producer
     this.producers.set(id, producer)
     if (transactionalId !== undefined) this.byTransactionalId.set(transactionalId, producer)
-    if (owner === undefined) return
-    let owned = this.byOwner.get(owner)
-    if (owned === undefined) {
-      owned = { named: 0, unnamed: new Set() }
-      this.byOwner.set(owner, owned)
+    for (const holder of holdersOf(owner)) {
+      const owned = this.byOwner.get(holder) ?? { named: 0, unnamed: new Set() }
+      this.byOwner.set(holder, owned)
+      if (transactionalId === undefined) owned.unnamed.add(producer)
+      else owned.named++
     }
-    if (transactionalId === undefined) owned.unnamed.add(producer)
-    else owned.named++
   }
 
   private unindex(producer: Producer): void {
     const { id, transactionalId, owner } = producer
     this.producers.delete(id)
     if (transactionalId !== undefined) this.byTransactionalId.delete(transactionalId)
-    const owned = owner === undefined ? undefined : this.byOwner.get(owner)
-    if (owner === undefined || owned === undefined) return
-    if (transactionalId === undefined) owned.unnamed.delete(producer)
-    else owned.named--
-    if (owned.named === 0 && owned.unnamed.size === 0) this.byOwner.delete(owner)
+    for (const holder of holdersOf(owner)) {
+      const owned = this.byOwner.get(holder)
+      if (owned === undefined) continue
+      if (transactionalId === undefined) owned.unnamed.delete(producer)
+      else owned.named--
+      if (owned.named === 0 && owned.unnamed.size === 0) this.byOwner.delete(holder)
+    }
   }
+}
+
+/** The owners whose limits a producer counts toward: its own, and for a subject then its minter. */
+export function holdersOf(owner: string | undefined): readonly string[] {
+  if (owner === undefined) return []
+  const minter = minterOwnerIn(owner)
+  return minter === undefined ? [owner] : [owner, minter]
 }
 
 function encodeProducer(producer: Producer, isCompact: boolean): Uint8Array {

@@ -6,6 +6,7 @@ import type { ApiKey } from '../../security/api-key.ts'
 import type { ClientQuotaEntry } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
 import type { ScramCredential } from '../../security/scram-credential.ts'
+import type { Revocation } from '../../security/subject.ts'
 import type { SummarizedBatch, WholeBatch } from '../entry/batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
 import type { ShareCounters } from '../share/commands.ts'
@@ -71,13 +72,14 @@ export interface RestoredProducer {
   readonly transactionalId: string
 }
 
-/** An API key (only its hash), a SCRAM credential, an ACL binding or a quota. */
+/** An API key (only its hash), a SCRAM credential, a revocation, an ACL binding or a quota. */
 export type RestoredSecurityEntry =
   | { readonly kind: 'key'; readonly key: ApiKey }
   | { readonly kind: 'acl'; readonly binding: AclBinding }
   | { readonly kind: 'quota'; readonly principal: string; readonly quota: Quota }
   | ({ readonly kind: 'clientQuota' } & ClientQuotaEntry)
   | { readonly kind: 'scram'; readonly credential: ScramCredential }
+  | { readonly kind: 'revocation'; readonly revocation: Revocation }
 
 export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
   /** Suspends retention and compaction for `ms` from now, but at most until `maxMs` after the hold began. */

@@ -1,4 +1,4 @@
-// Commands for API keys, SCRAM users, ACLs and quotas. No command contains an API key or a password.
+// Commands for API keys, SCRAM users, subjects, ACLs and quotas. No command contains an API key or a password.
 
 import type { QuotaEntity } from '../../../wire/responses/security.ts'
 import type { AclBinding, AclFilter } from '../../security/acl.ts'
@@ -23,8 +23,22 @@ export type SecurityCommand =
       readonly expiresAt?: number
     }
   | { readonly type: 'revokeToken'; readonly producer?: ProducerIdentity; readonly id: string }
-  /** Removes the listed keys whose grace period after expiry is over. */
-  | { readonly type: 'sweepTokens'; readonly ids: readonly string[] }
+  /** Invalidates the subject's earlier tokens. The stored time is never lower than that of its previous revocation. */
+  | {
+      readonly type: 'revokeSubject'
+      readonly minter: string
+      readonly subject: string
+      /** Unix time in ms. */
+      readonly time: number
+      /** How long after `time` the revocation is kept. Default: forever. */
+      readonly keepMs?: number
+    }
+  /** Removes the listed keys whose grace period after expiry is over, and the listed revocations that have expired. */
+  | {
+      readonly type: 'sweepTokens'
+      readonly ids: readonly string[]
+      readonly revocations?: readonly (readonly [minter: string, subject: string])[]
+    }
   /** Creates all bindings atomically. Existing ones are left unchanged. */
   | {
       readonly type: 'createAcls'

@@ -1,9 +1,10 @@
-// Restores a snapshot's API keys, SCRAM users, ACLs and quotas. Existing entries are never changed.
+// Restores a snapshot's API keys, SCRAM users, revocations, ACLs and quotas. Existing entries are never changed, except
+// that the later of two revocations applies.
 
 import { bindingKey } from '../../security/acl.ts'
 import { quotaKinds } from '../../security/quota.ts'
 import type { RestoredSecurityEntry } from '../restore/commands.ts'
-import { clientQuotaStrings, credentialStrings } from './hashed-strings.ts'
+import { clientQuotaStrings, credentialStrings, revocationStrings } from './hashed-strings.ts'
 import {
   aclBindingsMax,
   apiKeysMax,
@@ -44,6 +45,15 @@ export function restoreSecurityEntry(
     if (exists || registry.scramCredentialCount >= scramCredentialsMax) return []
     registry.setScramCredential(principal, mechanism, credential)
     return credentialStrings(principal, mechanism, credential)
+  }
+  if (entry.kind === 'revocation') {
+    const { revocation } = entry
+    const { revocations } = registry
+    const existing = revocations.get(revocation.minter, revocation.subject)
+    if (existing !== undefined && existing.time >= revocation.time) return []
+    if (revocations.limitFor(revocation) !== undefined) return []
+    revocations.set(revocation)
+    return revocationStrings(revocation)
   }
   if (entry.kind === 'clientQuota') {
     const exists = registry.clientQuota(entry.entity) !== undefined

@@ -1,4 +1,4 @@
-// Applies API key, SCRAM user, ACL and quota commands. Deterministic; uses log time.
+// Applies API key, SCRAM user, subject, ACL and quota commands. Deterministic; uses log time.
 //
 // Each kind has a limit, and each command is atomic. The decision says what was created or deleted, so that a retry
 // with a producer identity gets the same response.
@@ -8,10 +8,11 @@ import type { Responses, ServiceResponse } from '../../../wire/responses/respons
 import { type AclBinding, bindingKey, isLegacyBinding } from '../../security/acl.ts'
 import { type ApiKey, expiredKeyGraceMs } from '../../security/api-key.ts'
 import { quotaKinds } from '../../security/quota.ts'
+import { jwtMinter, type Revocation } from '../../security/subject.ts'
 import { done, limitReached, type Outcome, rejected } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import { aclsPerCommandMax, type SecurityCommand } from './commands.ts'
-import { clientQuotaStrings, credentialStrings } from './hashed-strings.ts'
+import { clientQuotaStrings, credentialStrings, revocationStrings } from './hashed-strings.ts'
 import {
   aclBindingsMax,
   apiKeysMax,
@@ -39,6 +40,8 @@ export class SecurityMachine {
         return this.createToken(command, time)
       case 'revokeToken':
         return this.revokeToken(command)
+      case 'revokeSubject':
+        return this.revokeSubject(command)
       case 'sweepTokens':
         return this.sweep(command, time)
       case 'createAcls':
@@ -90,7 +93,31 @@ export class SecurityMachine {
     return respond<'revokeToken'>({ tokenId: id, principal: key.principal })
   }
 
-  private sweep({ ids }: Of<'sweepTokens'>, time: number): Outcome {
+  private revokeSubject(command: Of<'revokeSubject'>): Outcome {
+    const { minter, subject, keepMs } = command
+    const { revocations } = this.registry
+    // Tokens that were minted since the previous revocation carry its time, so this one needs a higher one.
+    const step = minter === jwtMinter ? 0 : 1
+    const time = Math.max(command.time, (revocations.get(minter, subject)?.time ?? 0) + step)
+    const expiry = keepMs === undefined ? {} : { expiresAt: time + keepMs }
+    const revocation = { minter, subject, time, ...expiry }
+    const exceeded = revocations.limitFor(revocation)
+    if (exceeded !== undefined) {
+      const [name, limit] = exceeded
+      return limitReached('revoked subjects', limit, name)
+    }
+    revocations.set(revocation)
+    for (const text of revocationStrings(revocation)) this.hash.string(text)
+    return { ok: true, result: { time } }
+  }
+
+  private sweep({ ids, revocations = [] }: Of<'sweepTokens'>, time: number): Outcome {
+    for (const [minter, subject] of revocations) {
+      const revocation = this.registry.revocation(minter, subject)
+      if (revocation === undefined || !hasExpired(revocation, time)) continue
+      this.registry.revocations.delete(revocation)
+      for (const text of revocationStrings(revocation)) this.hash.string(text)
+    }
     for (const id of ids) {
       const key = this.registry.apiKey(id)
       if (key !== undefined && isRemovable(key, time)) this.removeKey(key)
@@ -183,6 +210,10 @@ export class SecurityMachine {
 /** Whether the key expired long enough ago to be removed. */
 export function isRemovable({ expiresAt }: ApiKey, logTime: number): boolean {
   return expiresAt !== undefined && logTime - expiresAt >= expiredKeyGraceMs
+}
+
+export function hasExpired({ expiresAt }: Revocation, logTime: number): boolean {
+  return expiresAt !== undefined && expiresAt <= logTime
 }
 
 function respond<Op extends keyof Responses>(result: Frame & ServiceResponse<Op>): Outcome {

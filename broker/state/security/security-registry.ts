@@ -1,5 +1,5 @@
-// API keys, SCRAM users, ACL bindings and quotas, in memory, with a row each in the state store. Authorization reads
-// them here and is notified of changes.
+// API keys, SCRAM users, revocations, ACL bindings and quotas, in memory, with a row each in the state store.
+// Authorization reads them here and is notified of changes.
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { QuotaEntity } from '../../../wire/responses/security.ts'
@@ -13,6 +13,7 @@ import {
   type ScramCredential,
   type ScramMechanism,
 } from '../../security/scram-credential.ts'
+import type { Revocation, Revocations } from '../../security/subject.ts'
 import {
   aclKey,
   apiKeyKey,
@@ -23,6 +24,7 @@ import {
 } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
+import { RevocationRegistry } from './revocation-registry.ts'
 
 export const apiKeysMax = 100_000
 export const aclBindingsMax = 10_000
@@ -32,7 +34,7 @@ export const clientQuotasMax = 10_000
 export const scramCredentialsMax = 10_000
 
 /** A read-only view. */
-export interface SecurityView {
+export interface SecurityView extends Revocations {
   /** Increases with each change. Restarts from 0 in each process. */
   readonly version: number
   /** Increases with each ACL change. */
@@ -64,6 +66,7 @@ export class SecurityRegistry implements SecurityView {
   version = 0
   aclVersion = 0
   nextAclId = 1
+  readonly revocations = new RevocationRegistry(op => this.changed(op))
   private readonly store: StateStore
   private readonly keys = new Map<string, ApiKey>()
   private readonly bindings = new Map<string, StoredAcl>()
@@ -99,6 +102,7 @@ export class SecurityRegistry implements SecurityView {
       const credential = copyCredential(unpackTrusted(value) as unknown as ScramCredential)
       this.credentials.set(credentialKey(credential.principal, credential.mechanism), credential)
     }
+    this.revocations.load(this.store)
   }
 
   get apiKeyCount(): number {
@@ -166,6 +170,10 @@ export class SecurityRegistry implements SecurityView {
 
   scramCredentials(): Iterable<ScramCredential> {
     return this.credentials.values()
+  }
+
+  revocation(minter: string, subject: string): Revocation | undefined {
+    return this.revocations.get(minter, subject)
   }
 
   onChange(fn: () => void): () => void {

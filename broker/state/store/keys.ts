@@ -26,6 +26,7 @@
 //   24                               progress of the index migration (index-migration.ts)
 //   26 entity                        client quota, by its entity as JSON
 //   27 mechanism principal           SCRAM credential
+//   28 minter 0 subject              revocation of a subject
 //   31 hash                          a group's configs, by a hash of its name
 //   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
@@ -129,6 +130,8 @@ export const aclKey = (id: number): Uint8Array => key(15, [], id)
 export const quotaKey = (principal: string): Uint8Array => textKey(16, principal)
 export const clientQuotaKey = (entity: string): Uint8Array => textKey(26, entity)
 export const scramCredentialKey = (name: string): Uint8Array => textKey(27, name)
+export const revocationKey = (minter: string, subject: string): Uint8Array =>
+  textKey(28, `${minter}\0${subject}`)
 
 /** Sorts in log order. */
 export function locationKey(lsn: number, start: number): Uint8Array {

@@ -152,6 +152,7 @@ const valid: Readonly<Record<string, () => Frame>> = {
   createToken: () => ({ tokenId: 'k'.repeat(16), hash: Buffer.alloc(32), principal: 'User:a' }),
   listTokens: () => ({}),
   revokeToken: () => ({ tokenId: 'k'.repeat(16) }),
+  revokeSubject: () => ({ subject: 'ann' }),
   createAcls: () => ({
     bindings: [{ principal: 'User:a', resource: 'topic', name: 'bad', operation: 'read' }],
   }),
@@ -244,6 +245,7 @@ const required: Readonly<Record<string, readonly string[]>> = {
   createToken: ['tokenId', 'hash', 'principal'],
   listTokens: [],
   revokeToken: ['tokenId'],
+  revokeSubject: ['subject'],
   createAcls: ['bindings'],
   deleteAcls: ['filter'],
   listAcls: [],
@@ -304,6 +306,7 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   createToken: ['expiresAt', 'ttlMs', 'producer'],
   listTokens: ['limit'],
   revokeToken: ['producer'],
+  revokeSubject: ['minter', 'jwtLifetimeMs'],
   createAcls: ['producer'],
   deleteAcls: ['producer'],
   listAcls: ['filter'],

@@ -383,6 +383,11 @@ export const rows: readonly Row[] = [
     may: ['UNKNOWN_TOKEN'],
   },
   {
+    op: 'revokeSubject',
+    needs: cluster('alter'),
+    fields: () => ({ subject: 'ann', minter: 'User:other' }),
+  },
+  {
     op: 'createAcls',
     needs: cluster('alter'),
     fields: n => ({

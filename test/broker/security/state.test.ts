@@ -14,6 +14,7 @@ import { levelOf } from '../../../broker/state/command-levels.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
 import { parseEntry } from '../../../broker/state/entry/entry.ts'
 import type { SecurityCommand } from '../../../broker/state/security/commands.ts'
+import { revocationsPerMinterMax } from '../../../broker/state/security/revocation-registry.ts'
 import { aclBindingsMax, quotasMax } from '../../../broker/state/security/security-registry.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
 import { openLmdbStore } from '../../../broker/state/store/lmdb-store.ts'
@@ -53,6 +54,7 @@ function content({ security }: StateMachine) {
     acls: [...registry.acls()],
     clientQuotas: new Set(registry.clientQuotas()),
     credentials: new Set(registry.scramCredentials()),
+    revocations: new Set(registry.revocations.all()),
     quotas: [...registry.quotas()].sort(([a], [b]) => (a < b ? -1 : 1)),
   }
 }
@@ -72,6 +74,7 @@ const bindings: fc.Arbitrary<AclBinding> = fc.record({
   name: names,
   operation: fc.constantFrom('read', 'describe'),
 })
+const minters = fc.constantFrom('jwt', 'User:grüße 日本')
 const keyNumbers = fc.integer({ min: 0, max: 5 })
 const commands: fc.Arbitrary<SecurityCommand> = fc.oneof(
   fc
@@ -104,6 +107,16 @@ const commands: fc.Arbitrary<SecurityCommand> = fc.oneof(
   })),
   keyNumbers.map(n => ({ type: 'revokeToken', id: id(n) }) as const),
   fc.array(keyNumbers).map(ns => ({ type: 'sweepTokens', ids: ns.map(id) }) as const),
+  fc.tuple(minters, names, keyNumbers).map(([minter, subject, n]) => ({
+    type: 'revokeSubject' as const,
+    minter,
+    subject,
+    time: n,
+    ...(n > 1 && { keepMs: n }),
+  })),
+  fc
+    .array(fc.tuple(minters, names))
+    .map(revocations => ({ type: 'sweepTokens', ids: [], revocations }) as const),
   fc
     .array(bindings, { maxLength: 4 })
     .map(some => ({ type: 'createAcls', bindings: some }) as const),
@@ -315,18 +328,65 @@ describe('a quota', () => {
   })
 })
 
-describe('an expired API key', () => {
-  const sweep = (log: ManualMachine, at: number): Promise<number> =>
-    sweepTokensOnce({
-      machine: log.machine,
-      now: () => at,
-      isJobLeader: () => true,
-      propose: async command => {
-        log.stamp = at
-        return log.propose(command)
-      },
-    })
+const sweep = (log: ManualMachine, at: number): Promise<number> =>
+  sweepTokensOnce({
+    machine: log.machine,
+    now: () => at,
+    isJobLeader: () => true,
+    propose: async command => {
+      log.stamp = at
+      return log.propose(command)
+    },
+  })
 
+describe('a revocation', () => {
+  const revoke = (minter: string, subject: string, time: number, keepMs?: number): Command => ({
+    type: 'revokeSubject',
+    minter,
+    subject,
+    time,
+    ...(keepMs === undefined ? {} : { keepMs }),
+  })
+
+  it("is later than the previous one, even if its broker's clock is behind", () => {
+    const times = (minter: string): unknown[] =>
+      fed([5000, 5000, 10].map(time => revoke(minter, 'ann', time))).decisions.map(
+        decision => decision.ok && decision.result?.['time'],
+      )
+    expect(times('User:app')).toEqual([5000, 5001, 5002])
+    // A JWT that was issued at that second is newer than all three.
+    expect(times('jwt')).toEqual([5000, 5000, 5000])
+  })
+
+  it('is removed once its tokens have expired, and never if that time is unknown', async () => {
+    const { log } = fed([revoke('User:app', 'ann', 1000, 500), revoke('jwt', 'ann', 1000)])
+    const { registry } = log.machine.security
+    log.stamp = 1499
+    log.propose({ type: 'sweepTokens', ids: [], revocations: [['User:app', 'ann']] })
+    expect(registry.revocation('User:app', 'ann')).toBeDefined()
+    expect(await sweep(log, 1500)).toBe(1)
+    expect(await sweep(log, 1e12)).toBe(0)
+    expect([...registry.revocations.all()]).toEqual([{ minter: 'jwt', subject: 'ann', time: 1000 }])
+  })
+
+  it("is rejected at its minter's limit, unless it replaces one", async () => {
+    const log = new ManualMachine()
+    for (let from = 0; from < revocationsPerMinterMax; from += 1000)
+      log.propose(
+        ...Array.from({ length: 1000 }, (_, i) => revoke('User:app', `${from + i}`, 1, 9)),
+      )
+    expect(log.propose(revoke('User:app', 'ann', 1))).toMatchObject({
+      code: 'LIMIT_EXCEEDED',
+      message: 'the limit of 50000 revoked subjects has been reached (revocationsPerMinterMax)',
+    })
+    expect(log.propose(revoke('User:app', '7', 1, 9))).toMatchObject({ ok: true })
+    expect(log.propose(revoke('User:other', 'ann', 1))).toMatchObject({ ok: true })
+    expect(await sweep(log, 100)).toBe(revocationsPerMinterMax)
+    expect(log.propose(revoke('User:app', 'ann', 1))).toMatchObject({ ok: true })
+  })
+})
+
+describe('an expired API key', () => {
   it('is listed for one more day, then removed', async () => {
     const { log } = fed([create(1, { expiresAt: 1000 }), create(2)])
     expect(await sweep(log, 1000 + expiredKeyGraceMs - 1)).toBe(0)

@@ -132,6 +132,27 @@ it('revoking a key closes its connections on all brokers, including those of tok
     }
 })
 
+it('revoking a subject closes its connections on all brokers, and any of them mints a valid token next', async () => {
+  const { token: key } = await admin('n2').createToken({ principal: 'User:alice' })
+  const backends = await Promise.all(nodeNames.map(node => authenticate(node, key)))
+  const mint = async (i: number): Promise<string> =>
+    String((await backends[i % 3]?.call('mintToken', { grants, subject: 'ann' }))?.['token'])
+  const latenciesMs: number[] = []
+  let token = await mint(0)
+  for (let i = 0; i < 30; i++) {
+    const open = await Promise.all(nodeNames.map(node => authenticate(node, token)))
+    const start = performance.now()
+    const closed = Promise.all(open.map(raw => raw.closed)).finally(() =>
+      latenciesMs.push(performance.now() - start),
+    )
+    await backends[i % 3]?.call('revokeSubject', { subject: 'ann' })
+    token = await mint(i + 1)
+    expect((await closed).map(({ code }) => code)).toEqual([3005, 3005, 3005])
+  }
+  const sorted = latenciesMs.sort((a, b) => a - b).map(ms => ms.toFixed(1))
+  console.log(`revokeSubject on three nodes: median ${sorted[15]} ms, maximum ${sorted.at(-1)} ms`)
+})
+
 it('a group request retried on another broker is authorized there, and earlier commits remain', async () => {
   const { token } = await admin('n1').createToken({ principal: 'User:alice' })
   const bindings = [rule('topic', 'shared', 'read'), rule('group', 'again', 'read')]

@@ -21,6 +21,7 @@ it.each([true, false])(
         apiKey: () => undefined,
         scramCredential: () => undefined,
         scramCredentials: () => [],
+        revocation: () => undefined,
       },
       catchUp: async () => {
         if (fails) throw new LogloomError('LOG_UNAVAILABLE', 'no quorum')

@@ -129,6 +129,7 @@ class Fixture {
       keys: {
         scramCredential: () => undefined,
         scramCredentials: () => [],
+        revocation: () => undefined,
         apiKey: wanted => known.get(wanted),
       },
       catchUp: () => Promise.resolve(),

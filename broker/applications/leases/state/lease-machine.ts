@@ -15,6 +15,7 @@ import {
   rejected,
 } from '../../../state/decisions.ts'
 import { applicationsLevel } from '../../../state/feature-level.ts'
+import { minterOwnerIn } from '../../../state/producers/subject-owner.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 
 export type Lease = {
@@ -158,7 +159,10 @@ export class LeaseMachine implements ApplicationMachine {
 type Quota = readonly [holder: string, limit: keyof typeof tableLimits, items: string]
 
 function* quotasOf({ owner, token }: Lease): Iterable<Quota> {
-  if (token !== null) yield [token, 'leasesPerScopedTokenMax', 'leases of one scoped token']
-  if (owner !== null) yield [owner, 'leasesPerPrincipalMax', 'leases of one principal']
+  const minter = minterOwnerIn(owner ?? '')
+  // All tokens of a subject count as one.
+  const holder = minter === undefined ? token : owner
+  if (holder !== null) yield [holder, 'leasesPerScopedTokenMax', 'leases of one scoped token']
+  if (owner !== null) yield [minter ?? owner, 'leasesPerPrincipalMax', 'leases of one principal']
   yield ['', 'leasesMax', 'leases']
 }
