@@ -303,7 +303,12 @@ export const commandSeeds: SeedTable = {
   },
   admin: {
     seeds: 8,
-    states: ['applied alterTopic', 'applied sweepTokens', 'hello AUTHENTICATION_FAILED'],
+    states: [
+      'applied alterTopic',
+      'applied revokeSubject',
+      'applied sweepTokens',
+      'hello AUTHENTICATION_FAILED',
+    ],
   },
   snapshots: {
     seeds: 10,

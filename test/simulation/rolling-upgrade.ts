@@ -43,6 +43,7 @@ const probes: readonly (readonly [level: number, command: Command, rejection?: s
   [18, { type: 'deleteGroup', group: 'g'.repeat(300) }, 'UNKNOWN_GROUP'],
   [20, commandOf(zookeeperState, { type: 'zkSweep' })],
   [22, commandOf(jobState, { type: 'expireJobs', topicId: missingTopic })],
+  [23, { type: 'revokeSubject', minter: 'User:probe', subject: 'probe', time: 1, keepMs: 1 }],
 ]
 
 export class RollingUpgrade {

@@ -3,8 +3,13 @@
 import { it } from 'vitest'
 import { lastRelease } from './releases.ts'
 import { checkRollingUpgrade } from './rolling-upgrade.ts'
+import { checkOldBrokerRejectsTokens, checkSubjectUpgrade } from './subject-gates.ts'
 
 it.each(['0.2.0', lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   checkRollingUpgrade,
 )
+
+it('allows subjects and record keys only after the last node', checkSubjectUpgrade)
+
+it('the last release rejects tokens with a subject or a record key', checkOldBrokerRejectsTokens)

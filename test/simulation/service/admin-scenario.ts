@@ -3,7 +3,13 @@
 import { healMs } from '../cluster-scenario.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { checkEqual, checkFields } from './checks.ts'
-import { accessAdmin, keySweepMs, quotaAdmin, verifyKeyExpiry } from './security-admin.ts'
+import {
+  accessAdmin,
+  keySweepMs,
+  quotaAdmin,
+  subjectAdmin,
+  verifyKeyExpiry,
+} from './security-admin.ts'
 import { ServiceClient } from './service-client.ts'
 import { type ServiceCluster, simulateServices } from './service-cluster.ts'
 import { TopicAdmin } from './topic-admin.ts'
@@ -18,6 +24,7 @@ export function adminScenario(seed: number): Promise<RunResult> {
         () => new TopicAdmin(cluster, 'managed').run(),
         () => accessAdmin(cluster),
         () => quotaAdmin(cluster),
+        () => subjectAdmin(cluster),
       ],
       verifyMs: keySweepMs + healMs,
       verify: async () => {

@@ -84,6 +84,28 @@ async function subscribe(user: ServiceClient): Promise<SimConnection> {
   }
 }
 
+/** Mints and revokes through changing brokers. Only their order decides whether a token works, not any clock. */
+export function subjectAdmin(cluster: ServiceCluster): Promise<void> {
+  const { clock, rng, strict } = cluster
+  // An abandoned attempt could revoke the next token.
+  const admin = new ServiceClient(cluster, { waitsForOutcome: true })
+  const grants = [{ resource: 'topic', pattern: 'literal', name: topic, operations: ['read'] }]
+  return repeat(cluster, 400, async () => {
+    const subject = `user-${rng.int(2)}`
+    const { token } = await admin.read('mintToken', { grants, subject, ttlMs: 86_400_000 })
+    const user = new ServiceClient(cluster, { token })
+    const connection = await user.connect()
+    checkFields('revokeSubject', await admin.write('revokeSubject', { subject }), { subject })
+    while (connection.isOpen) await clock.sleep(20)
+    if (connection.closeCode === connectionLost) return
+    checkEqual('the close code after a revocation', connection.closeCode, credentialExpired)
+    const reopened = await strict.call('hello', ['AUTHENTICATION_FAILED', ...helloErrors], () =>
+      user.open(connection.node),
+    )
+    check(reopened === undefined, 'a token of a revoked subject was accepted')
+  })
+}
+
 /** Sets and removes a quota, a client quota and a SCRAM credential. */
 export function quotaAdmin(cluster: ServiceCluster): Promise<void> {
   const { rng } = cluster
