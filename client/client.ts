@@ -124,6 +124,16 @@ export class Client {
   }
 
   /**
+   * Calls the token function now and uses its token on the open connection, for example after the user has joined a
+   * room. Subscriptions that the new token does not allow end.
+   * @throws INVALID_REQUEST without a token function; CONNECTION_CLOSED if it fails; AUTHENTICATION_FAILED if the token
+   * is invalid or for another user; AUTHENTICATION_REQUIRED if the function returns null
+   */
+  refreshToken(): Promise<void> {
+    return this.#connection.refreshToken()
+  }
+
+  /**
    * Creates a producer. Producers share the client's connection and are closed with it.
    * @throws INVALID_REQUEST, UNSUPPORTED_CODEC, CONNECTION_CLOSED
    */

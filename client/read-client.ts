@@ -30,6 +30,11 @@ export class ReadClient {
     return this.#connection.status.current
   }
 
+  /** Calls the token function now, like `Client.refreshToken`. */
+  refreshToken(): Promise<void> {
+    return this.#connection.refreshToken()
+  }
+
   /** Closes readers and the connection. Idempotent. */
   async close(): Promise<void> {
     await this.#readers.close()

@@ -40,6 +40,11 @@ export class WriteClient {
     return this.#connection.status.current
   }
 
+  /** Calls the token function now, like `Client.refreshToken`. */
+  refreshToken(): Promise<void> {
+    return this.#connection.refreshToken()
+  }
+
   /**
    * Creates a producer. Producers share the client's connection and are closed with it.
    * @throws INVALID_REQUEST, UNSUPPORTED_CODEC, CONNECTION_CLOSED

@@ -9,14 +9,21 @@ import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError, onAbort } from '../../wire/index.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
-import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
+import {
+  asLogloomError,
+  closedError,
+  invalidRequest,
+  isTransient,
+  notSentError,
+} from '../base/failures.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'
-import { Credential, startTokenRefresh, type TokenSource } from './credential.ts'
+import { Credential, type TokenSource } from './credential.ts'
 import { type Link, type LinkOptions, openLink, policyError } from './link.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
+import { TokenRefresh } from './token-refresh.ts'
 
 export interface ConnectionOptions {
   readonly urls: readonly string[]
@@ -83,15 +90,13 @@ export class Connection {
   #link: Link | undefined
   #closedBy: LogloomError | undefined
   #lastError: LogloomError | undefined
-  /** Consecutive token rejections. A token function gets a second try, since its token may just have expired. */
-  #tokenRejections = 0
   /** Ends the latest `throttled` status and cancels its timer. */
   #endThrottle: (() => void) | undefined
   #throttledUntilMs = 0
 
   constructor(options: ConnectionOptions) {
     this.#options = options
-    this.#credential = new Credential(options.token)
+    this.#credential = new Credential(options.token, options.clock, options.requestTimeoutMs)
     this.clock = options.clock
     this.backoff = options.backoff
     this.requestTimeoutMs = options.requestTimeoutMs
@@ -180,7 +185,7 @@ export class Connection {
         await sleep(this.clock, Math.min(this.throttledMs, leftMs()), this.#stop.signal, o.signal)
       const link = await this.waitForLink({ signal: o.signal, timeoutMs: leftMs() })
       try {
-        const response = await link.channel.request(op, fields, {
+        const response = await link.request(op, fields, {
           timeoutMs: leftMs(),
           ...(o.signal ? { signal: o.signal } : {}),
         })
@@ -198,6 +203,13 @@ export class Connection {
         if (isLast && !this.#closedBy && o.signal?.aborted !== true) throw brokerError ?? error
       }
     }
+  }
+
+  /** See `Client.refreshToken`. */
+  async refreshToken(): Promise<void> {
+    if (!this.#credential.isFunction)
+      throw invalidRequest('refreshToken: the option token is not a function', { field: 'token' })
+    await (await this.waitForLink()).tokenRefresh?.refresh()
   }
 
   /** Closes the connection permanently and rejects pending work with `error`. Idempotent. */
@@ -264,7 +276,7 @@ export class Connection {
 
   /** Connects once and, on success, waits until the link closes. Resolves with the time at which it opened. */
   async #runLink(url: string): Promise<number | undefined> {
-    const { dialTimeoutMs, brokerTimeoutMs, clock, token } = this.#options
+    const { dialTimeoutMs, brokerTimeoutMs, clock } = this.#options
     // If there are other brokers, do not wait long for one that accepts connections but never responds.
     const isOnlyBroker = this.#candidates().length === 1
     const timeoutMs = Math.min(dialTimeoutMs, isOnlyBroker ? timerMsMax : brokerTimeoutMs)
@@ -289,7 +301,7 @@ export class Connection {
       return undefined
     }
     const openedMs = clock.nowMs()
-    this.#tokenRejections = 0
+    this.#credential.onAccepted()
     this.#link = link
     this.tracing?.connected(url)
     this.#throttledUntilMs = 0
@@ -299,10 +311,9 @@ export class Connection {
     for (const waiter of this.#waiters) waiter.resolve(link)
     for (const listener of this.#listeners) listener(link)
     const stopKeepAlive = this.#keepAlive(link)
-    const stopRefresh = startTokenRefresh(link, token, this.requestTimeoutMs, clock)
+    link.tokenRefresh?.schedule(link.credentialMs)
     const { code, reason } = await link.channel.closed
     stopKeepAlive()
-    stopRefresh()
     if (this.#link === link) this.#link = undefined
     const message = `the connection to ${url} closed with code ${code}${reason ? `: ${reason}` : ''}`
     this.#recover(
@@ -317,7 +328,20 @@ export class Connection {
   async #openLink(url: string, o: Omit<LinkOptions, 'clientId' | 'signal'>): Promise<Link> {
     const { clientId, ca } = this.#options
     const { signal } = this.#stop
-    return openLink(url, { clientId, ca, token: await this.#credential.next(signal), signal, ...o })
+    const credential = this.#credential
+    const token = await credential.next(signal)
+    const link = await openLink(url, { clientId, ca, token, signal, ...o })
+    if (!credential.isFunction) return link
+    const refresh = new TokenRefresh({
+      credential,
+      token,
+      clock: this.clock,
+      authenticate: next => link.authenticate(next, this.requestTimeoutMs),
+      onRefused: error => this.#terminate(error, error),
+    })
+    link.tokenRefresh = refresh
+    void link.channel.closed.then(() => refresh.stop())
+    return link
   }
 
   /** Leaves a broker that cannot write, if another one can. */
@@ -344,17 +368,15 @@ export class Connection {
   #recover(url: string, error: LogloomError, policy = false): void {
     if (this.#closedBy) return
     this.#lastError = error
-    if (this.#isFatal(error) || (policy && error.code !== 'CONNECTION_CLOSED')) {
+    if (this.#isFatal(error, policy)) {
       this.#terminate(error, error)
     } else this.status.publish({ type: 'recovering', url, error })
   }
 
-  #isFatal(error: LogloomError): boolean {
-    if (error.code !== 'AUTHENTICATION_FAILED') return fatalCodes.has(error.code)
+  #isFatal({ code, retriable }: LogloomError, policy: boolean): boolean {
     // The broker may be temporarily unable to verify tokens, or the next token may be valid.
-    if (error.retriable) return false
-    const attemptsMax = typeof this.#options.token === 'function' ? 2 : 1
-    return ++this.#tokenRejections >= attemptsMax
+    if (code === 'AUTHENTICATION_FAILED') return !retriable && !this.#credential.onRejected()
+    return fatalCodes.has(code) || (policy && code !== 'CONNECTION_CLOSED')
   }
 
   /** After `goaway`, the broker closes the link once all requests have completed. This is the fallback timeout. */

@@ -1,43 +1,49 @@
 // The client's authentication token: a fixed string, or a function that returns one.
 //
-// A token function is called for each connection, and again at about 80% of the token's lifetime. While it fails, an
-// open connection keeps its current token and a new connection waits for the next attempt. Tokens are opaque here: the
-// broker reports how long they are valid.
+// A token function is called for each connection, and again to refresh its token (token-refresh.ts). While it fails, a
+// new connection waits for the next attempt. It refuses a user by returning null, which closes the client.
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { LogloomError, warn } from '../../wire/index.ts'
-import type { ClientClock } from '../base/clock.ts'
+import { type ClientClock, systemClock } from '../base/clock.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
 
-/** A token, or a function that is called for each connection and again before the token expires. */
-export type TokenSource = string | (() => string | Promise<string>)
-
-/** The part of a link that token refresh needs. */
-export interface Authenticated {
-  readonly credentialMs: number | undefined
-  authenticate(token: string, timeoutMs: number): Promise<number | undefined>
-}
-
-/** Maximum delay before a refresh. Refreshing early is harmless. */
-const refreshMsMax = 86_400_000
-/** With less time left than this, let the link expire. The next link starts with a new token. */
-const refreshMsMin = 50
+/**
+ * A token, or a function that is called for each connection, before the token expires, and after a denial. The function
+ * returns null if the user may no longer connect, which closes the client with AUTHENTICATION_REQUIRED.
+ */
+export type TokenSource = string | (() => string | null | Promise<string | null>)
 
 /** Consecutive token function failures after which the client warns and backs off more slowly. */
 const quickFailures = 3
 const slowBackoff = { baseMs: 1000, maxMs: 30_000 }
 
+/** Deliberately lax, because brokers without authentication accept any string. */
+const mayBeToken = /^[^<\n]+$/
+/** One of Logloom's tokens, or a JWT. */
+const wellFormedToken = /^(ll[a-z]_[\w.-]+|[\w-]+\.[\w-]+\.[\w-]+)$/
+
 /** Provides the token for each new connection. */
 export class Credential {
+  readonly isFunction: boolean
   readonly #source: TokenSource | undefined
+  readonly #clock: ClientClock
+  readonly #timeoutMs: number
   #failures = 0
+  /** Consecutive tokens that a broker has rejected. */
+  #rejections = 0
+  /** The function's last usable result. */
+  #latest = ''
 
   /** @throws INVALID_REQUEST if `source` is neither a string nor a function */
-  constructor(source: TokenSource | undefined) {
+  constructor(source: TokenSource | undefined, clock = systemClock, timeoutMs = 30_000) {
     this.#source = source
-    if (source === undefined || typeof source === 'string' || typeof source === 'function') return
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+    this.isFunction = typeof source === 'function'
+    if (source === undefined || typeof source === 'string' || this.isFunction) return
     const type = classTag(source)
     throw invalidRequest(
       `token must be a string or a function that returns one, not of type ${type}`,
@@ -48,10 +54,10 @@ export class Credential {
     )
   }
 
-  /** @throws see {@link resolveToken} */
+  /** Like {@link resolve}, with a `retryAfterMs` that grows while the function fails. */
   async next(signal: AbortSignal): Promise<string | undefined> {
     try {
-      const token = await resolveToken(this.#source, signal)
+      const token = await this.resolve(signal)
       this.#failures = 0
       return token
     } catch (error) {
@@ -66,71 +72,61 @@ export class Credential {
       throw new LogloomError(code, message, { retryAfterMs }, { cause, hint })
     }
   }
-}
 
-/**
- * Gets one token from the source.
- * @throws CONNECTION_CLOSED if the function fails, AUTHENTICATION_REQUIRED if it does not return a string, or the
- * signal's reason
- */
-async function resolveToken(
-  source: TokenSource | undefined,
-  signal: AbortSignal,
-): Promise<string | undefined> {
-  // A token read from a file often ends with a newline.
-  if (source === undefined || typeof source === 'string') return source?.trim()
-  let token: unknown
-  try {
-    token = await abortable(Promise.resolve().then(source), signal)
-  } catch (cause) {
-    signal.throwIfAborted()
-    throw failed(cause instanceof Error ? cause.message : 'it threw', cause)
+  /**
+   * Gets one token from the source.
+   * @throws CONNECTION_CLOSED if the function fails, AUTHENTICATION_REQUIRED if it returns null or has never returned a
+   * string, or the signal's reason
+   */
+  async resolve(signal: AbortSignal): Promise<string | undefined> {
+    const source = this.#source
+    // A token read from a file often ends with a newline.
+    if (typeof source !== 'function') return source?.trim()
+    const result = await this.#call(source, signal)
+    // Once the function has worked, any other result comes from an outage of its server.
+    const hasWorked = wellFormedToken.test(this.#latest)
+    if (result === null || (typeof result !== 'string' && !hasWorked))
+      throw new LogloomError(
+        'AUTHENTICATION_REQUIRED',
+        `the token function ${result === null ? 'returned null' : 'did not return a string'}`,
+      )
+    const token = String(result).trim()
+    if (!(hasWorked ? wellFormedToken : mayBeToken).test(token))
+      throw failed(token === '' ? 'it returned an empty string' : 'the result is not a token')
+    this.#latest = token
+    return token
   }
-  if (typeof token !== 'string')
-    throw new LogloomError('AUTHENTICATION_REQUIRED', 'the token function did not return a string')
-  const trimmed = token.trim()
-  if (looksLikeToken.test(trimmed)) return trimmed
-  // For example, the HTML error page of a proxy while the token server restarts.
-  throw failed(trimmed === '' ? 'it returned an empty string' : 'the result is not a token')
-}
 
-/** Deliberately lax, because brokers without authentication accept any string. */
-const looksLikeToken = /^[^<\n]+$/
+  onAccepted(): void {
+    this.#rejections = 0
+  }
+
+  /** Call when a broker has rejected a token. @returns whether another attempt may succeed */
+  onRejected(): boolean {
+    // A function's token may just have expired. Text or JSON is the error response of its server.
+    return this.isFunction && (/[\s{]/.test(this.#latest) || ++this.#rejections < 2)
+  }
+
+  async #call(source: () => unknown, signal: AbortSignal): Promise<unknown> {
+    let cancel = (): void => {}
+    const call = new Promise((resolve, reject) => {
+      const timeout = (): void => reject(new Error(`no result within ${this.#timeoutMs} ms`))
+      cancel = this.#clock.schedule(this.#timeoutMs, timeout)
+      Promise.resolve().then(source).then(resolve, reject)
+    })
+    try {
+      return await abortable(call, signal)
+    } catch (cause) {
+      signal.throwIfAborted()
+      throw failed(cause instanceof Error ? cause.message : 'it threw', cause)
+    } finally {
+      cancel()
+    }
+  }
+}
 
 function failed(reason: string, cause?: unknown): LogloomError {
   const hint = 'it will be called again on the next attempt'
   const options = cause === undefined ? { hint } : { hint, cause }
   return new LogloomError('CONNECTION_CLOSED', `the token function failed: ${reason}`, {}, options)
-}
-
-/** Refreshes a link's token before it expires. @returns a function that stops refreshing */
-export function startTokenRefresh(
-  link: Authenticated,
-  source: TokenSource | undefined,
-  timeoutMs: number,
-  clock: ClientClock,
-): () => void {
-  const stopping = new AbortController()
-  let cancel = (): void => {}
-  const arm = (lifetimeMs: number | undefined, share: number): void => {
-    if (stopping.signal.aborted || lifetimeMs === undefined || lifetimeMs * share < refreshMsMin)
-      return
-    const jitter = 1 - clock.random() / 10
-    const waitMs = Math.min(lifetimeMs * share * jitter, refreshMsMax)
-    cancel = clock.schedule(waitMs, () => void refresh(lifetimeMs - waitMs))
-  }
-  const refresh = async (leftMs: number): Promise<void> => {
-    try {
-      const token = await resolveToken(source, stopping.signal)
-      if (token !== undefined) arm(await link.authenticate(token, timeoutMs), 0.85)
-    } catch {
-      // Keep retrying until the token expires, at which point the client reconnects.
-      arm(leftMs, 0.5)
-    }
-  }
-  if (typeof source === 'function') arm(link.credentialMs, 0.85)
-  return () => {
-    stopping.abort(new Error('the link has closed'))
-    cancel()
-  }
 }

@@ -13,6 +13,7 @@ import {
 import { kafkaCodecs } from '../../wire/kafka/batch-format.ts'
 import type { RequestOptions } from '../../wire/transport/channel.ts'
 import { badPush } from './credit-window.ts'
+import { isDenial, type TokenRefresh } from './token-refresh.ts'
 import { checkPush, partitionCount, uintOf } from './validate-response.ts'
 
 /** The limits that the broker announced in its `hello` response. */
@@ -76,6 +77,8 @@ export class Link {
   readonly credentialMs: number | undefined
   /** Set after `goaway`. No new work starts on a draining link. */
   draining = false
+  /** Set if the client has a token function. */
+  tokenRefresh: TokenRefresh | undefined
   readonly #pushes: PushRouter
 
   constructor(url: string, channel: RequestChannel, pushes: PushRouter, hello: Frame) {
@@ -105,6 +108,17 @@ export class Link {
     }
     channel.frameBytesMax = frameBytesMax
     channel.writeFrameBytesMax = this.limits.writeFrameBytesMax
+  }
+
+  /** Sends a request. After a denial, it refreshes the token, and sends the request again if the token has changed. */
+  request(op: string, fields: Frame, o: RequestOptions): Promise<Frame> {
+    const onDenial = this.tokenRefresh?.denialHandler()
+    const response = this.channel.request(op, fields, o)
+    if (onDenial === undefined) return response
+    return response.catch(async (error: unknown) => {
+      if (isDenial(error) && (await onDenial(o))) return this.channel.request(op, fields, o)
+      throw error
+    })
   }
 
   /** Subscribes. `sink` gets every push of the subscription, possibly before this promise resolves. */
@@ -143,7 +157,8 @@ export class Link {
     const credit = Number(fields['credit'])
     this.#pushes.expect(credit)
     try {
-      return attach(await this.channel.request(op, fields, o))
+      // A partition's feed handles its own denials, since those of a set arrive as pushes.
+      return attach(await (op === 'watch' ? this : this.channel).request(op, fields, o))
     } finally {
       this.#pushes.settled(credit)
     }

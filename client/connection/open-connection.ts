@@ -17,8 +17,8 @@ export interface ClientOptions {
   /** Identifies this client in the broker's logs. Default: `logloom-client`. */
   readonly clientId?: string
   /**
-   * An API key, a JWT or a scoped token. If it is a function, it is called for each connection and again before the
-   * token expires; if it throws, it is retried.
+   * An API key, a JWT or a scoped token. If it is a function, it is called for each connection, before the token
+   * expires, and after a denial. If it fails, it is retried; if it returns null, the client closes.
    */
   readonly token?: TokenSource
   /**

@@ -235,7 +235,7 @@ export class GroupMember {
           steps: true,
         }
         this.#isJoinSent = true
-        const response = await link.channel.request('joinGroup', fields, {
+        const response = await link.request('joinGroup', fields, {
           timeoutMs: requestTimeoutMs,
         })
         checkAssignment(response)

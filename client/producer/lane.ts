@@ -14,6 +14,7 @@ import { type Frame, LogloomError } from '../../wire/index.ts'
 import { asLogloomError, isTransient, notSentError } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Link } from '../connection/link.ts'
+import { isDenial } from '../connection/token-refresh.ts'
 import type { ProducerId, ProducerIdSource } from './producer-id.ts'
 
 /** The producer ID and sequence number of one attempt. */
@@ -51,6 +52,8 @@ interface Entry {
   attempt: number
   inFlight: boolean
   inDoubt: boolean
+  /** Set once it has been resent with a new token. */
+  wasDenied: boolean
   settled: boolean
 }
 
@@ -253,6 +256,7 @@ export class Lane {
     const { sequence } = entry
     const id = this.#id
     const stamp = id && { producerId: id.producerId, producerEpoch: id.producerEpoch, sequence }
+    const onDenial = entry.wasDenied ? undefined : link.tokenRefresh?.denialHandler()
     entry.item.transmit(link, stamp).then(
       response => {
         if (entry.attempt !== attempt || entry.settled) return
@@ -264,10 +268,15 @@ export class Lane {
         entry.item.succeed(response)
         this.#advance()
       },
-      (error: unknown) => {
+      async (error: unknown) => {
+        // The entry stays in flight meanwhile, so that it is resent before the later ones.
+        const hasNewToken = onDenial !== undefined && isDenial(error) && (await onDenial())
         if (entry.attempt !== attempt || entry.settled) return
         entry.inFlight = false
-        this.#onError(entry, asLogloomError(error))
+        if (hasNewToken) {
+          entry.wasDenied = true
+          this.#recovering = true
+        } else this.#onError(entry, asLogloomError(error))
         this.#advance()
         this.#flushFailures()
       },
@@ -464,7 +473,15 @@ export class Lane {
 }
 
 function entryOf(item: LaneItem): Entry {
-  return { item, sequence: -1, attempt: 0, inFlight: false, inDoubt: false, settled: false }
+  return {
+    item,
+    sequence: -1,
+    attempt: 0,
+    inFlight: false,
+    inDoubt: false,
+    wasDenied: false,
+    settled: false,
+  }
 }
 
 function abandonAttempt(entry: Entry): void {

@@ -162,7 +162,7 @@ export class Fetcher {
       ...polling,
       ...(receiver.needsConversion ? { stored: false } : {}),
     }
-    const response = await link.channel.request('shareFetch', fields, { timeoutMs })
+    const response = await link.request('shareFetch', fields, { timeoutMs })
     // The close releases these records.
     if (signal.aborted) return
     this.#topics.unread(response['unread'])

@@ -14,6 +14,7 @@ import type { TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { checkGaps, checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
+import { type DenialHandler, isDenial } from '../connection/token-refresh.ts'
 import type { WindowBounds } from './adaptive-window.ts'
 import { notConverted } from './kafka-decoder.ts'
 import { ReceiveWindow } from './receive-window.ts'
@@ -95,6 +96,8 @@ export class PartitionFeed implements SetMember {
   #queuedGaps = 0
   #takenMs: number | undefined
   #attempt = 0
+  /** Undefined without a token function, and while it subscribes again after a denial. */
+  #onDenial: DenialHandler | undefined
   #closed = false
   #cancelRetry: (() => void) | undefined
 
@@ -307,6 +310,7 @@ export class PartitionFeed implements SetMember {
     this.#unsubscribe()
     this.#setSuspended(false)
     this.#link = link
+    this.#onDenial = link.tokenRefresh?.denialHandler()
     const { topic, partition, asOf, set } = this.#options
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
@@ -342,6 +346,7 @@ export class PartitionFeed implements SetMember {
   /** From here on the feed resumes by offset, whatever the start position was. */
   #begin(offset: number, end: number): void {
     this.#attempt = 0
+    this.#onDenial = this.#link?.tokenRefresh?.denialHandler()
     // A delivery that arrived before this response has already advanced the position.
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
@@ -438,6 +443,10 @@ export class PartitionFeed implements SetMember {
       this.#subscribe(link)
       return
     }
+    if (this.#onDenial !== undefined && isDenial(error)) {
+      void this.#retryWithNewToken(link, error, this.#onDenial)
+      return
+    }
     if (!isTransient(error)) {
       this.#fail(error)
       return
@@ -449,6 +458,23 @@ export class PartitionFeed implements SetMember {
     this.#cancelRetry = clock.schedule(fullJitterMs(this.#attempt++, backoff, clock), () => {
       if (this.#link === link && this.#connection.link === link) this.#subscribe(link)
     })
+  }
+
+  async #retryWithNewToken(
+    link: Link,
+    denial: LogloomError,
+    onDenial: DenialHandler,
+  ): Promise<void> {
+    const generation = this.#generation
+    const hasNewToken = await onDenial()
+    // After a disconnect, the new link resumes the feed.
+    if (this.#closed || this.#generation !== generation || this.#connection.link !== link) return
+    if (!hasNewToken) {
+      this.#fail(denial)
+      return
+    }
+    this.#subscribe(link)
+    this.#onDenial = undefined
   }
 
   #reportRetry(error: LogloomError): void {
