@@ -90,9 +90,9 @@ export class Credential {
         'AUTHENTICATION_REQUIRED',
         `the token function ${result === null ? 'returned null' : 'did not return a string'}`,
       )
-    const token = String(result).trim()
+    const token = typeof result === 'string' ? result.trim() : ''
     if (!(hasWorked ? wellFormedToken : mayBeToken).test(token))
-      throw failed(token === '' ? 'it returned an empty string' : 'the result is not a token')
+      throw failed(result === '' ? 'it returned an empty string' : 'the result is not a token')
     this.#latest = token
     return token
   }

@@ -128,7 +128,7 @@ describe('revoking a minted subject', () => {
 describe('revoking the subject of JWTs', () => {
   async function withIssuer(
     jwtClockToleranceMs: number,
-  ): Promise<Application & { jwt(iat?: number, subject?: string): Promise<string> }> {
+  ): Promise<Application & { jwt: (iat?: number, subject?: string) => Promise<string> }> {
     const issuer = await JwtIssuer.start()
     onTestFinished(() => issuer.close())
     const app = await application({
