@@ -46,6 +46,11 @@ export class ReadClient {
     return new StreamReads(this.#connection, this.#readers, name, options)
   }
 
+  /** Calls the token function now, like `Client.refreshToken`. */
+  refreshToken(): Promise<void> {
+    return this.#connection.refreshToken()
+  }
+
   /** Closes readers and the connection. Idempotent. */
   async close(): Promise<void> {
     await this.#readers.close()

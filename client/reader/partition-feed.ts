@@ -14,6 +14,7 @@ import type { TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { checkGaps, checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
+import { type DenialHandler, isDenial } from '../connection/token-refresh.ts'
 import type { WindowBounds } from './adaptive-window.ts'
 import { notConverted } from './kafka-decoder.ts'
 import { ReceiveWindow } from './receive-window.ts'
@@ -97,6 +98,8 @@ export class PartitionFeed implements SetMember {
   #queuedGaps = 0
   #takenMs: number | undefined
   #attempt = 0
+  /** Undefined without a token function, and while it subscribes again after a denial. */
+  #onDenial: DenialHandler | undefined
   #closed = false
   #cancelRetry: (() => void) | undefined
 
@@ -309,6 +312,7 @@ export class PartitionFeed implements SetMember {
     this.#unsubscribe()
     this.#setSuspended(false)
     this.#link = link
+    this.#onDenial = link.tokenRefresh?.denialHandler()
     const { topic, partition, asOf, set, until } = this.#options
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
@@ -352,6 +356,7 @@ export class PartitionFeed implements SetMember {
       return
     }
     this.#attempt = 0
+    this.#onDenial = this.#link?.tokenRefresh?.denialHandler()
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
     this.firstEnd ??= Math.min(end, until)
@@ -446,6 +451,10 @@ export class PartitionFeed implements SetMember {
       this.#subscribe(link)
       return
     }
+    if (this.#onDenial !== undefined && isDenial(error)) {
+      void this.#retryWithNewToken(link, error, this.#onDenial)
+      return
+    }
     if (!isTransient(error)) {
       this.#fail(error)
       return
@@ -457,6 +466,23 @@ export class PartitionFeed implements SetMember {
     this.#cancelRetry = clock.schedule(fullJitterMs(this.#attempt++, backoff, clock), () => {
       if (this.#link === link && this.#connection.link === link) this.#subscribe(link)
     })
+  }
+
+  async #retryWithNewToken(
+    link: Link,
+    denial: LogloomError,
+    onDenial: DenialHandler,
+  ): Promise<void> {
+    const generation = this.#generation
+    const hasNewToken = await onDenial()
+    // After a disconnect, the new link resumes the feed.
+    if (this.#closed || this.#generation !== generation || this.#connection.link !== link) return
+    if (!hasNewToken) {
+      this.#fail(denial)
+      return
+    }
+    this.#subscribe(link)
+    this.#onDenial = undefined
   }
 
   #reportRetry(error: LogloomError): void {

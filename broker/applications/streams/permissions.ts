@@ -1,5 +1,6 @@
 // Authorization rules for streams (protocol.md 18). A stream has the permissions of its topic, `/NAME`.
 
+import { requireWrite } from '../../security/record-key.ts'
 import type { Rule } from '../../service/permissions.ts'
 import type { Append, NewStream } from './service.ts'
 
@@ -8,9 +9,13 @@ export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, re
   if (request.initial !== undefined) mayAppend(access, { topic: request.topic, ...request.initial })
 }
 
-/** `alter` allows only closing, so that a reader can stop a writer but cannot write in its name. */
+/**
+ * `alter` allows only closing, so that a reader can stop a writer but cannot write in its name. A grant with a key does
+ * not allow closing, because its holder shares the stream with other senders.
+ */
 export const mayAppend: Rule<Append & { readonly topic: string }> = (access, request) => {
-  const { topic, values, close } = request
-  if (values.length === 0 && close !== undefined && access.may('topic', topic, 'alter')) return
-  access.require('topic', topic, 'write')
+  const { topic, values, key, close } = request
+  if (close === undefined) requireWrite(access, topic)?.require(key)
+  else if (values.length > 0 || !access.may('topic', topic, 'alter'))
+    access.require('topic', topic, 'write')
 }

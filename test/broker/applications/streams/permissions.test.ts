@@ -63,6 +63,32 @@ it('lets alter close a stream, but not write to it', async () => {
   expect(await readAll(admin.stream('ann/1'))).toEqual({ values: ['secret'] })
 })
 
+it('lets a grant with a key append only with that key, and not close', async () => {
+  const grant = { resource: 'topic', pattern: 'literal', name: '/ann/1', key: 'bob' } as const
+  const { token } = await admin.admin().mintToken({ grants: [{ ...grant, operations: ['write'] }] })
+  const stream = (await broker.connect(token)).stream('ann/1')
+  await expect(stream.append('forged', { key: 'ann' })).rejects.toMatchObject(denied)
+  await expect(stream.append('forged')).rejects.toMatchObject(denied)
+  await expect(stream.close()).rejects.toMatchObject(denied)
+  expect((await request(token, 'POST', 'ann/1', { body: 'forged' })).status).toBe(403)
+  await stream.append('hello', { key: 'bob' })
+  const records: unknown[] = []
+  for await (const { key, value } of admin.stream('ann/1').read({ until: 'end' }))
+    records.push([key, value])
+  expect(records).toEqual([[null, 'secret'], ['bob', 'hello']])
+})
+
+it('ends the live reads of a revoked user', async () => {
+  const grants = [{ resource: 'topic', pattern: 'prefixed', name: '/ann/', operations: ['read'] }] as const
+  const { token } = await admin.admin().mintToken({ subject: 'ann', grants })
+  const events = await request(token, 'GET', 'ann/1?offset=-1&live=sse')
+  const values = (await broker.connect(token)).stream('ann/1').readable().getReader()
+  await values.read()
+  await admin.admin().revokeSubject('ann')
+  await expect(events.text()).rejects.toThrow('terminated')
+  await expect(values.read()).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' })
+})
+
 it('needs write for the initial content', async () => {
   const token = await tokenFor('/ann/', 'create')
   expect((await request(token, 'PUT', 'ann/2', { body: 'x' })).status).toBe(403)
