@@ -75,11 +75,16 @@ it('lets a grant with a key append only with that key, and not close', async () 
   const records: unknown[] = []
   for await (const { key, value } of admin.stream('ann/1').read({ until: 'end' }))
     records.push([key, value])
-  expect(records).toEqual([[null, 'secret'], ['bob', 'hello']])
+  expect(records).toEqual([
+    [null, 'secret'],
+    ['bob', 'hello'],
+  ])
 })
 
 it('ends the live reads of a revoked user', async () => {
-  const grants = [{ resource: 'topic', pattern: 'prefixed', name: '/ann/', operations: ['read'] }] as const
+  const grants = [
+    { resource: 'topic', pattern: 'prefixed', name: '/ann/', operations: ['read'] },
+  ] as const
   const { token } = await admin.admin().mintToken({ subject: 'ann', grants })
   const events = await request(token, 'GET', 'ann/1?offset=-1&live=sse')
   const values = (await broker.connect(token)).stream('ann/1').readable().getReader()
