@@ -7,7 +7,6 @@ export const hints = {
   ...clientHints,
   HELLO_REQUIRED: 'send { op: "hello", id, protocol: 1, client } first',
   UNSUPPORTED_PROTOCOL: 'use a protocol number listed in `supported`',
-  UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   TOPIC_RESTORING:
     'wait for the restore, rerun it if it was interrupted, or drop it: see `logloom snapshot unfinished`',
   TOPIC_EXISTS: 'pass ifNotExists (--if-not-exists), or choose another name',

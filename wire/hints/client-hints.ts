@@ -5,6 +5,7 @@
 export const hints = {
   BAD_FRAME: 'send one msgpack map per binary message, within the limits of docs/protocol.md 1.1',
   UNKNOWN_OP: 'see docs/protocol.md for the operations of this version',
+  UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   INVALID_REQUEST: 'correct the field named in the message',
   NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
   INVALID_TOPIC_NAME: 'use 1 to 249 of the characters a-z A-Z 0-9 . _ - and not "." or ".."',
