@@ -9,6 +9,7 @@ import { isInternalTopicName, sourceTopicName } from '../../../wire/topic-name.t
 import {
   type ApplyContext,
   done,
+  limitReached,
   type Outcome,
   type Rejection,
   rejectedUnstored,
@@ -204,8 +205,13 @@ export class RestoreMachine {
       producers.restore(id, epoch + 1, context.time, transactionalId)
       hash.number(id)
     }
-    for (const entry of command.rights ?? [])
-      for (const text of restoreSecurityEntry(this.deps.security, entry)) hash.string(text)
+    const { security } = this.deps
+    for (const entry of command.rights ?? []) {
+      // Skipping a revocation would let its user back in.
+      const limit = entry.kind === 'revocation' && security.revocations.limitFor(entry.revocation)
+      if (limit) return limitReached('revocations', limit[1], limit[0])
+      for (const text of restoreSecurityEntry(security, entry)) hash.string(text)
+    }
     return done
   }
 

@@ -17,7 +17,10 @@ import {
 /** The same for a Buffer and a plain Uint8Array, since an entry can be read as either. */
 const hashedText = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
-/** Skips entries that would exceed a limit. @returns the strings to mix into the state hash */
+/**
+ * Skips entries that would exceed a limit, except for revocations, whose limit the caller checks.
+ * @returns the strings to mix into the state hash
+ */
 export function restoreSecurityEntry(
   registry: SecurityRegistry,
   entry: RestoredSecurityEntry,
@@ -51,7 +54,6 @@ export function restoreSecurityEntry(
     const { revocations } = registry
     const existing = revocations.get(revocation.minter, revocation.subject)
     if (existing !== undefined && existing.time >= revocation.time) return []
-    if (revocations.limitFor(revocation) !== undefined) return []
     revocations.set(revocation)
     return revocationStrings(revocation)
   }

@@ -379,6 +379,11 @@ describe('a revocation', () => {
       code: 'LIMIT_EXCEEDED',
       message: 'the limit of 50000 revoked subjects has been reached (revocationsPerMinterMax)',
     })
+    const revocation = { minter: 'User:app', subject: 'ann', time: 1 }
+    const rights = [{ kind: 'revocation', revocation }] as const
+    expect(log.propose({ type: 'restoreState', restore: 'r', rights })).toMatchObject({
+      code: 'LIMIT_EXCEEDED',
+    })
     expect(log.propose(revoke('User:app', '7', 1, 9))).toMatchObject({ ok: true })
     expect(log.propose(revoke('User:other', 'ann', 1))).toMatchObject({ ok: true })
     expect(await sweep(log, 100)).toBe(revocationsPerMinterMax)
