@@ -479,7 +479,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         if (this.#left > 0 && this.#deferredError !== undefined) throw this.#deferredError.error
         const feed = this.#left > 0 && this.#allStarted() ? this.#readyFeed() : undefined
         if (feed) {
-          const delivery = feed.take(this.#limit(feed), decodeBytesMax)
+          // Gaps beyond the last record that `limit` allows belong to the next read.
+          const end = Math.max(feed.head ?? 0, feed.cursor ?? 0) + this.#left
+          const delivery = feed.take(Math.min(this.#limit(feed), end), decodeBytesMax)
           if (delivery === undefined) continue
           const decoding = this.#decode(feed, delivery)
           const batch = decoding instanceof Promise ? await decoding : decoding

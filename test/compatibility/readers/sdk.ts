@@ -6,6 +6,8 @@ import type { SeenRecord } from '../outcome.ts'
 import { searchedTime } from '../records.ts'
 import { allGaps, prepareGroup, prepareQueue, type Read, type Reader, stopped } from './reader.ts'
 
+const pageRecords = 3
+
 type Options = Omit<ReadOptions, 'as'>
 
 /** Reads to the end, by default from the starting offset. */
@@ -71,6 +73,29 @@ export const sdkReaders: readonly Reader[] = [
     name: 'reader without onGap',
     reports: { trimmed: 'error', lost: 'warning' },
     read: read => readToEnd(read, {}),
+  },
+  {
+    name: 'pages with a limit',
+    reports: allGaps,
+    async read(read) {
+      const { broker, partitions, seen, topic } = read
+      for (let partition = 0; partition < partitions; partition++) {
+        let from: number | 'beginning' = partition === 0 ? read.from : 'beginning'
+        for (let count = pageRecords; count === pageRecords; ) {
+          const page = { partition, from, until: Number.MAX_SAFE_INTEGER, limit: pageRecords }
+          count = 0
+          for await (const record of broker.client.read(topic, {
+            ...page,
+            as: 'bytes',
+            ...withGaps(read),
+          })) {
+            seen.records.push(record)
+            from = record.offset + 1
+            count++
+          }
+        }
+      }
+    },
   },
   {
     name: 'asOf',
