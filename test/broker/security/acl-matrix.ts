@@ -121,6 +121,7 @@ export class AclMatrix {
     await this.admin.call('createTopic', { topic: second, ifNotExists: true })
     if (row.given === 'no topic') return
     if (row.given === 'table') await this.admin.call('createTable', { table: topic })
+    if (row.given === 'stream') await this.admin.call('createStream', { stream: topic })
     if (row.given === 'jobs') await this.admin.call('openJobs', { topic, worker: true })
     await this.admin.call('createTopic', { topic, ifNotExists: true })
     const offsets = [{ topic, partition: 0, offset: 0 }]

@@ -27,7 +27,7 @@ export interface Row {
   readonly needs: (names: Names) => readonly Need[]
   readonly fields: (names: Names) => Frame
   /** State that must exist in addition to the topics. */
-  readonly given?: 'offsets' | 'share' | 'table' | 'jobs' | 'no topic'
+  readonly given?: 'offsets' | 'share' | 'table' | 'jobs' | 'stream' | 'no topic'
   /** Errors that an authorized request may fail with for other reasons. */
   readonly may?: readonly string[]
 }
@@ -61,6 +61,12 @@ const worker = (names: Names): readonly Need[] => [
 const jobs =
   (fields: Frame) =>
   (names: Names): Frame => ({ topic: names.topic, ...fields })
+const stream =
+  (operation: AclOperation) =>
+  (names: Names): readonly Need[] => [['topic', `/${names.topic}`, operation]]
+const inStream =
+  (fields: Frame) =>
+  (names: Names): Frame => ({ stream: names.topic, ...fields })
 const jobAction =
   (action: Frame) =>
   (names: Names): Frame => ({ jobs: [{ topic: names.topic, id: 'a', ...action }] })
@@ -536,6 +542,28 @@ export const rows: readonly Row[] = [
       jobs: [{ type: 'add', topic: n.second, value: batch }],
     }),
   },
+  { op: 'createStream', needs: stream('create'), fields: inStream({}) },
+  ...(
+    [
+      ['appendStream', 'write', { values: [Uint8Array.of(1)] }],
+      ['describeStream', 'describe', {}],
+      ['deleteStream', 'delete', {}],
+    ] as const
+  ).map(
+    ([op, operation, fields]): Row => ({
+      op,
+      given: 'stream',
+      needs: stream(operation),
+      fields: inStream(fields),
+    }),
+  ),
+  {
+    op: 'subscribe',
+    given: 'stream',
+    needs: stream('read'),
+    fields: names => ({ topic: `/${names.topic}`, partition: 0, from: 0, credit: 1 }),
+  },
+  { op: 'listStreams', needs: none, fields: nothing },
   { op: 'getJobs', needs: topic('read'), fields: jobs({ ids: ['a'] }) },
   { op: 'describeJobs', needs: topic('describe'), fields: jobs({}) },
   { op: 'listJobs', needs: topic('read'), fields: jobs({ state: 'scheduled' }) },
