@@ -117,16 +117,17 @@ export class StreamMachine implements ApplicationMachine {
       return () => resultOf(topic, true, isRetry ? last : undefined)
     const rejection = checkOpen(topic) ?? checkWriter(writer, last) ?? checkSeq(topic, command.seq)
     if (rejection !== undefined) return rejection
-    const evicted = writer === null || last !== undefined ? [] : this.makeSpace(topicId, context)
-    if ('ok' in evicted) return evicted
+    const isNew = writer !== null && last === undefined
+    const evicted = isNew ? this.makeSpace(topicId, context) : undefined
+    if (typeof evicted === 'object') return evicted
     return ({ append }) => {
       const offset = endOf(topic)
       for (let i = 0; i < batches; i++) append(i)
       this.changeState(topic, command, timeOf(command.now, context.time))
       if (writer === null) return resultOf(topic, false, { offset })
       const row = { epoch: writer.epoch, sequence: writer.sequence, offset, time: context.time }
-      if (last === undefined) this.rows.addWriter(topicId, evicted)
-      this.rows.putWriter(topicId, writer.id, row)
+      if (evicted !== undefined) this.rows.deleteWriter(topicId, evicted)
+      this.rows.putWriter(topicId, writer.id, row, last)
       return resultOf(topic, false, row)
     }
   }
@@ -172,12 +173,12 @@ export class StreamMachine implements ApplicationMachine {
       this.rows.update(topic.id, { deadline: deadlineOf(topic, time), isRestored: false })
   }
 
-  /** @returns the keys of the writers that a new one replaces */
-  private makeSpace(topicId: number, { time }: ApplyContext): readonly Uint8Array[] | Rejection {
+  /** @returns the id of the writer that a new one replaces, if it must replace one */
+  private makeSpace(topicId: number, { time }: ApplyContext): string | Rejection | undefined {
     const { streamWritersMax } = streamLimits
-    if (this.rows.get(topicId).writers < streamWritersMax) return []
-    const idle = this.rows.idleWriters(topicId, time)
-    if (idle.length > 0) return idle
+    if (this.rows.get(topicId).writers < streamWritersMax) return undefined
+    const idle = this.rows.idleWriter(topicId, time)
+    if (idle !== undefined) return idle
     return limitReached('recent writers of one stream', streamWritersMax, 'streamWritersMax')
   }
 

@@ -1,14 +1,16 @@
 // The rows of the streams application. Snapshots do not include them.
 //
-//   0, topic            → the stream's deadline, creator and number of writers
-//   1, deadline, topic  → nothing: the streams in the order in which they expire
-//   2, topic, writer    → the writer's last append
+//   0, topic                     → the stream's deadline, creator and number of writers
+//   1, deadline, topic           → nothing: the streams in the order in which they expire
+//   2, topic, 0, minute, writer  → nothing: the writers by the time of their last append, so that no command scans them
+//   2, topic, writer             → the writer's last append
 //
-// topic: u32; deadline: u64.
+// topic, minute: u32; deadline: u64; writer: base64url.
 
 import { getU32, putU32, putU64 } from '../../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { streamLimits } from '../../../../wire/streams.ts'
+import { latin1Of } from '../../../batches/latin1.ts'
 import type { Rows } from '../../../state/application.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 
@@ -31,6 +33,7 @@ export type WriterRow = {
 
 const noRow: StreamRow = { deadline: null, creator: null, writers: 0, isRestored: false }
 const noValue = new Uint8Array()
+const ageKeyIdAt = 10
 
 export class StreamRows {
   private readonly rows: Rows
@@ -72,23 +75,28 @@ export class StreamRows {
     return row && (unpackTrusted(row) as WriterRow)
   }
 
-  putWriter(topicId: number, id: string, row: WriterRow): void {
+  /** `last` is the row that it replaces. */
+  putWriter(topicId: number, id: string, row: WriterRow, last: WriterRow | undefined): void {
     this.rows.put(topicKey(2, topicId, id), packFrame(row))
+    if (last !== undefined && minuteOf(last) === minuteOf(row)) return
+    if (last === undefined) this.update(topicId, { writers: this.get(topicId).writers + 1 })
+    else this.rows.delete(ageKey(topicId, id, last))
+    this.rows.put(ageKey(topicId, id, row), noValue)
   }
 
-  /** The keys of the writers that may be forgotten at log time `time`. */
-  idleWriters(topicId: number, time: number): readonly Uint8Array[] {
-    const { streamWriterIdleMs, streamWritersMax } = streamLimits
-    return this.rows
-      .range({ ...writerRange(topicId), limit: streamWritersMax })
-      .filter(([, row]) => time - (unpackTrusted(row) as WriterRow).time >= streamWriterIdleMs)
-      .map(([key]) => key)
+  deleteWriter(topicId: number, id: string): void {
+    this.rows.delete(ageKey(topicId, id, this.writer(topicId, id) as WriterRow))
+    this.rows.delete(topicKey(2, topicId, id))
+    this.update(topicId, { writers: this.get(topicId).writers - 1 })
   }
 
-  /** Counts a new writer, which replaces those with the keys `evicted`. */
-  addWriter(topicId: number, evicted: readonly Uint8Array[]): void {
-    for (const key of evicted) this.rows.delete(key)
-    this.update(topicId, { writers: this.get(topicId).writers + 1 - evicted.length })
+  /** The id of a writer that may be forgotten at log time `time`. It may miss one for up to a minute. */
+  idleWriter(topicId: number, time: number): string | undefined {
+    const [[key] = []] = this.rows.range({ ...writerRange(topicId), limit: 1 })
+    if (key === undefined) return undefined
+    const id = latin1Of(key.subarray(ageKeyIdAt))
+    const idleMs = time - (this.writer(topicId, id) as WriterRow).time
+    return idleMs >= streamLimits.streamWriterIdleMs ? id : undefined
   }
 }
 
@@ -97,6 +105,14 @@ function topicKey(kind: number, topicId: number, suffix = ''): Uint8Array {
   key[0] = kind
   putU32(key, 1, topicId)
   key.write(suffix, 5, 'latin1')
+  return key
+}
+
+const minuteOf = ({ time }: WriterRow): number => Math.floor(time / 60_000)
+
+function ageKey(topicId: number, id: string, row: WriterRow): Uint8Array {
+  const key = topicKey(2, topicId, `\0\0\0\0\0${id}`)
+  putU32(key, 6, minuteOf(row))
   return key
 }
 
