@@ -66,12 +66,13 @@ export async function checkValues(topic: TopicState, values: readonly Uint8Array
     await decodeJson(value, `value ${i} for stream ${streamNameOf(topic.name)}`)
 }
 
-/** Their `topicId` is left to the caller. @throws MESSAGE_TOO_LARGE */
+/** Their `topicId` is left to the caller. @throws MESSAGE_TOO_LARGE, LIMIT_EXCEEDED */
 export function buildBatches(
   { broker, settings }: GatewayContext,
   values: readonly (Uint8Array | string)[],
   key: Uint8Array | null,
 ): readonly Omit<PartitionBatch, 'topicId'>[] {
+  checkKeyBytes((key?.length ?? 0) * values.length, settings.frameBytesMax)
   const options = { bytesMax: settings.batchBytesMax, now: Math.floor(broker.clock.wall()) }
   const builders: BatchBuilder[] = []
   for (const value of values) {
@@ -84,4 +85,15 @@ export function buildBatches(
     const batch = builder.build()
     return { partition: 0, batch, header: readBatchHeader(batch) }
   })
+}
+
+/** A request has its key once, but each record stores it. */
+function checkKeyBytes(actual: number, limit: number): void {
+  if (actual <= limit) return
+  throw new LogloomError(
+    'LIMIT_EXCEEDED',
+    `the key of all values takes ${actual} bytes in total, the limit is ${limit} (frameBytesMax)`,
+    { limit, actual },
+    { hint: 'use a shorter key, or append fewer values at once' },
+  )
 }
