@@ -2,6 +2,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
+import { isStreamTopic } from '../../wire/streams.ts'
 import { checkTopicName, sourceTopicName } from '../../wire/topic-name.ts'
 import type { PastResult } from '../engine/read/past-read.ts'
 import { detachFromCache, type OffsetSpec } from '../engine/read/reader.ts'
@@ -15,6 +16,7 @@ import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
 import { forTopic } from './record-limits.ts'
 import type { FetchRequest } from './requests.ts'
 import type { PartitionReader } from './sequential-reader.ts'
+import { unknownStream } from './stream-directory.ts'
 import { readInTime } from './timed-read.ts'
 import type { CatchUp } from './topic-directory.ts'
 
@@ -43,6 +45,8 @@ export async function fetch(
   // A snapshot also reads the internal topics, with the permission of their source, and streams, even deleted ones.
   const internal = asOf === undefined ? undefined : broker.internalTopic(request.topic)
   const pastStream = asOf === undefined ? undefined : broker.streams.at(request.topic, asOf)
+  if (asOf !== undefined && pastStream === undefined && isStreamTopic(request.topic))
+    throw unknownStream(request.topic)
   if (pastStream !== undefined) caller.access?.requireCluster('alter')
   const source =
     stream ??
