@@ -49,10 +49,13 @@ export const isStreamTopic = (topic: string): boolean => topic.startsWith('/')
 /** URLs would normalize the parts `.` and `..` away. */
 const isPart = (part: string): boolean => /^(?!\.\.?$)[\w.-]+$/.test(part)
 
+export const isStreamName = (name: string): boolean =>
+  name.length <= streamLimits.streamNameLengthMax && name.split('/').every(isPart)
+
 /** @throws INVALID_TOPIC_NAME */
 export function checkStreamName(name: string): void {
   const limit = streamLimits.streamNameLengthMax
-  if (typeof name === 'string' && name.length <= limit && name.split('/').every(isPart)) return
+  if (typeof name === 'string' && isStreamName(name)) return
   const { length } = String(name)
   const shown = length > 60 ? `${name.slice(0, 60)}… (${length} characters)` : name
   throw new LogloomError(

@@ -9,7 +9,8 @@
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type Frame, LogloomError, supportedCodecs, type WireError } from '../../wire/index.ts'
-import { asLogloomError, isTransient } from '../base/failures.ts'
+import { isStreamName, isStreamTopic, streamNameOf } from '../../wire/streams.ts'
+import { asLogloomError, isTransient, streamsUnsupported } from '../base/failures.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { checkGaps, checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
@@ -447,7 +448,10 @@ export class PartitionFeed implements SetMember {
       return
     }
     if (!isTransient(error)) {
-      this.#fail(error)
+      const isStream = isStreamTopic(this.topic) && isStreamName(streamNameOf(this.topic))
+      this.#fail(
+        isStream && error.code === 'INVALID_TOPIC_NAME' ? streamsUnsupported(error) : error,
+      )
       return
     }
     this.#reportRetry(error)

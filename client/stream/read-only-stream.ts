@@ -4,7 +4,7 @@
 import { LogloomError } from '../../wire/index.ts'
 import { type StreamDescription, streamTopic } from '../../wire/streams.ts'
 import { checkOptions } from '../base/check-options.ts'
-import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { invalidRequest, isMissingTopic, streamsUnsupported } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
@@ -103,6 +103,5 @@ export class StreamReads<V> implements ReadOnlyStream<V> {
 /** Rethrows the error, with a clearer message if it comes from a broker that predates streams. */
 export function explainNoStreams(cause: unknown): never {
   if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
-  const hint = 'upgrade the broker'
-  throw new LogloomError('UNKNOWN_OP', 'this broker does not support streams', {}, { cause, hint })
+  throw streamsUnsupported(cause)
 }
