@@ -89,6 +89,41 @@ export const serviceBugs: readonly PlantedBug[] = [
     scenario: 'jobs',
   },
   {
+    name: 'streams: a retry after the close is rejected',
+    file: 'broker/applications/streams/state/stream-machine.ts',
+    find: `if (isRetry || isClosedAgain`,
+    replace: `if ((isRetry && !isClosedStream(topic)) || isClosedAgain`,
+    scenario: 'streams',
+  },
+  {
+    name: 'streams: an append does not restart the TTL',
+    file: 'broker/applications/streams/state/stream-machine.ts',
+    find: `else this.touch(topic, time)`,
+    replace: ``,
+    scenario: 'streams',
+  },
+  {
+    name: 'streams: a snapshot does not delay a deletion',
+    file: 'broker/state/topics/stream-host.ts',
+    find: `if (isHeld(time)) {`,
+    replace: `if (time < 0) {`,
+    scenario: 'streams',
+  },
+  {
+    name: 'streams: a subscription ends before the last value',
+    file: 'broker/gateway/partition-stream.ts',
+    find: `isClosedStream(topic) && this.next >= this.state.next`,
+    replace: `isClosedStream(topic)`,
+    scenario: 'streams',
+  },
+  {
+    name: 'streams: a request ignores its topic id',
+    file: 'broker/service/stream-directory.ts',
+    find: `topic !== undefined && topic.id === (topicId ?? topic.id)`,
+    replace: `topic !== undefined`,
+    scenario: 'streams',
+  },
+  {
     name: 'verifiable: a lagging broker signs an old tree',
     file: 'broker/applications/verifiable/operations.ts',
     find: `looks like a rollback.

@@ -328,6 +328,22 @@ export const commandSeeds: SeedTable = {
       'switch',
     ],
   },
+  streams: {
+    seeds: 4,
+    states: [
+      'appendStream CONNECTION_CLOSED',
+      'appendStream STREAM_CLOSED',
+      'appendStream UNKNOWN_TOPIC',
+      'a subscription STREAM_FAILED',
+      'a subscription UNKNOWN_TOPIC',
+      'created with content: true',
+      'archived a deleted stream',
+      'stream restored',
+      'rebuilt from a checkpoint',
+      'applied relocate',
+      'switch',
+    ],
+  },
   verifiable: {
     seeds: 6,
     states: ['fetchTile ok', 'resetOrigin ok', 'applied retain', 'applied verifiable.registerCopy'],

@@ -22,6 +22,7 @@ import { groupsScenario } from './service/groups-scenario.ts'
 import { recordsScenario } from './service/records-scenario.ts'
 import { snapshotsScenario } from './service/snapshots-scenario.ts'
 import { verifiableScenario } from './service/verifiable-scenario.ts'
+import { streamsScenario } from './streams/streams-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
 import { watermarkScenario } from './watermark-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
@@ -48,6 +49,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   snapshots: snapshotsScenario,
   verifiable: verifiableScenario,
   jobs: jobsScenario,
+  streams: streamsScenario,
   cluster: clusterScenario,
   operator: operatorScenario,
   blocks: blocksScenario,

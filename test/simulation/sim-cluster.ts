@@ -210,6 +210,12 @@ export class SimCluster {
     }
   }
 
+  /** Crashes a node and starts it again. */
+  restart(node: SimNode): void {
+    this.crash(node)
+    this.start(node)
+  }
+
   /** Ends all faults. */
   heal(): void {
     this.net.heal()

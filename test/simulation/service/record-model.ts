@@ -244,5 +244,5 @@ export function recordsOf(items: readonly Item[]): readonly TextRecord[] {
 }
 
 function toText({ offset, key, value }: PlainRecord): TextRecord {
-  return { offset, key: Buffer.from(key).toString(), value: Buffer.from(value).toString() }
+  return { offset, key: Buffer.from(key ?? '').toString(), value: Buffer.from(value).toString() }
 }

@@ -11,7 +11,7 @@ export interface TopicPartition {
 }
 
 export type Location = TopicPartition & { readonly offset: number }
-export type PlainRecord = { offset: number; key: Uint8Array; value: Uint8Array }
+export type PlainRecord = { offset: number; key: Uint8Array | null; value: Uint8Array }
 export type Item =
   | PlainRecord
   | { offset: number; timestamp: number; batch: Uint8Array }

@@ -109,6 +109,11 @@ export class ServiceClient {
     )
   }
 
+  /** @throws one of the rejections */
+  writeOrThrow<Op extends string>(op: Op, fields: Frame, rejections: Codes): Promise<Response<Op>> {
+    return this.retry(op, fields, writeErrors, rejections)
+  }
+
   /** A write on the command lane, which takes effect exactly once. @throws one of the rejections */
   async command<Op extends string>(
     op: Op,

@@ -150,6 +150,15 @@ export class ServiceCluster {
     for (const { disk } of this.machines.nodes) delete disk.faults.spaceLeft
   }
 
+  /** Restarts a broker without its state store, so that it starts from a checkpoint or the beginning of the log. */
+  async rebuildState(): Promise<void> {
+    const { name, broker } = await this.pick()
+    const machine = this.machines.nodes.find(({ id }) => id === name) as SimNode
+    this.count(`rebuilt from ${broker.describeLog().trim > 0 ? 'a checkpoint' : 'the log'}`)
+    this.stores.delete(machine)
+    this.machines.restart(machine)
+  }
+
   async run(): Promise<void> {
     const { workload, machines } = this
     await machines.startAll()

@@ -73,7 +73,7 @@ async function trySnapshot(cluster: ServiceCluster): Promise<Archive | undefined
   for (const { topic, partition, start, end, items } of partitions) {
     for (let from = start; from < end; ) {
       const fields = { topic, partition, from, asOf, stored: true }
-      const response = await reader.tryRead('fetch', fields, ['OFFSET_TRIMMED'])
+      const response = await reader.tryRead('fetch', fields, ['OFFSET_TRIMMED', 'UNKNOWN_TOPIC'])
       if (response === undefined) {
         await client.expectRejection('renewSnapshot', { snapshot }, 'SNAPSHOT_EXPIRED')
         return undefined
