@@ -65,6 +65,7 @@ const topic = text(
   'table',
   'absent',
   '__canary',
+  '/s',
   'bad name',
   '..',
   '__proto__',
@@ -124,7 +125,8 @@ const fields: Readonly<Record<string, Field>> = {
   from: where,
   to: where,
   at: where,
-  asOf: offset,
+  asOf: mostlyNil(offset),
+  until: mostlyNil(offset),
   before: offset,
   lsn: offset,
   maxBytes: number(0, 1, 1000, 2 ** 40),
@@ -313,6 +315,38 @@ export const jobOperations: readonly string[] = [
   'discardJobs',
 ]
 
+const streamName = either(
+  text('s', 's', 's', 'json', 's/new'),
+  text('', '/s', 's/..', 'ü', '__proto__', 'x'.repeat(249)),
+)
+const shortText = text('a', 'a', 'b', '', 'ü', '__proto__', 'x'.repeat(257))
+const counter = number(0, 0, 0, 1, 2, 2 ** 53 - 1)
+
+const streamFields: Readonly<Record<string, Field>> = {
+  stream: streamName,
+  topicId: mostlyNil(number(1, 7, 8, 9, 2 ** 32, 2 ** 53 - 1)),
+  contentType: mostlyNil(text('text/plain', 'application/json', 'a/b; c="\r\n"', '')),
+  ttlMs: mostlyNil(duration),
+  expiresAt: mostlyNil(duration),
+  requestId: mostlyNil(shortText),
+  ifNotExists: flag,
+  values: listOf(either(bytes, generator => generator.binary(Uint8Array.of(0x31)))),
+  key: mostlyNil(bytes),
+  close: mostlyNil(mostlyNil(text('ended', 'failed', 'deleted'))),
+  reason: shortText,
+  writer: either(mostlyNil(flag), mapOf({ id: shortText, epoch: counter, sequence: counter })),
+  prefix: mostlyNil(streamName),
+  after: mostlyNil(offset),
+}
+
+export const streamOperations: readonly string[] = [
+  'createStream',
+  'appendStream',
+  'describeStream',
+  'deleteStream',
+  'listStreams',
+]
+
 /** Usually as many batches as partitions are listed, since other requests are rejected by the parser. */
 function produceManyFields(random: FuzzRandom): Readonly<Record<string, Field>> {
   const counts = Array.from({ length: 1 + random.below(3) }, () => random.size(8))
@@ -374,6 +408,7 @@ function fieldsOf(operation: string, random: FuzzRandom): Readonly<Record<string
   if (tableOperations.includes(operation)) return tableFields
   if (sqlOperations.includes(operation)) return sqlFields
   if (jobOperations.includes(operation)) return jobFields
+  if (streamOperations.includes(operation)) return streamFields
   if (operation === 'produceMany') return produceManyFields(random)
   return operation === 'subscribeMany' ? subscribeManyFields : fields
 }

@@ -7,10 +7,10 @@ import { operations } from '../../../broker/gateway/operations.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { itemHeader } from '../../../broker/snapshot/items.ts'
 import { groupRow, packPage, topicRow } from '../../../broker/snapshot/rows.ts'
-import { jobOperations } from '../../fuzz/request-generator.ts'
+import { jobOperations, streamOperations } from '../../fuzz/request-generator.ts'
 import { type Frame, pack, RawClient, rawBatch, withCrc } from './raw-client.ts'
 
-const covered = [...operations.keys(), ...jobOperations]
+const covered = [...operations.keys(), ...jobOperations, ...streamOperations]
 
 let broker: RunningBroker
 let client: RawClient
@@ -174,6 +174,11 @@ const valid: Readonly<Record<string, () => Frame>> = {
   listJobs: () => ({ topic: 'bad', state: 'waiting' }),
   retryJobs: () => ({ topic: 'bad', all: true }),
   discardJobs: () => ({ topic: 'bad', all: true }),
+  createStream: () => ({ stream: 'bad', ifNotExists: true }),
+  appendStream: () => ({ stream: 'bad', values: [Buffer.from('v')] }),
+  describeStream: () => ({ stream: 'bad' }),
+  deleteStream: () => ({ stream: 'bad' }),
+  listStreams: () => ({}),
   health: () => ({}),
   ping: () => ({}),
 }
@@ -260,6 +265,11 @@ const required: Readonly<Record<string, readonly string[]>> = {
   listJobs: ['topic', 'state'],
   retryJobs: ['topic', 'all'],
   discardJobs: ['topic', 'all'],
+  createStream: ['stream'],
+  appendStream: ['stream'],
+  describeStream: ['stream'],
+  deleteStream: ['stream'],
+  listStreams: [],
   health: [],
   ping: [],
 }
@@ -271,7 +281,7 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   publish: ['expect', 'acks', 'producer'],
   initProducer: ['producerId', 'producerEpoch'],
   fetch: ['maxBytes', 'minBytes', 'maxWaitMs', 'format', 'codecs', 'asOf'],
-  subscribe: ['format', 'codecs', 'asOf'],
+  subscribe: ['format', 'codecs', 'asOf', 'until', 'topicId'],
   subscribeMany: ['format', 'codecs', 'asOf'],
   unsubscribe: ['slots'],
   createTopic: ['partitions', 'config', 'ifNotExists', 'producer'],
@@ -317,6 +327,11 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   listJobs: ['cursor', 'limit'],
   retryJobs: ['jobId', 'from', 'to'],
   discardJobs: ['jobId', 'from', 'to'],
+  createStream: ['contentType', 'ttlMs', 'expiresAt', 'requestId', 'ifNotExists'],
+  appendStream: ['topicId', 'values', 'key', 'close', 'writer'],
+  describeStream: ['topicId'],
+  deleteStream: ['topicId'],
+  listStreams: ['prefix', 'after'],
 }
 
 /** Values of many types, so that each field rejects some of them. */
@@ -333,6 +348,9 @@ const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   worker: v => v === true,
   all: v => v === true,
   'listJobs.cursor': () => false,
+  'appendStream.key': v => v instanceof Uint8Array,
+  'listStreams.prefix': v => typeof v === 'string',
+  requestId: v => typeof v === 'string',
   // Authentication is off here.
   auth: v => typeof v === 'object' && !Array.isArray(v) && !(v instanceof Uint8Array),
   security: v => v === true,

@@ -19,15 +19,25 @@ import { wireLimits } from '../../../wire/limits.ts'
 import { FakeSocket } from '../fake-socket.ts'
 import { FixtureHolder } from '../fixture-holder.ts'
 import { FuzzRandom } from '../random.ts'
-import { jobOperations, requestFrom, sqlOperations, tableOperations } from '../request-generator.ts'
+import {
+  jobOperations,
+  requestFrom,
+  sqlOperations,
+  streamOperations,
+  tableOperations,
+} from '../request-generator.ts'
 import { Finding, must, type Target } from '../target.ts'
 
 /** A switch costs as much as thousands of other requests. */
 const costly = ['switchLog', 'sealLog', 'moveSegment', 'trimLog', 'verifyLog']
 const removing = ['deleteTopic', 'deleteGroup', 'deleteRecords', 'resetOffsets']
-const often = [...operations.keys(), ...tableOperations, ...sqlOperations, ...jobOperations].filter(
-  name => ![...costly, ...removing].includes(name),
-)
+const often = [
+  ...operations.keys(),
+  ...tableOperations,
+  ...sqlOperations,
+  ...jobOperations,
+  ...streamOperations,
+].filter(name => ![...costly, ...removing].includes(name))
 const seedRandom = new FuzzRandom(1)
 const replyLimits = { elementsMax: wireLimits.replyElementsMax }
 /** The state grows with each topic and group, so the broker is replaced after this many inputs. */
@@ -131,6 +141,8 @@ class Fixture {
       { op: 'produce', topic: 't', partition: 0, batch },
       { op: 'openJobs', topic: 'work', worker: true },
       { op: 'produce', topic: 'work.failed', partition: 0, batch },
+      { op: 'createStream', stream: 's' },
+      { op: 'createStream', stream: 'json', contentType: 'application/json' },
       { op: 'initProducer' },
       { op: 'openShareGroup', group: 's', topics: ['t'], autoOffsetReset: 'earliest' },
       { op: 'joinGroup', group: 'g', memberId: 'm', topics: ['t', 'u'] },
