@@ -6,16 +6,23 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runQuery } from '../../broker/applications/sql/query.ts'
 import { SqlSession } from '../../broker/applications/sql/session/session.ts'
 import { operations } from '../../broker/gateway/operations.ts'
-import { jobOperations } from '../fuzz/request-generator.ts'
+import { jobOperations, streamOperations } from '../fuzz/request-generator.ts'
 import { commands } from './commands.ts'
 import { longestIteration, machineMs, sampleMedian } from './loop-probe.ts'
-import { measure } from './measure.ts'
+import { measure, measureLoad } from './measure.ts'
+import { streamLoads } from './stream-commands.ts'
 import { ThreadClient } from './thread-client.ts'
-import { type Sizes, World } from './world.ts'
+import { largest, type Sizes, World } from './world.ts'
 
 const isFull = process.env['LOGLOOM_EVENT_LOOP'] === 'full'
 const size = isFull ? 10_000 : 2000
-const sizes: Sizes = { topics: size, partitions: size, groups: size, permissions: size }
+const sizes: Sizes = {
+  topics: size,
+  partitions: size,
+  groups: size,
+  permissions: size,
+  streams: isFull ? largest.streams : 10 * size,
+}
 /**
  * In multiples of `machineMs` (0.2 to 0.4 ms), so about 15 ms. Only the cost of a single row or command still depends
  * on the size.
@@ -37,7 +44,9 @@ afterAll(async () => {
 
 describe('the largest request of each operation', () => {
   it('has a test case', () => {
-    expect(Object.keys(commands).sort()).toEqual([...operations.keys(), ...jobOperations].sort())
+    expect(Object.keys(commands).sort()).toEqual(
+      [...operations.keys(), ...jobOperations, ...streamOperations].sort(),
+    )
   })
 
   it.each(Object.keys(commands))('%s lets others in between', async op => {
@@ -45,6 +54,11 @@ describe('the largest request of each operation', () => {
     for (const { name, ms } of await measure(world, client, op))
       expect(ms, name).toBeLessThan(limit)
   })
+})
+
+it.each(Object.entries(streamLoads))('lets others in during %s', async (_, load) => {
+  const limit = blockedMax * machineMs()
+  expect(await measureLoad(world, load)).toBeLessThan(limit)
 })
 
 it('lets others in while it scans a long SQL statement', async () => {

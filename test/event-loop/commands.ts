@@ -4,6 +4,7 @@
 import { encodeBatch, wireLimits } from '../../wire/index.ts'
 import type { Frame } from '../broker/gateway/raw-client.ts'
 import { jobCommands } from './job-commands.ts'
+import { streamCommands } from './stream-commands.ts'
 import type { ThreadClient } from './thread-client.ts'
 import type { World } from './world.ts'
 
@@ -436,6 +437,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
     },
   ],
   ...jobCommands,
+  ...streamCommands,
   health: plain,
   ping: plain,
 }

@@ -1,5 +1,5 @@
 // Prints how long each operation blocks the event loop, worst first.
-// Usage: node dist/test/event-loop/measure.js [OPERATION …]
+// Usage: node dist/test/event-loop/measure.js [OPERATION …] [streams]
 
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -7,6 +7,7 @@ import { nodeFlags } from '../../broker/cli/start/node-flags.ts'
 import type { Frame } from '../broker/gateway/raw-client.ts'
 import { commands } from './commands.ts'
 import { longestIteration, sampleMedian } from './loop-probe.ts'
+import { type Load, streamLoads } from './stream-commands.ts'
 import { ThreadClient } from './thread-client.ts'
 import { largest, World } from './world.ts'
 
@@ -52,6 +53,17 @@ export async function measure(
   return found
 }
 
+/** Like {@link measure}, for work that is not one request. */
+export function measureLoad(world: World, prepare: Load): Promise<number> {
+  return sampleMedian(async () => {
+    const run = await prepare(world)
+    return longestIteration(async () => {
+      await run()
+      await world.stored()
+    })
+  })
+}
+
 if (process.argv[1]?.endsWith('measure.js') === true) {
   // Use the same Node flags as the CLI.
   if (!nodeFlags.every(flag => process.execArgv.includes(flag))) {
@@ -69,6 +81,10 @@ if (process.argv[1]?.endsWith('measure.js') === true) {
     } catch (error) {
       process.stdout.write(`${(error as Error).message}\n`)
     }
+  for (const [name, load] of Object.entries(streamLoads)) {
+    if (selected.length === 0 || selected.includes('streams'))
+      found.push({ name, ms: await measureLoad(world, load), bytes: 0 })
+  }
   for (const { name, ms, bytes } of found.sort((a, b) => b.ms - a.ms))
     process.stdout.write(
       `${ms.toFixed(1).padStart(8)} ms ${String(bytes).padStart(9)} B  ${name}\n`,

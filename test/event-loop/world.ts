@@ -20,6 +20,8 @@ export interface Sizes {
   /** Groups of each kind. */
   readonly groups: number
   readonly permissions: number
+  /** Only the cases for streams create them. */
+  readonly streams: number
 }
 
 export const largest: Sizes = {
@@ -27,6 +29,7 @@ export const largest: Sizes = {
   partitions: 10_000,
   groups: 10_000,
   permissions: 10_000,
+  streams: 100_000,
 }
 
 /** The internals that {@link World.stored} reads. */
