@@ -24,6 +24,7 @@ import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
+import { streams } from './stream-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
@@ -47,12 +48,13 @@ export async function checkRollingUpgrade(
           '0.7.0': [declaredColumns],
           '0.8.1': [verifiableTopics(directory), zookeeperSessions(cluster)],
           [lastRelease]: [
+            streams,
             ungated(zookeeperSessions(cluster)),
             kafkaNodeIds(data),
             draining(data),
             jobs,
           ],
-          'level 21': [jobs],
+          'level 21': [jobs, streams],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
