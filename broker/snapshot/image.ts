@@ -1,7 +1,7 @@
 // A snapshot image: the state at one log position, packed into archive pages. It is the whole snapshot except the
 // batches, which are read later as of the same position. Its size limit is enforced while it is built.
 
-import { nextSlice, yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { mapSliced, nextSlice, yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { packFrame } from '../../wire/frames/frame.ts'
 import type {
@@ -52,7 +52,8 @@ const manyRows = 64
 export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
   const { position, time, nextProducerId, openForMs, applications } = copy
   try {
-    const indexOf = new Map(copy.topics.map(({ id }, index) => [id, index]))
+    const indexOf = new Map<number, number>()
+    await mapSliced(copy.topics, ({ id }) => void indexOf.set(id, indexOf.size))
     const pages = await corePages(copy, indexOf)
     const topicPages: ImagePage[] = []
     for (const [application, snapshot] of applications)

@@ -121,6 +121,10 @@ export const streamLoads: Readonly<Record<string, Load>> = {
       await until(() => streams.byName.size === before)
     }
   },
+  'a snapshot of many streams': async world => {
+    await fill(world)
+    return () => world.snapshot().then(() => world.closeSnapshots())
+  },
   'a burst of new writers on a stream that has the most': async world => {
     const target = await fullStream(world)
     const client = await world.client()
