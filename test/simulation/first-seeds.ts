@@ -329,7 +329,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   streams: {
-    seeds: 4,
+    seeds: 6,
     states: [
       'appendStream CONNECTION_CLOSED',
       'appendStream STREAM_CLOSED',

@@ -164,7 +164,7 @@ class Streams implements Workload {
 
   /** Replaces all streams with those of the archive. */
   private async restore(archive: Archive): Promise<void> {
-    const { client, cluster, history, model } = this
+    const { client, cluster, history } = this
     // A stream whose creator failed keeps its name until it times out.
     await this.advanceClocks(2 * longTtlMs)
     await this.waitForExpiry(longTtlMs)
