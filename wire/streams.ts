@@ -53,10 +53,11 @@ export const isStreamName = (name: string): boolean =>
   name.length <= streamLimits.streamNameLengthMax && name.split('/').every(isPart)
 
 /** @throws INVALID_TOPIC_NAME */
-export function checkStreamName(name: string): void {
+export function checkStreamName(given: unknown): void {
   const limit = streamLimits.streamNameLengthMax
-  if (typeof name === 'string' && isStreamName(name)) return
-  const { length } = String(name)
+  if (typeof given === 'string' && isStreamName(given)) return
+  const name = String(given)
+  const { length } = name
   const shown = length > 60 ? `${name.slice(0, 60)}… (${length} characters)` : name
   throw new LogloomError(
     'INVALID_TOPIC_NAME',

@@ -146,8 +146,7 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
 
   /** Like {@link close}, but readers get STREAM_FAILED with the first 256 characters of `reason`. */
   async fail(reason: string): Promise<void> {
-    const text = String(reason).slice(0, streamLimits.streamTextLengthMax)
-    await this.#write({ close: { close: 'failed', reason: text.replace(/\p{Surrogate}/gu, '') } })
+    await this.#write({ close: { close: 'failed', reason: truncateReason(reason) } })
   }
 
   /** Deletes the stream, if it exists. Its readers and writers get UNKNOWN_TOPIC. */
@@ -179,4 +178,10 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
       this.#writes.push({ target: this.#target, ...write, succeed, fail }),
     )
   }
+}
+
+/** It drops lone surrogates, which the cut may leave. */
+function truncateReason(reason: unknown): string {
+  const text = String(reason).slice(0, streamLimits.streamTextLengthMax)
+  return text.replace(/\p{Surrogate}/gu, '')
 }

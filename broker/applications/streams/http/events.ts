@@ -72,7 +72,8 @@ function wholeCharacters(page: Page, from: number): Page {
     const bytes = Buffer.concat(tail)
     return textEnd(bytes) < bytes.length
   }
-  while (!isLast && count > 0 && endsInside()) count--
+  if (isLast) return page
+  while (count > 0 && endsInside()) count--
   // A full page without any boundary has to be sent as it is.
   if (count === values.length || (count === 0 && !isUpToDate)) return page
   return { values: values.slice(0, count), next: from + count, isUpToDate: false, isLast: false }

@@ -120,9 +120,9 @@ export class StreamMachine implements ApplicationMachine {
     const isNew = writer !== null && last === undefined
     const evicted = isNew ? this.makeSpace(topicId, context) : undefined
     if (typeof evicted === 'object') return evicted
-    return ({ append }) => {
+    return publish => {
       const offset = endOf(topic)
-      for (let i = 0; i < batches; i++) append(i)
+      for (let i = 0; i < batches; i++) publish.append(i)
       this.changeState(topic, command, timeOf(command.now, context.time))
       if (writer === null) return resultOf(topic, false, { offset })
       const row = { epoch: writer.epoch, sequence: writer.sequence, offset, time: context.time }
