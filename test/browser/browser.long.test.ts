@@ -1,4 +1,4 @@
-// The SDK in a real browser: examples/browser against a broker that restarts.
+// The SDK in a real browser: the page in page/ against a broker that restarts.
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

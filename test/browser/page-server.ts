@@ -1,4 +1,4 @@
-// A static web server on loopback for examples/browser and the SDK bundle.
+// A static web server on loopback for the test page in page/ and the SDK bundle.
 
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
@@ -18,7 +18,7 @@ export interface PageServer {
 export async function bundleClient(): Promise<ReadonlyMap<string, Uint8Array>> {
   const { outputFiles } = await build({
     entryPoints: { logloom: path('client/index.ts') },
-    outdir: path('examples/browser'),
+    outdir: path('test/browser/page'),
     splitting: true,
     bundle: true,
     format: 'esm',
@@ -37,8 +37,8 @@ export async function bundleClient(): Promise<ReadonlyMap<string, Uint8Array>> {
 
 export async function servePage(): Promise<PageServer> {
   const files = new Map<string, readonly [string, Uint8Array]>([
-    ['/', ['text/html', await readFile(path('examples/browser/index.html'))]],
-    ['/page.js', ['text/javascript', await readFile(path('examples/browser/page.js'))]],
+    ['/', ['text/html', await readFile(path('test/browser/page/index.html'))]],
+    ['/page.js', ['text/javascript', await readFile(path('test/browser/page/page.js'))]],
   ])
   for (const [name, script] of await bundleClient()) files.set(name, ['text/javascript', script])
   const server = createServer((request, response) => {

@@ -1,16 +1,11 @@
-// Watches in a real browser: the SDK and a plain EventSource with a row token, and examples/presence.
+// Watches in a real browser: the SDK and a plain EventSource with a row token.
 
-import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
-import { startBroker } from '../../broker/index.ts'
 import { openClient } from '../broker/applications/tables/watch-helpers.ts'
 import { storedBroker } from '../broker/data-copies.ts'
-import { rootDirectory } from '../repo/sources.ts'
-import { until } from '../until.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 import { servePage } from './page-server.ts'
 
@@ -81,53 +76,3 @@ it('follows a prefix with a row token across a broker restart', async ({ skip })
   await page.goto('about:blank')
   await client.close()
 })
-
-it('examples/presence shows two visitors to each other, and removes the one who leaves', async ({
-  skip,
-}) => {
-  skip(isSkipped, `${chromiumPath} is missing`)
-  const broker = await startBroker({ loglet: 'memory', port: 0 })
-  onTestFinished(() => broker.close())
-  const url = `${await servePresence()}?broker=${broker.url}`
-  const [ann, bob] = [browser.page, await browser.page.context().newPage()]
-  const markup = '<img src=x onerror=alert(1)>'
-  for (const [page, name, status] of [
-    [ann, 'Ann', 'reviewing'],
-    [bob, 'Bob', markup],
-  ] as const) {
-    await page.goto(url)
-    await page.locator('li.own').waitFor(longWait)
-    await page.getByLabel('Name').fill(name)
-    await page.getByLabel('Status').fill(status)
-  }
-  const visitors = (page: Page) =>
-    expect.poll(() => page.locator('li > *').allTextContents(), longWait)
-  for (const page of [ann, bob]) await visitors(page).toEqual(['Ann', 'reviewing', 'Bob', markup])
-  await bob.goto('about:blank')
-  await visitors(ann).toEqual(['Ann', 'reviewing'])
-  expect(await ann.locator('h1').textContent()).toBe('1 in lobby')
-})
-
-/** Runs the README's command on a free port. @returns the page's URL */
-async function servePresence(): Promise<string> {
-  const readme = readFileSync(join(rootDirectory, 'examples/presence/README.md'), 'utf8')
-  const port = await freePort()
-  const command = /^npx esbuild ([^`]+)/m.exec(readme)?.[1] ?? ''
-  const flags = command
-    .replace('8000', `${port}`)
-    .split(/[\s\\]+/)
-    .filter(Boolean)
-  const server = spawn(join(rootDirectory, 'node_modules/.bin/esbuild'), flags, {
-    cwd: rootDirectory,
-  })
-  // esbuild serves until its input ends.
-  onTestFinished(() => void server.stdin.end())
-  const url = `http://127.0.0.1:${port}/`
-  await until(() =>
-    fetch(url).then(
-      ({ ok }) => ok,
-      () => false,
-    ),
-  )
-  return url
-}

@@ -12,11 +12,10 @@ const pages = [
   'CONTRIBUTING.md',
   'CHANGELOG.md',
   'UPGRADING.md',
-  'examples/browser/README.md',
+  'examples/chat/README.md',
   'examples/docker/README.md',
   'examples/inventory/README.md',
   'examples/kubernetes/README.md',
-  'examples/presence/README.md',
   'examples/replicated-object/README.md',
   ...docs.filter(name => name.endsWith('.md')).map(name => `docs/${name}`),
 ]

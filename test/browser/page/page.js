@@ -1,5 +1,5 @@
 // A browser app that produces the typed text and tails the topic.
-// ?broker=ws://HOST:PORT and ?topic=NAME select the broker and topic. README.md explains how to build logloom.js.
+// ?broker=ws://HOST:PORT and ?topic=NAME select the broker and topic. ../page-server.ts serves it with logloom.js.
 
 import { connect } from './logloom.js'
 
