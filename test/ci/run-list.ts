@@ -28,7 +28,7 @@ export const runList: TestList = {
       'broker/security': 'authentication tls',
       'broker/snapshot': 'round-trip',
       'broker/start': 'incomplete-store',
-      browser: 'browser console',
+      browser: 'browser chat console',
       client: 'package producer/retries reader/as-of',
       docs: 'samples',
       grafana: 'values',
