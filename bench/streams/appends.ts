@@ -25,6 +25,8 @@ interface Round {
   readonly perSecond: number
   /** The server's CPU time per append. */
   readonly cpuUs: number
+  /** The fraction of appends that failed. The other figures do not count them. */
+  readonly failed: number
 }
 
 interface Row {
@@ -127,9 +129,10 @@ function httpSide(context: BenchContext, base: string, pid: number): Side {
   const send = async (method: string, path: string, body?: string): Promise<IncomingMessage> => {
     const sent = request(new URL(`/v1/stream/${path}`, base), { method, headers, agent }).end(body)
     const [response] = (await once(sent, 'response')) as [IncomingMessage]
+    response.resume()
     if ((response.statusCode ?? 0) >= 300)
       throw new Error(`${method} ${path}: ${response.statusCode}`)
-    return response.resume()
+    return response
   }
   const follow = async (name: string): Promise<void> => {
     const response = await send('GET', `${name}?offset=now&live=sse`)
@@ -154,10 +157,11 @@ async function measure(
   const send = async (): Promise<void> => {
     await side.append(names[next++ % names.length] as string)
   }
-  const [cpuMs, meter] = [cpuMsOf(side.pid), new Meter({ seconds })]
+  const [cpuMs, meter] = [cpuMsOf(side.pid), new Meter({ seconds }, { countsErrors: true })]
   await runShape({ kind: 'closed', callers }, [{ records: 1, send }], meter)
-  const { records, seconds: elapsed } = meter.take()
-  return { perSecond: records / elapsed, cpuUs: ((cpuMsOf(side.pid) - cpuMs) * 1000) / records }
+  const { records, errors, seconds: elapsed } = meter.take()
+  const cpuUs = ((cpuMsOf(side.pid) - cpuMs) * 1000) / records
+  return { perSecond: records / elapsed, cpuUs, failed: errors / (errors + records) }
 }
 
 function section(rows: readonly Row[], { streams }: Params): Section {
@@ -174,12 +178,22 @@ function section(rows: readonly Row[], { streams }: Params): Section {
       sides.map(side => number(medianOf(side.map(({ cpuUs }) => cpuUs)))).join(' / '),
     ]
   })
+  const failures = rows.flatMap(({ inFlight, sides }) =>
+    sides.flatMap((side, i) => {
+      const percent = 100 * Math.max(...side.map(({ failed }) => failed))
+      const name = ['the reference', 'Logloom over HTTP', 'the SDK'][i]
+      return percent === 0
+        ? []
+        : [`up to ${number(percent)}% for ${name} with ${count(inFlight)} in flight`]
+    }),
+  )
   return {
     body: blocks(
       `Appends per second of ${value.length} B each, to ${count(streams)} streams in turn. The reference is
       \`@durable-streams/server\` 0.3.7 on files, and both servers sync before they respond. With readers, each
       stream has a live one. The last column has the server's CPU time per append, in the same order.`,
       table(['in flight', 'reference', 'Logloom, HTTP', 'ratio', 'SDK', 'CPU, µs'], cells),
+      failures.length === 0 ? '' : `Failed appends, which are not counted: ${failures.join('; ')}.`,
     ),
   }
 }

@@ -2,6 +2,9 @@
 
 import { DurableStreamTestServer } from '@durable-streams/server'
 
+// It logs each slow append, which would cost it time.
+console.info = () => {}
+
 const [dataDir = ''] = process.argv.slice(2)
 const server = new DurableStreamTestServer({ host: '127.0.0.1', port: 0, dataDir })
 process.stdout.write(`listening ${await server.start()}\n`)

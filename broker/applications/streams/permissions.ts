@@ -10,12 +10,12 @@ export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, re
 }
 
 /**
- * `alter` allows only closing, so that a reader can stop a writer but cannot write in its name. A grant with a key does
- * not allow closing, because its holder shares the stream with other senders.
+ * `alter` allows only closing, so that a reader can stop a writer but cannot write in its name, not even a reason. A
+ * grant with a key does not allow closing, because its holder shares the stream with other senders.
  */
 export const mayAppend: Rule<Append & { readonly topic: string }> = (access, request) => {
   const { topic, values, key, close } = request
   if (close === undefined) requireWrite(access, topic)?.require(key)
-  else if (values.length > 0 || !access.may('topic', topic, 'alter'))
+  else if (values.length > 0 || close === 'failed' || !access.may('topic', topic, 'alter'))
     access.require('topic', topic, 'write')
 }

@@ -59,6 +59,7 @@ it('lets alter close a stream, but not write to it', async () => {
   const init = { body: 'forged', headers: { 'stream-closed': 'true' } }
   expect((await request(token, 'POST', 'ann/1', init)).status).toBe(403)
   await expect(stream.append('forged')).rejects.toMatchObject(denied)
+  await expect(stream.fail('forged')).rejects.toMatchObject(denied)
   await stream.close()
   expect(await readAll(admin.stream('ann/1'))).toEqual({ values: ['secret'] })
 })
