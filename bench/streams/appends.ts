@@ -25,8 +25,6 @@ interface Round {
   readonly perSecond: number
   /** The server's CPU time per append. */
   readonly cpuUs: number
-  /** The fraction of appends that failed. The other figures do not count them. */
-  readonly failed: number
 }
 
 interface Row {
@@ -157,11 +155,11 @@ async function measure(
   const send = async (): Promise<void> => {
     await side.append(names[next++ % names.length] as string)
   }
-  const [cpuMs, meter] = [cpuMsOf(side.pid), new Meter({ seconds }, { countsErrors: true })]
+  const [cpuMs, meter] = [cpuMsOf(side.pid), new Meter({ seconds })]
   await runShape({ kind: 'closed', callers }, [{ records: 1, send }], meter)
-  const { records, errors, seconds: elapsed } = meter.take()
+  const { records, seconds: elapsed } = meter.take()
   const cpuUs = ((cpuMsOf(side.pid) - cpuMs) * 1000) / records
-  return { perSecond: records / elapsed, cpuUs, failed: errors / (errors + records) }
+  return { perSecond: records / elapsed, cpuUs }
 }
 
 function section(rows: readonly Row[], { streams }: Params): Section {
@@ -178,22 +176,13 @@ function section(rows: readonly Row[], { streams }: Params): Section {
       sides.map(side => number(medianOf(side.map(({ cpuUs }) => cpuUs)))).join(' / '),
     ]
   })
-  const failures = rows.flatMap(({ inFlight, sides }) =>
-    sides.flatMap((side, i) => {
-      const percent = 100 * Math.max(...side.map(({ failed }) => failed))
-      const name = ['the reference', 'Logloom over HTTP', 'the SDK'][i]
-      return percent === 0
-        ? []
-        : [`up to ${number(percent)}% for ${name} with ${count(inFlight)} in flight`]
-    }),
-  )
   return {
     body: blocks(
       `Appends per second of ${value.length} B each, to ${count(streams)} streams in turn. The reference is
-      \`@durable-streams/server\` 0.3.7 on files, and both servers sync before they respond. With readers, each
+      \`@durable-streams/server\` 0.3.7 on files, with \`maxFileHandles\` raised to 2,000: with its default, most
+      concurrent appends failed. Both servers sync before they respond. With readers, each
       stream has a live one. The last column has the server's CPU time per append, in the same order.`,
       table(['in flight', 'reference', 'Logloom, HTTP', 'ratio', 'SDK', 'CPU, µs'], cells),
-      failures.length === 0 ? '' : `Failed appends, which are not counted: ${failures.join('; ')}.`,
     ),
   }
 }
