@@ -287,6 +287,7 @@ class PushRouter {
     if (!subscriptionPushes.has(frame['op'])) return
     const sub = frame['sub'] as number
     const sink = this.#sinks.get(sub)
+    if (frame['op'] === 'end') this.#sinks.delete(sub)
     if (sink) sink(frame, messageBytes)
     else if (this.#expecting > 0 && !this.#unsubscribing.has(sub)) this.#buffer(frame, messageBytes)
   }
@@ -322,6 +323,7 @@ class PushRouter {
     for (const { frame, messageBytes } of early) {
       if (frame['sub'] !== sub) continue
       this.#earlyBytes -= messageBytes + pushBytesMin
+      if (frame['op'] === 'end') this.#sinks.delete(sub)
       sink(frame, messageBytes)
     }
   }

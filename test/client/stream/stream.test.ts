@@ -1,4 +1,6 @@
-import fc from 'fast-check'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
@@ -284,6 +286,23 @@ describe('pipeFrom', () => {
   })
 })
 
+it('keeps nothing of a stream that was written and read to its end', async () => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  async function use(): Promise<readonly WeakRef<object>[]> {
+    const stream = await created()
+    const reader = stream.read()
+    await Promise.all([reader.opened(), stream.pipeFrom(['a'])])
+    for await (const { value } of reader) expect(value).toBe('a')
+    return [new WeakRef(stream), new WeakRef(reader)]
+  }
+  const references = await use()
+  await until(() => {
+    collect()
+    return references.every(each => each.deref() === undefined)
+  }, 10_000)
+})
+
 it('stores JSON, bytes and values with a schema', async () => {
   const progress = topic('progress', z.object({ percent: z.number() }))
   const typed = client.stream(newName(), { as: progress })
@@ -295,7 +314,7 @@ it('stores JSON, bytes and values with a schema', async () => {
   const appended = bytes.append(reused)
   reused[0] = 0
   await Promise.all([appended, bytes.close(), typed.pipeFrom([{ percent: 50 }])])
-  expectTypeOf(typed.readable).returns.toEqualTypeOf<ReadableStream<{ percent: number }>>()
+  expectTypeOf(typed.readable()).toEqualTypeOf<ReadableStream<{ percent: number }>>()
   expect(await readAll(typed)).toEqual({ values: [{ percent: 50 }] })
   expect(await readAll(bytes)).toEqual({ values: [Uint8Array.of(255)] })
   expect((await readAll(client.stream(bytes.name))).error).toMatchObject({
