@@ -124,7 +124,8 @@ function deadlineKey(deadline: number, topicId: number): Uint8Array {
   return key
 }
 
+/** A bound that ends in 0 is stored as it is. Any other would be padded to the length of the longest key. */
 const writerRange = (topicId: number) => ({
   from: topicKey(2, topicId),
-  to: topicKey(2, topicId + 1),
+  to: topicKey(2, topicId, '\x7f\0'),
 })
