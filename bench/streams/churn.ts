@@ -29,7 +29,7 @@ interface Sample {
 }
 
 const concurrency = 256
-const ttlMs = 2000
+const ttlMs = 5000
 const chunks = ['Hello', ', ', 'world']
 
 export const streamChurn = scenario<Params, readonly Sample[]>({
@@ -38,10 +38,10 @@ export const streamChurn = scenario<Params, readonly Sample[]>({
   title: 'Streams that come and go',
   params: {
     tiny: { streams: 200, steps: 1 },
-    short: { streams: 1_000_000, steps: 5 },
-    full: { streams: 3_000_000, steps: 6 },
+    short: { streams: 200_000, steps: 4 },
+    full: { streams: 1_000_000, steps: 5 },
   },
-  seconds: p => 5 + 5 * p.steps + p.streams / 4000,
+  seconds: p => 5 + 7 * p.steps + p.streams / 2000,
   run: async ({ streams, steps }, context) => {
     const data = context.directory('broker')
     const server = await startBroker(context, { gauges: 'live-heap', data })

@@ -220,7 +220,7 @@ describe('scenarios', () => {
     expect(new Set(scenarios.map(s => s.name)).size).toBe(scenarios.length)
   })
 
-  it('measure every figure at least five times, and all but Kafka in less than 37 minutes', () => {
+  it('measure every figure at least five times, and all but Kafka in less than 35 minutes', () => {
     for (const { params } of scenarios)
       for (const mode of ['short', 'full'] as const) {
         const { rounds } = params[mode] as { rounds?: number }
@@ -246,7 +246,7 @@ describe('scenarios', () => {
       some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
-    ).toBeLessThan(37 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(112 * 60)
+    ).toBeLessThan(35 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(110 * 60)
   })
 })

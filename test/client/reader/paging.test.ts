@@ -1,6 +1,6 @@
 // `until` with an offset, and `limit`, against a list of the records.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Client, connect, type ReadOptions } from '../../../client/index.ts'

@@ -85,9 +85,11 @@ it('rejects the offset of an earlier stream of the same name, and ends a long po
 
 it('gives the content of exactly one of several concurrent creations', async () => {
   const responses = await Promise.all(
-    [...'abcde'].map(body => send('PUT', 'race', 'text/plain', body)),
+    'abcde'.split('').map(body => send('PUT', 'race', 'text/plain', body)),
   )
-  expect(responses.map(({ status }) => status).sort()).toEqual([200, 200, 200, 200, 201])
+  expect(responses.map(({ status }) => status).sort((a, b) => a - b)).toEqual([
+    200, 200, 200, 200, 201,
+  ])
   const winner = 'abcde'[responses.findIndex(({ status }) => status === 201)]
   expect(await (await fetch(urlOf('race'))).text()).toBe(winner)
 })
