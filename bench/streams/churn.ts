@@ -41,7 +41,7 @@ export const streamChurn = scenario<Params, readonly Sample[]>({
     short: { streams: 200_000, steps: 4 },
     full: { streams: 1_000_000, steps: 5 },
   },
-  seconds: p => 5 + 7 * p.steps + p.streams / 2000,
+  seconds: p => 5 + 7 * p.steps + p.streams / 1500,
   run: async ({ streams, steps }, context) => {
     const data = context.directory('broker')
     const server = await startBroker(context, { gauges: 'live-heap', data })
@@ -118,7 +118,7 @@ function section(samples: readonly Sample[]): Section {
     body: blocks(
       `One client creates each stream with a TTL of ${ttlMs / 1000} s, pipes ${chunks.length} chunks into it and reads
       them, ${concurrency} streams at a time. Each row is taken once all streams so far have expired. Sizes are in MB,
-      and heaps after a full GC. The log is reclaimed in large steps.`,
+      and heaps after a full GC. The state store's file never shrinks, and the log is reclaimed in large steps.`,
       table([...header, 'client heap'], rows),
     ),
   }

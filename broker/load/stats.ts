@@ -55,9 +55,10 @@ export const byteBuckets = [100, 1000, 4096, 16_384, 65_536, 262_144, 1_048_576,
 export const stages = ['queue', 'append', 'replicate', 'sync', 'apply', 'reply'] as const
 export type Stage = (typeof stages)[number]
 
-/** Operations grouped for metrics. */
+/** The `topic` label of all streams. */
 const allStreams = streamTopic('')
 
+/** Operations grouped for metrics. */
 export const apis = ['produce', 'fetch', 'group', 'admin'] as const
 export type Api = (typeof apis)[number]
 
