@@ -64,7 +64,7 @@ export function checkStreamName(given: unknown): void {
     `stream name ${JSON.stringify(shown)} is not allowed`,
     { limit, actual: length },
     {
-      hint: `use up to ${limit} of the characters a-z A-Z 0-9 . _ - /, with no empty, "." or ".." part`,
+      hint: `use up to ${limit} of the characters a-z A-Z 0-9 . _ - and slashes between parts other than "." or ".."`,
     },
   )
 }

@@ -110,9 +110,10 @@ async function follow(
   try {
     const reader = stream.read({ signal })
     // The description keeps a closed stream from showing as open while its content loads.
-    const [description] = await Promise.all([stream.describe({ signal }), reader.opened()])
-    const openAt = description?.state === 'open' ? description.endOffset : Number.POSITIVE_INFINITY
-    if (openAt === 0) show('open')
+    const [description, [start]] = await Promise.all([stream.describe({ signal }), reader.opened()])
+    const { state = 'open', endOffset = 0 } = description ?? {}
+    const openAt = state === 'open' ? endOffset : Number.POSITIVE_INFINITY
+    if (openAt <= (start?.next ?? 0)) show('open')
     for await (const { records, next } of reader.batches()) {
       for (const { value } of records) {
         if (values.length + text.length + (as === 'text' ? String(value).length : 1) > maxLength)

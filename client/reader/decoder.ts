@@ -29,12 +29,14 @@ export const decodeOptionNames = { as: ['text', 'json', 'bytes'], keyAs: ['text'
 export interface Decoder {
   readonly key: (bytes: Uint8Array) => unknown
   readonly value: (bytes: Uint8Array) => unknown
+  /** Called at the end of a stream. @throws if its last value is incomplete */
+  readonly end?: (() => void) | undefined
 }
 
 /** A topic name, or the part of a typed topic that reading needs. */
 export type ReadableTopic =
   | string
-  | { readonly name: string; readonly deserialize: (bytes: Uint8Array) => unknown }
+  | (Pick<Decoder, 'end'> & { readonly name: string; readonly deserialize: Decoder['value'] })
 
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true })
 const strict = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
@@ -47,7 +49,8 @@ export function decoderOf(topic: ReadableTopic, { as, keyAs }: DecodeOptions): D
     (keyAs ?? as) === 'bytes' ? unchanged : textDecoder(`a key of ${name}`, "use keyAs: 'bytes'")
   if (as === 'bytes') return { key, value: unchanged }
   if (as === 'json') return { key, value: bytes => JSON.parse(strict.decode(bytes)) }
-  if (as === undefined && typeof topic !== 'string') return { key, value: topic.deserialize }
+  if (as === undefined && typeof topic !== 'string')
+    return { key, value: topic.deserialize, end: topic.end }
   return { key, value: textDecoder(`a value of ${name}`, "use as: 'bytes'") }
 }
 

@@ -148,7 +148,7 @@ export interface ReadSettings {
   /** Whether it stops at the end or at `until`, instead of waiting. */
   readonly untilEnd: boolean
   readonly until: number | undefined
-  readonly limit: number
+  readonly limit: number | undefined
   readonly asOf: number | undefined
   /** The buffer limit across all partitions. */
   readonly maxBytes: number
@@ -181,7 +181,7 @@ export function readSettings(topics: readonly string[], o: ReadOptions): ReadSet
     start: startOf(o.from ?? (isBounded ? 'beginning' : 'end')),
     untilEnd: o.until === 'end' || isBounded,
     until,
-    limit: optionalInteger('limit', o.limit) ?? Number.POSITIVE_INFINITY,
+    limit: optionalInteger('limit', o.limit),
     asOf,
     maxBytes,
     fastMaxBytes: o.maxBytes === undefined ? readAheadBytesMax : maxBytes,

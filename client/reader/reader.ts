@@ -104,7 +104,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#connection = connection
     this.#metadata = metadata
     this.#settings = settings
-    this.#left = settings.limit
+    this.#left = settings.limit ?? Number.POSITIVE_INFINITY
     this.#decoders = decoders
     this.#signal = o.signal
     this.#set = new SubscriptionSet(connection, feeds => this.#window(feeds), settings.asOf)
@@ -188,7 +188,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
    */
   closeEarly(reason: LogloomError): Promise<void> {
     const { limit, topics, untilEnd } = this.#settings
-    const isBounded = untilEnd || Number.isFinite(limit)
+    const isBounded = untilEnd || limit !== undefined
     if ((this.#isAwaited && isBounded) || topics.some(isStreamTopic)) this.#closeReason ??= reason
     return this.close()
   }
@@ -490,6 +490,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
           if (isOver || batch.next >= this.#limit(feed)) this.#advanceEpoch(feed.topic)
           if (batch.records.length > 0 && !this.#closed) return this.#withinLimit(batch)
         } else if (this.#atEnd()) {
+          if (this.#left > 0 && this.#isStreamOver)
+            for (const decoder of this.#decoders.values()) decoder.end?.()
           await this.close()
           return undefined
         } else {
@@ -532,9 +534,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     return undefined
   }
 
-  #atEnd(): boolean {
+  get #isStreamOver(): boolean {
     const [feed] = this.#feeds
-    if (this.#left <= 0 || (feed?.error?.code === 'STREAM_CLOSED' && feed.queued === 0)) return true
+    return feed?.error?.code === 'STREAM_CLOSED' && feed.queued === 0
+  }
+
+  #atEnd(): boolean {
+    if (this.#left <= 0 || this.#isStreamOver) return true
     return this.#settings.untilEnd && this.#allStarted() && this.#feeds.every(isDone)
   }
 

@@ -23,6 +23,11 @@ export function contentTypeFor(as: Format): string {
 
 /** Returns bytes that the caller does not share. @throws INVALID_REQUEST, or the error of the codec */
 export function encodeValue(as: Format, value: unknown): Uint8Array {
+  // A Buffer has a `toJSON`, so it would be stored as an object.
+  if (value instanceof Uint8Array && contentTypeFor(as) === 'application/json')
+    throw invalidRequest('the value is bytes, but the stream takes values for JSON', {
+      hint: "parse the bytes first, or use { as: 'bytes' }",
+    })
   const encoded =
     typeof as !== 'string'
       ? as.serialize(value as never)

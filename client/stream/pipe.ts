@@ -56,10 +56,11 @@ export class Pipe {
     const { signal, release } = linkSignals(this.#stop.signal, this.#writes.closing, abort)
     let chunks: AsyncIterator<unknown> | Iterator<unknown> | undefined
     try {
+      if (typeof source !== 'function' && !(source instanceof Promise)) chunks = iteratorOf(source)
       signal.throwIfAborted()
       this.#watch()
       const started = typeof source === 'function' ? source(signal) : source
-      chunks = iteratorOf(await abortable(Promise.resolve(started), signal))
+      chunks ??= iteratorOf(await abortable(Promise.resolve(started), signal))
       for (;;) {
         const next = await abortable(Promise.resolve(chunks.next()), signal)
         signal.throwIfAborted()
@@ -124,6 +125,7 @@ export class Pipe {
 }
 
 function iteratorOf<T>(chunks: Chunks<T>): AsyncIterator<T> | Iterator<T> {
+  if (typeof chunks === 'string' || chunks instanceof Uint8Array) return [chunks as T].values()
   if (typeof chunks === 'object' && chunks !== null && 'getReader' in chunks) {
     // Unlike the `return` of its own iterator, `cancel` interrupts a pending read.
     const reader = chunks.getReader()
@@ -134,6 +136,19 @@ function iteratorOf<T>(chunks: Chunks<T>): AsyncIterator<T> | Iterator<T> {
   }
   const { [Symbol.asyncIterator]: asynchronous, [Symbol.iterator]: synchronous } = Object(chunks)
   const start: unknown = asynchronous ?? synchronous
-  if (typeof start === 'function') return start.call(chunks) as Iterator<T>
-  throw invalidRequest(`pipeFrom expects an iterable or a ReadableStream, not ${typeName(chunks)}`)
+  if (typeof start !== 'function')
+    throw invalidRequest(
+      `pipeFrom expects an iterable or a ReadableStream, not ${typeName(chunks)}`,
+    )
+  const iterator = start.call(chunks) as AsyncIterator<T>
+  const { destroy } = chunks as { readonly destroy?: unknown }
+  if (typeof destroy !== 'function') return iterator
+  // The `return` of a Node stream's iterator would wait for a pending read too.
+  return {
+    next: () => iterator.next(),
+    return: () => {
+      destroy.call(chunks)
+      return Promise.resolve({ done: true, value: undefined })
+    },
+  }
 }

@@ -2,6 +2,7 @@
 
 import { checkStreamName, streamTopic } from '../../wire/streams.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { invalidRequest } from '../base/failures.ts'
 import type { Topic } from '../base/topic.ts'
 import type { ReadAs, ReadableTopic } from '../reader/decoder.ts'
 import type { ReadOptions } from '../reader/read-options.ts'
@@ -62,8 +63,19 @@ export function readableTopic(name: string, as: NonNullable<StreamOptions['as']>
     // A view would keep the received message in memory.
     bytes: (bytes: Uint8Array) => bytes.slice(),
   }
+  const end = (): void => {
+    try {
+      utf8.decode()
+    } catch (cause) {
+      throw invalidRequest(`stream ${name} ends inside a character`, {
+        cause,
+        hint: "use as: 'bytes'",
+      })
+    }
+  }
   return {
     name: streamTopic(name),
+    end,
     deserialize: typeof as === 'string' ? decoders[as] : as.deserialize,
   }
 }

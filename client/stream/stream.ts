@@ -53,6 +53,7 @@ const pipeOptions: KnownOptions<PipeOptions> = {
 
 const ttlMsDefault = 86_400_000
 const ttlMsMin = 1000
+const reasonDefault = 'the writer stopped with an error'
 
 /**
  * A handle to a stream. Get one from {@link Client.stream}. It holds no resources, so it needs no closing. Once it has
@@ -64,6 +65,8 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   readonly #writes: StreamWrites
   readonly #as: NonNullable<StreamOptions['as']>
   #target: Target
+  /** The error of an append that was rejected in this tick, which its caller cannot have seen yet. */
+  #rejection: { readonly error: unknown } | undefined
 
   /** Use {@link Client.stream} instead. */
   constructor(writes: StreamWrites, readers: Readers, name: string, options: StreamOptions) {
@@ -100,12 +103,14 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
    * @returns its offset
    * @throws STREAM_CLOSED, UNKNOWN_TOPIC, MESSAGE_TOO_LARGE; TIMEOUT, after which it may or may not be in the stream
    */
-  async append(value: Input, options: { readonly key?: string } = {}): Promise<Offset> {
-    checkOptions(appendOptions, options)
-    const { key } = options
-    if (key !== undefined && typeof key !== 'string')
-      throw invalidRequest(`key must be a string, not ${typeName(key)}`, { field: 'key' })
-    return (await this.#write({ value: encodeValue(this.#as, value), key })) as Offset
+  append(value: Input, options: { readonly key?: string } = {}): Promise<Offset> {
+    return this.#writeInOrder(() => {
+      checkOptions(appendOptions, options)
+      const { key } = options
+      if (key !== undefined && typeof key !== 'string')
+        throw invalidRequest(`key must be a string, not ${typeName(key)}`, { field: 'key' })
+      return { value: encodeValue(this.#as, value), key }
+    }) as Promise<Offset>
   }
 
   /**
@@ -119,16 +124,20 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     options: PipeOptions = {},
   ): Promise<void> {
     checkOptions(pipeOptions, options)
+    if (options.reason !== undefined && typeof options.reason !== 'function')
+      throw invalidRequest(`reason must be a function, not ${typeName(options.reason)}`, {
+        field: 'reason',
+      })
     return this.#writes.track(this.#pipe(source, options))
   }
 
   async #pipe(source: StreamSource<unknown>, options: PipeOptions): Promise<void> {
-    const { reason = () => 'the writer stopped with an error', signal } = options
+    const { reason = () => reasonDefault, signal } = options
     try {
       await new Pipe(this.#writes, this.#target).run(source, chunkEncoder(this.#as), signal)
     } catch (error) {
       // The caller needs the first error. If this fails too, readers learn of the end when the stream expires.
-      const failing = this.fail(reason(error)).catch(() => {})
+      const failing = this.#failWith(() => reason(error)).catch(() => {})
       // After a timeout, it would take as long again.
       if (!(error instanceof LogloomError && error.code === 'TIMEOUT')) await failing
       throw error
@@ -141,12 +150,15 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
    * @throws UNKNOWN_TOPIC
    */
   async close(): Promise<void> {
-    await this.#write({ close: { close: 'ended' } })
+    await this.#writeInOrder(() => ({ close: { close: 'ended' } }))
   }
 
   /** Like {@link close}, but readers get STREAM_FAILED with the first 256 characters of `reason`. */
   async fail(reason: string): Promise<void> {
-    await this.#write({ close: { close: 'failed', reason: truncateReason(reason) } })
+    const close = { close: 'failed', reason: truncateReason(reason) } as const
+    await new Promise((succeed, fail) =>
+      this.#writes.push({ target: this.#target, close, succeed, fail }),
+    )
   }
 
   /** Deletes the stream, if it exists. Its readers and writers get UNKNOWN_TOPIC. */
@@ -173,10 +185,28 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     return this.#source.describe(options)
   }
 
-  #write(write: Pick<Write, 'value' | 'key' | 'close'>): Promise<number> {
-    return new Promise((succeed, fail) =>
-      this.#writes.push({ target: this.#target, ...write, succeed, fail }),
-    )
+  /** Fails the stream even if `reason` throws. */
+  async #failWith(reason: () => string): Promise<void> {
+    let text = reasonDefault
+    try {
+      text = reason()
+    } finally {
+      await this.fail(text)
+    }
+  }
+
+  /** A write that is rejected before it is queued also rejects the later ones, so that they do not hide the gap. */
+  #writeInOrder(prepare: () => Pick<Write, 'value' | 'key' | 'close'>): Promise<number> {
+    return new Promise((succeed, fail) => {
+      if (this.#rejection !== undefined) throw this.#rejection.error
+      try {
+        this.#writes.push({ target: this.#target, ...prepare(), succeed, fail })
+      } catch (error) {
+        this.#rejection = { error }
+        queueMicrotask(() => (this.#rejection = undefined))
+        throw error
+      }
+    })
   }
 }
 

@@ -9,7 +9,6 @@ export const hints = {
   UNSUPPORTED_PROTOCOL: 'use a protocol number listed in `supported`',
   TOPIC_RESTORING:
     'wait for the restore, rerun it if it was interrupted, or drop it: see `logloom snapshot unfinished`',
-  STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
   STREAM_FAILED: 'its writer has given up, so the values that were read are incomplete',
   TOPIC_EXISTS: 'pass ifNotExists (--if-not-exists), or choose another name',
   INVALID_PARTITIONS: 'use an integer partition count within the limit',

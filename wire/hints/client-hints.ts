@@ -16,6 +16,7 @@ export const hints = {
   OFFSET_TRIMMED: 'those records were deleted; read from `start`',
   CONFLICT: 'read the row again, and retry if the write still applies',
   LEASE_EXPIRED: 'the lease has ended, and its rows and locks with it: acquire a new one',
+  STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
   UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',
   JOB_FAILED: 'see `state`; a failed job can be retried with jobs.retry({ id })',
   SQL_ERROR: 'correct the statement; see docs/sql.md',

@@ -11,6 +11,8 @@ import { streamState } from './state/stream-machine.ts'
 
 /** How often {@link StreamExpiry.run} must be called. */
 export const expiryCheckMs = 250
+/** A new job leader lets clients reconnect first, so that a restart does not delete the streams that they are using. */
+const reconnectMs = 3000
 /** Deleting a stream changes about this many rows of the store. */
 const rowsPerStream = 6
 
@@ -22,6 +24,8 @@ export class StreamExpiry {
   private readonly reportsAfter = new WeakMap<TopicState, number>()
   private readonly unreported = new Set<number>()
   private reporting: Promise<void> | undefined
+  /** The monotonic time from which this broker expires streams; undefined while it is not the job leader. */
+  private startsAt: number | undefined
 
   constructor(broker: Broker) {
     this.broker = broker
@@ -46,7 +50,7 @@ export class StreamExpiry {
     // A failure to report reads must not prevent the expiry, which frees space.
     const reported = this.report()
     reported.catch(() => {})
-    while (!signal.aborted && broker.isOldest && machine.hasDue(broker.now)) {
+    while (!signal.aborted && this.mayExpire() && machine.hasDue(broker.now)) {
       const { now } = broker
       const [first] = machine.rows.due(now, 1)
       const { expired } = await this.propose({ type: 'expireStreams', now }, streamsPerCommandMax)
@@ -55,6 +59,13 @@ export class StreamExpiry {
       if (machine.rows.due(now, 1)[0] === first) break
     }
     await reported
+  }
+
+  private mayExpire(): boolean {
+    const { clock, isOldest, streams } = this.broker
+    if (isOldest) this.startsAt ??= clock.now() + (streams.byName.size > 0 ? reconnectMs : 0)
+    else this.startsAt = undefined
+    return this.startsAt !== undefined && clock.now() >= this.startsAt
   }
 
   private report(): Promise<void> {

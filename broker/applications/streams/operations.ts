@@ -152,10 +152,12 @@ const listOperation: FrameOperation<{ readonly prefix: string; readonly after: n
   api: 'admin',
   isListing: true,
   rule: anyPrincipal,
-  parse: frame => ({
-    prefix: streamTopic(optStr(frame, 'prefix') ?? ''),
-    after: optUint(frame, 'after') ?? 0,
-  }),
+  parse: frame => {
+    const prefix = optStr(frame, 'prefix') ?? ''
+    if (prefix.startsWith('/'))
+      throw invalid(frame, 'the name of a stream does not start with a slash: omit it', 'prefix')
+    return { prefix: streamTopic(prefix), after: optUint(frame, 'after') ?? 0 }
+  },
   handle: async ({ broker }, { prefix, after }, { access }) => {
     await broker.fresh()
     const found = await mapSliced([...broker.streams.byName.values()], topic => {

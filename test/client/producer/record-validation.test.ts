@@ -276,7 +276,7 @@ describe('an unknown option', () => {
 
   it.each([
     [{ key: 'a' }, 'table.get'],
-    [{ limit: 5 }, 'break'],
+    [{ count: 5 }, 'use limit'],
     [{ groupId: 'g' }, 'client.consumer'],
     [{ fromBeginning: true }, "from: 'beginning'"],
     [{ last: 5 }, 'from: { last: N }'],

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import * as fc from 'fast-check'
@@ -164,6 +165,16 @@ describe('a writer', () => {
     expect(await readAll(seen)).toEqual({ values: ['once'] })
   })
 
+  it('does not let later appends or a close hide a value that it has rejected', async () => {
+    const stream = await created()
+    const calls = [...['a', '\uD83D', 'c'].map(value => stream.append(value)), stream.close()]
+    const outcomes = (await Promise.allSettled(calls)).map(({ status }) => status)
+    expect(outcomes).toEqual(['fulfilled', 'rejected', 'rejected', 'rejected'])
+    await expect(stream.append('\uD83D')).rejects.toThrow('surrogate')
+    await stream.pipeFrom('b and c')
+    expect(await readAll(stream)).toEqual({ values: ['a', 'b and c'] })
+  })
+
   it('is flushed when the client closes', async () => {
     const { name } = await created()
     const closing = await connect(broker.url)
@@ -279,6 +290,24 @@ describe('pipeFrom', () => {
       expect(await each.describe()).toMatchObject({ state: 'failed' })
   })
 
+  it('destroys a silent Node stream, and cancels a source that it has not started to read', async () => {
+    const [stopped, aborted] = [await created(), await created()]
+    const readable = new Readable({ read: () => {} })
+    await other.stream(stopped.name).close()
+    await expect(stopped.pipeFrom(readable)).rejects.toMatchObject(closed)
+    const { source, state } = stalledSource()
+    await expect(aborted.pipeFrom(source, { signal: AbortSignal.abort() })).rejects.toThrow('abort')
+    expect([readable.destroyed, state.isCancelled]).toEqual([true, true])
+  })
+
+  it('rejects bytes for a JSON stream, and fails it even if the reason throws', async () => {
+    const stream = client.stream(newName(), { as: 'json' })
+    await stream.create()
+    const reason = (): string => JSON.parse('')
+    await expect(stream.pipeFrom([Buffer.from('1')], { reason })).rejects.toThrow('is bytes')
+    expect(await stream.describe()).toMatchObject({ state: 'failed', endOffset: 0 })
+  })
+
   it('does not report success on a stream that someone else has failed', async () => {
     const stream = await created()
     await other.stream(stream.name).fail('cancelled')
@@ -328,4 +357,5 @@ it('lists streams by prefix, over several pages', async () => {
   const listed: string[] = []
   for await (const { stream } of client.admin().listStreams('listed/')) listed.push(stream)
   expect(listed).toEqual(all)
+  await expect(client.admin().listStreams('/listed').next()).rejects.toThrow('slash')
 })

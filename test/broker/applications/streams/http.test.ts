@@ -65,6 +65,16 @@ it('sends leading spaces and characters that appends have split as exact events'
   expect((await readAll(client.stream('split'))).values.join('')).toBe(' a\n  €')
 })
 
+it('does not let the SDK drop an incomplete character at the end', async () => {
+  await send('PUT', 'cut', 'text/plain', Buffer.from('a€').subarray(0, -1), {
+    'stream-closed': 'true',
+  })
+  expect(await readAll(client.stream('cut'))).toMatchObject({
+    values: ['a'],
+    error: { message: 'stream cut ends inside a character' },
+  })
+})
+
 it('says that a stream has failed', async () => {
   const stream = client.stream('failed')
   await stream.create()

@@ -53,10 +53,15 @@ describe('a stream', () => {
     await (await created(first.client, 'failed')).fail('why')
     await first.client.admin().switchLog('striped:2:file')
     await created(first.client, 'open')
-    await created(first.client, 'short', { ttlMs: 1000 })
+    for (const name of ['short', 'resumed']) await created(first.client, name, { ttlMs: 3000 })
     await first.client.close()
     await first.running.close()
+    const overdueAt = Date.now() + 3500
+    await until(() => Date.now() > overdueAt)
     const { client } = await start(options)
+    // By now the job has run, but it waits for clients to reconnect.
+    await until(() => Date.now() > overdueAt + 600)
+    expect(await client.stream('resumed').append('more')).toBe(1)
     expect(await readAll(client.stream('failed'))).toMatchObject({
       values: ['failed'],
       error: { details: { reason: 'why' } },
