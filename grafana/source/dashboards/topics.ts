@@ -144,6 +144,18 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
     ),
   )
 
+  .withRow(new RowBuilder('Streams'))
+  .withPanel(
+    graph('Streams', 'Open or closed. Their traffic is that of the topic "/".', 'short', {
+      streams: `max(${ofCluster('logloom_streams')})`,
+    }),
+  )
+  .withPanel(
+    graph('Expired streams', 'Deleted because they were idle or past their expiry time.', 'ops', {
+      expired: rate(ofBrokers('logloom_streams_expired_total')),
+    }),
+  )
+
   .withRow(new RowBuilder('SQL (requires --sql)'))
   .withPanel(
     graph('SQL executions', 'Runs of statements in an engine, by result.', 'ops', {
