@@ -35,6 +35,7 @@ import type {
 } from '../state/restore/commands.ts'
 import { expiredLocksMax } from '../state/share/delivery.ts'
 import { unfinishedRecordsMax } from '../state/share/share-partition.ts'
+import { streamKeys } from '../state/topics/stream-topics.ts'
 import { partitionEpochsMax, partitionsMax } from '../state/topics/topics.ts'
 
 /** Approximate page size, small enough to pack or restore in one event loop iteration. */
@@ -195,9 +196,9 @@ export function unpackNumbers(value: unknown, countMax: number): number[] {
 function topicOf(value: unknown): TopicRow {
   const { n, c, t, e, r, k } = mapOf(value)
   const topic = text(n, 'a topic name', internalTopicNameLengthMax)
-  if (isStreamTopic(topic)) checkStreamName(streamNameOf(topic))
-  else checkTopicName(sourceTopicName(topic))
   const config = configOf(c)
+  if (isStreamTopic(topic) && streamKeys.state in config) checkStreamName(streamNameOf(topic))
+  else checkTopicName(sourceTopicName(topic))
   const epochs = list(e, partitionEpochsMax).map((epoch): [number, number[]] => {
     const [partitions, ends] = list(epoch, 2)
     const numbers = unpackNumbers(ends, partitionsMax)
