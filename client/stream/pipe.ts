@@ -4,7 +4,7 @@
 // source is silent, the stream does not expire, and a close by someone else is noticed within a second.
 
 import { abortable, linkSignals } from '../../wire/async/abortable.ts'
-import { LogloomError } from '../../wire/index.ts'
+import { LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -77,12 +77,23 @@ export class Pipe {
       this.#stop.signal.throwIfAborted()
     } catch (error) {
       this.#stop.abort(error)
-      // A generator that is suspended in an await would block this. Its own error adds nothing to the first one.
-      void Promise.resolve(chunks?.return?.()).catch(() => {})
+      // A generator that is suspended in an await would block this.
+      if (chunks !== undefined) void this.#cancel(chunks, error)
       throw error
     } finally {
       this.#cancelTimer()
       release()
+    }
+  }
+
+  async #cancel(chunks: AsyncIterator<unknown> | Iterator<unknown>, cause: unknown): Promise<void> {
+    try {
+      await chunks.return?.()
+    } catch (error) {
+      // A source that has failed repeats its error, and one that got the signal may report the abort.
+      if (error === cause || Object(error).name === 'AbortError') return
+      const message = `cannot cancel the source of stream ${this.#target.name}: ${String(error)}`
+      warn(message, 'LOGLOOM_MISTAKE')
     }
   }
 

@@ -1,6 +1,6 @@
 // A handle to a stream: a sequence of values that can be closed and expires (docs/streams.md).
 
-import { LogloomError } from '../../wire/index.ts'
+import { LogloomError, warn } from '../../wire/index.ts'
 import { type StreamDescription, streamLimits } from '../../wire/streams.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest, isMissingTopic } from '../base/failures.ts'
@@ -136,8 +136,7 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     try {
       await new Pipe(this.#writes, this.#target).run(source, chunkEncoder(this.#as), signal)
     } catch (error) {
-      // The caller needs the first error. If this fails too, readers learn of the end when the stream expires.
-      const failing = this.#failWith(() => reason(error)).catch(() => {})
+      const failing = this.#failAfter(error, reason)
       // After a timeout, it would take as long again.
       if (!(error instanceof LogloomError && error.code === 'TIMEOUT')) await failing
       throw error
@@ -186,12 +185,20 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   }
 
   /** Fails the stream even if `reason` throws. */
-  async #failWith(reason: () => string): Promise<void> {
+  /** Never rejects, because the caller needs `cause`. A stream that cannot be failed stays open until it expires. */
+  async #failAfter(cause: unknown, reason: (error: unknown) => string): Promise<void> {
     let text = reasonDefault
     try {
-      text = reason()
-    } finally {
+      text = reason(cause)
+    } catch (error) {
+      warn(`the reason for stream ${this.name} threw ${String(error)}`, 'LOGLOOM_MISTAKE')
+    }
+    try {
       await this.fail(text)
+    } catch (error) {
+      const isRepeated = error instanceof LogloomError && error.code === Object(cause).code
+      if (isRepeated || isMissingTopic(error)) return
+      warn(`cannot mark stream ${this.name} as failed: ${String(error)}`, 'LOGLOOM_CONNECTION')
     }
   }
 

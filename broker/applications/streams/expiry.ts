@@ -2,10 +2,12 @@
 // proposes the expiry.
 
 import type { Broker } from '../../broker.ts'
+import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
+import type { BrokerLogger } from '../../host/logger.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import { type StreamCommand, streamsPerCommandMax } from './state/commands.ts'
+import { rowsPerStream, type StreamCommand, streamsPerCommandMax } from './state/commands.ts'
 import { extendsAfter } from './state/deadlines.ts'
 import { streamState } from './state/stream-machine.ts'
 
@@ -13,13 +15,12 @@ import { streamState } from './state/stream-machine.ts'
 export const expiryCheckMs = 250
 /** A new job leader lets clients reconnect first, so that a restart does not delete the streams that they are using. */
 const reconnectMs = 3000
-/** Deleting a stream changes about this many rows of the store. */
-const rowsPerStream = 6
 
 export class StreamExpiry {
   /** The streams that this broker has expired. */
   expired = 0
   private readonly broker: Broker
+  private readonly logger: BrokerLogger | undefined
   /** Saves a lookup of the deadline for most reads. */
   private readonly reportsAfter = new WeakMap<TopicState, number>()
   private readonly unreported = new Set<number>()
@@ -27,8 +28,9 @@ export class StreamExpiry {
   /** The monotonic time from which this broker expires streams; undefined while it is not the job leader. */
   private startsAt: number | undefined
 
-  constructor(broker: Broker) {
+  constructor(broker: Broker, logger: BrokerLogger | undefined) {
     this.broker = broker
+    this.logger = logger
   }
 
   /** Restarts the stream's TTL, in the background. */
@@ -40,16 +42,21 @@ export class StreamExpiry {
     this.reportsAfter.set(topic, after)
     if (now <= after) return
     this.unreported.add(topic.id)
-    // `run` retries, and reports the error.
-    if (this.reporting === undefined) this.report().catch(() => {})
+    // If the log is unavailable, `run` retries.
+    if (this.reporting === undefined)
+      this.report().catch(logUnexpected(this.logger, 'touchStreams', unavailableCodes))
   }
 
   async run(signal: AbortSignal): Promise<void> {
+    // A failure to report reads must not prevent the expiry, which frees space.
+    const [reported, expired] = await Promise.allSettled([this.report(), this.expire(signal)])
+    if (expired.status === 'rejected') throw expired.reason
+    if (reported.status === 'rejected') throw reported.reason
+  }
+
+  private async expire(signal: AbortSignal): Promise<void> {
     const { broker } = this
     const machine = broker.machineOf(streamState)
-    // A failure to report reads must not prevent the expiry, which frees space.
-    const reported = this.report()
-    reported.catch(() => {})
     while (!signal.aborted && this.mayExpire() && machine.hasDue(broker.now)) {
       const { now } = broker
       const [first] = machine.rows.due(now, 1)
@@ -58,7 +65,6 @@ export class StreamExpiry {
       // Log time is too far behind this broker's clock.
       if (machine.rows.due(now, 1)[0] === first) break
     }
-    await reported
   }
 
   private mayExpire(): boolean {

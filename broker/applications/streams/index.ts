@@ -15,8 +15,8 @@ import { streamState } from './state/stream-machine.ts'
 
 export const streams: Application = {
   state: streamState,
-  start: ({ broker }) => {
-    const expiry = new StreamExpiry(broker)
+  start: ({ broker, logger }) => {
+    const expiry = new StreamExpiry(broker, logger)
     return {
       operations: streamOperations(expiry),
       routes: streamRoutes,

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import * as fc from 'fast-check'
-import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Client, connect, connectReader, topic } from '../../../client/index.ts'
@@ -306,6 +306,23 @@ describe('pipeFrom', () => {
     const reason = (): string => JSON.parse('')
     await expect(stream.pipeFrom([Buffer.from('1')], { reason })).rejects.toThrow('is bytes')
     expect(await stream.describe()).toMatchObject({ state: 'failed', endOffset: 0 })
+  })
+
+  it('warns of the errors that follow the first one, unless they repeat it', async () => {
+    const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warnings.mockRestore())
+    const failed = new ReadableStream<string>({ pull: source => source.error(new Error('first')) })
+    await expect((await created()).pipeFrom(failed)).rejects.toThrow('first')
+    await expect(client.stream('none').pipeFrom(['a'])).rejects.toMatchObject(missing)
+    expect(warnings).not.toHaveBeenCalled()
+
+    const source = new ReadableStream<string>({ cancel: () => Promise.reject(new Error('second')) })
+    const reason = (): string => JSON.parse('')
+    const piped = (await created()).pipeFrom(source, { signal: AbortSignal.abort(), reason })
+    await expect(piped).rejects.toThrow('abort')
+    const messages = warnings.mock.calls.map(([message]) => String(message))
+    expect(messages).toContainEqual(expect.stringMatching(/^cannot cancel the source .*second/))
+    expect(messages).toContainEqual(expect.stringMatching(/^the reason .* threw SyntaxError/))
   })
 
   it('does not report success on a stream that someone else has failed', async () => {

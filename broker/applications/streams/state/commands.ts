@@ -59,3 +59,5 @@ export type AppendResult = {
 
 /** Bounds the time that apply takes for one command. */
 export const streamsPerCommandMax = 200
+/** Deleting a stream changes about this many rows of the store. */
+export const rowsPerStream = 6
