@@ -2,10 +2,10 @@
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import {
-  map,
   optArray,
   optBin,
   optBool,
+  optMap,
   optStr,
   optUint,
   str,
@@ -90,7 +90,7 @@ function parseAppend(frame: Frame): StreamRequest & Append {
   if (close !== undefined && close !== 'ended' && close !== 'failed')
     throw invalid(frame, 'close must be ended or failed', 'close')
   const reason = close === 'failed' ? checkText('reason', str(frame, 'reason')) : undefined
-  const given = (frame.writer ?? null) === null ? undefined : map(frame, 'writer')
+  const given = optMap(frame, 'writer')
   const writer = given && {
     id: checkText('writer.id', str(given, 'id')),
     epoch: uint(given, 'epoch'),

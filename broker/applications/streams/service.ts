@@ -1,7 +1,6 @@
 // Creates, appends to, describes and deletes streams, for the WebSocket operations and the HTTP adapter alike. The
 // callers authorize each request first.
 
-import { createHash } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
 import {
   checkStreamName,
@@ -11,6 +10,7 @@ import {
   streamNameOf,
 } from '../../../wire/streams.ts'
 import type { Principal } from '../../security/principal.ts'
+import { hashOf } from '../../security/secrets.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { ownerName } from '../../service/producer-owner.ts'
 import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
@@ -22,7 +22,12 @@ import { streamsLevel } from '../../state/feature-level.ts'
 import { streamKeys, streamStateOf } from '../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { buildBatches, checkContentType, contentTypeOf, mediaTypeOf } from './content.ts'
-import type { AppendResult, AppendStream, Writer } from './state/commands.ts'
+import {
+  type AppendResult,
+  type AppendStream,
+  rowsPerStream,
+  type Writer,
+} from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
 
 export interface NewStream {
@@ -142,7 +147,10 @@ async function propose(
 
 export async function deleteStream(context: GatewayContext, { id }: TopicState): Promise<void> {
   const command = { type: 'deleteStream', topicId: id }
-  await proposeOrThrow(context, commandOf(streamState, command, { rows: 6, freesSpace: true }))
+  await proposeOrThrow(
+    context,
+    commandOf(streamState, command, { rows: rowsPerStream, freesSpace: true }),
+  )
 }
 
 export function describeStream(topic: TopicState): StreamDescription {
@@ -167,7 +175,7 @@ export function describeStream(topic: TopicState): StreamDescription {
 /** The stored form of the id that a client has chosen for a writer. */
 export function writerId(principal: Principal, id: string): string {
   const text = JSON.stringify([ownerName(principal), id])
-  return createHash('sha256').update(text).digest('base64url').slice(0, 22)
+  return hashOf(text).toString('base64url').slice(0, 22)
 }
 
 /** @throws INVALID_REQUEST */

@@ -20,7 +20,6 @@ const statuses: Readonly<Record<string, number>> = {
   UNKNOWN_ROW: 404,
   UNKNOWN_TILE: 404,
   TOPIC_EXISTS: 409,
-  STREAM_CLOSED: 409,
   GROUP_NOT_EMPTY: 409,
   UNEXPECTED_OFFSET: 409,
   NOT_A_TABLE: 409,
