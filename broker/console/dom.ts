@@ -106,16 +106,18 @@ export function form(work: () => Promise<void>, ...children: readonly Child[]): 
   return h('form', { onsubmit }, ...children)
 }
 
-export function tiles(rows: readonly (readonly [name: string, value: string])[]): HTMLElement {
+export type Tile = readonly [name: string, value: string, color?: 'good' | 'warn' | 'bad']
+
+export function tiles(rows: readonly Tile[]): HTMLElement {
   return h(
     'dl',
     { class: 'tiles' },
-    ...rows.map(([name, value]) =>
+    ...rows.map(([name, value, color]) =>
       h(
         'div',
         { class: 'tile' },
         h('dt', {}, name),
-        h('dd', value.length > 14 ? { class: 'small' } : {}, value),
+        h('dd', { class: color ?? (value.length > 14 ? 'small' : '') }, value),
       ),
     ),
   )

@@ -62,12 +62,12 @@ function show(client: Client, stats: Stats): void {
   view.show({ client, stats, main, signal: currentView.signal }, path)
 }
 
-/** Keeps the header's status up to date: the broker's id, or the connection state. */
+/** Keeps the header's status up to date: the state of the connection. */
 async function watchStatus(client: Client, stats: Stats): Promise<void> {
   let state = 'open'
   const render = (): void => {
     status.classList.toggle('bad', state !== 'open')
-    refill(status, state === 'open' ? (stats.broker?.serverId ?? 'connected') : state)
+    refill(status, state === 'open' ? 'connected' : state)
     element('read-only').hidden = stats.health?.readOnly !== true
   }
   stats.watch(render)
@@ -77,6 +77,7 @@ async function watchStatus(client: Client, stats: Stats): Promise<void> {
     state = event.type
     status.title = event.type === 'recovering' ? `${event.error.code}: ${event.error.message}` : ''
     render()
+    if (state !== 'open') stats.onDisconnected()
     if (event.type === 'closed') signOutIfRejected(event.error)
   }
 }

@@ -50,7 +50,7 @@ export class Plot {
             label: name,
             stroke: colorOf(color),
             width: 2,
-            points: { show: false },
+            points: { show: false, size: 7, fill: colorOf(color), filter: isolatedPoints },
             value: (_: UPlot, value: number | null) => (value === null ? '–' : show(value)),
           })),
         ],
@@ -86,6 +86,13 @@ export class Plot {
     const { points } = this.stats
     return [points.map(({ at }) => at), ...this.lines.map(({ value }) => points.map(value))]
   }
+}
+
+/** A value between two gaps is on no line, so it is drawn as a point. Under a sparse load, most latencies are. */
+function isolatedPoints(plot: UPlot, series: number): number[] {
+  const values = Array.from(plot.data[series] ?? [], value => value ?? undefined)
+  const isMissing = (i: number): boolean => values[i] === undefined
+  return [...values.keys()].filter(i => !isMissing(i) && isMissing(i - 1) && isMissing(i + 1))
 }
 
 /** Resolves a CSS color for the current theme, because canvas does not support `light-dark()`. */

@@ -28,6 +28,8 @@ export class Stats {
   /** The latest load of each broker of a cluster. */
   nodes: NonNullable<LoadDescription['nodes']> = []
   health: BrokerHealth | undefined
+  /** False from a failed health check or a lost connection until the next response. */
+  isHealthCurrent = false
   /** Unknown to users who may not describe the cluster, like the log and the load. */
   broker: BrokerDescription | undefined
   log: LogDescription | undefined
@@ -55,15 +57,25 @@ export class Stats {
     listener()
   }
 
+  /** Call this when the connection is lost, because a poll fails only after its timeout. */
+  onDisconnected(): void {
+    this.isHealthCurrent = false
+    for (const listener of this.listeners) listener()
+  }
+
   private async poll(onChecked: () => void): Promise<void> {
     for (;;) {
+      let hasResponded = false
       try {
         this.health = await this.admin.health()
+        hasResponded = true
+        this.isHealthCurrent = true
         onChecked()
         if (this.may('describe')) await this.pollCluster()
         this.error = undefined
       } catch (error) {
         this.error = error
+        this.isHealthCurrent &&= hasResponded
         onChecked()
       }
       for (const listener of this.listeners) listener()

@@ -2,10 +2,12 @@
 
 import { mapSliced, nextSlice } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { jobsConfigKey } from '../../wire/jobs.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import { checkNewTopicName, checkTopicName } from '../../wire/topic-name.ts'
+import { verifiableConfigKey } from '../../wire/verifiable.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import { readPage } from '../engine/read/read-range.ts'
 import { clusterName } from '../security/grant.ts'
@@ -253,6 +255,9 @@ export async function listTopics(
     records: sum(topic, p => Math.min(p.records, p.next - p.start)),
     bytes: sum(topic, p => p.bytes),
     ...(topic.config[tableConfigKey] === 'true' && { table: true as const }),
+    ...(topic.config[verifiableConfigKey] === 'true' && { verifiable: true as const }),
+    ...(topic.config[jobsConfigKey] === 'true' && { jobs: 'queue' as const }),
+    ...(topic.config[jobsConfigKey] === 'failed' && { jobs: 'failed' as const }),
   }))
   return { topics: topics.sort((a, b) => (a.topic < b.topic ? -1 : 1)) }
 }

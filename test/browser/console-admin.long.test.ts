@@ -93,7 +93,7 @@ describe.skipIf(isSkipped)(
       await rows('Settings').toContainEqual(like(/^retention.ms\|86400000 \(24 h\)\|topic/))
       await ui.button('Delete topic…').click()
       await ui.submit({ typed: 'short' })
-      await rows('Topics').toEqual([like(/^flights\|4\|2,000\|/)])
+      await rows('Topics').toEqual([like(/^flights\|topic\|4\|2,000\|/)])
     })
 
     it('shows defaults and settings without effect, and edits and resets them', async () => {

@@ -3,7 +3,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
@@ -86,7 +86,52 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await expect.poll(() => text('Produce p99')).toMatch(/s$/)
     expect(await text('Log')).toBe('file')
     expect(await browser.page.locator('.uplot canvas').count()).toBe(2)
-    await browser.page.locator('#status').getByText('-', { exact: false }).waitFor()
+    await browser.page.locator('#status').getByText('connected').waitFor()
+    await expect.poll(() => text('Health')).toMatch(/^(ok|degraded)$/)
+    expect(await text('Health')).toBe((await client.admin().health()).status)
+  })
+
+  it('names the kind of each topic', async () => {
+    const admin = client.admin()
+    const configs = {
+      'kind-audit': { 'logloom.verifiable': 'true' },
+      'kind-emails': { 'logloom.jobs': 'true' },
+      'kind-emails.failed': { 'logloom.jobs': 'failed' },
+      'kind-plain': {},
+      'kind-stock': { 'logloom.table': 'true' },
+    }
+    for (const [topic, config] of Object.entries(configs))
+      await admin.createTopic({ topic, config })
+    await open('topics')
+    const kinds = async (): Promise<unknown> =>
+      (await new ConsolePage(browser.page).rows('Topics'))
+        .filter(row => row.startsWith('kind-'))
+        .map(row => row.split('|')[1])
+    await expect.poll(kinds).toEqual(['verifiable', 'job queue', 'failed jobs', 'topic', 'table'])
+    await open('overview')
+    for (const topic of Object.keys(configs)) await admin.deleteTopic(topic)
+  })
+
+  it('draws the latency of a single write', async () => {
+    const { page } = browser
+    const idle = await startBroker({ loglet: 'memory', port: 0 })
+    const writer = await connect(idle.url)
+    onTestFinished(async () => {
+      await page.goto('about:blank')
+      await writer.close()
+      await idle.close()
+    })
+    await new ConsolePage(page).open(idle.url, 'overview')
+    // The grid and the labels are gray.
+    const coloredPixels = (): Promise<number> =>
+      page.evaluate(`(() => {
+        const canvas = document.querySelectorAll('.uplot canvas')[1]
+        const { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
+        return data.filter((red, i) => i % 4 === 0 && data[i + 3] === 255 && Math.abs(red - data[i + 2]) > 80).length
+      })()`)
+    expect(await coloredPixels()).toBe(0)
+    await writer.producer().send('rare', { value: 'x' })
+    await expect.poll(coloredPixels).toBeGreaterThan(10)
   })
 
   it('shows groups and queues with their lag', async () => {
@@ -286,8 +331,10 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     const { port, data } = broker
     await broker.close()
     await page.locator('#status.bad').waitFor()
+    expect(await text('Health')).toBe('unreachable')
     broker = await startBroker({ data, port, loglet: 'file' })
     await page.locator('#status:not(.bad)').waitFor()
+    await expect.poll(() => text('Health')).not.toBe('unreachable')
     await expect.poll(() => text('Records in')).toMatch(/^[1-9].*\/s$/)
   })
 })

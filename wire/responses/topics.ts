@@ -37,6 +37,10 @@ export interface TopicListing {
   readonly bytes: number
   /** Set if the topic is a table's changelog. */
   readonly table?: true
+  /** Set if the topic is verifiable. Brokers up to 0.9.1 omit it. */
+  readonly verifiable?: true
+  /** Set if the topic has `logloom.jobs`, and so holds the jobs of a queue, or those that have failed. */
+  readonly jobs?: 'queue' | 'failed'
 }
 
 export interface CreatedTable {

@@ -1,7 +1,8 @@
 // The Overview view: health, throughput and latency.
 
-import { fill, h, heading, refill, tiles } from '../dom.ts'
+import { fill, h, heading, refill, type Tile, tiles } from '../dom.ts'
 import { bytes, compactCount, count, milliseconds, seconds, sum } from '../format.ts'
+import type { Stats } from '../stats.ts'
 import { clusterDenial, repeat, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
 
@@ -31,8 +32,9 @@ export const overviewView: View = context => {
       numbers,
       tiles(
         denial !== undefined
-          ? visible
+          ? [healthTile(stats), ...visible]
           : [
+              healthTile(stats),
               ['Records in', last === undefined ? '–' : `${compactCount(last.records)}/s`],
               ['Records out', last === undefined ? '–' : `${compactCount(last.fetchRecords)}/s`],
               ['Bytes in', last === undefined ? '–' : `${bytes(last.bytes)}/s`],
@@ -41,7 +43,6 @@ export const overviewView: View = context => {
               ...visible,
               ['Connections', count(broker?.connections ?? 0)],
               ['Loglet', open?.spec ?? '–'],
-              ['Tail', count(log?.tail ?? 0)],
               ['Memory', bytes(broker?.rssBytes ?? 0)],
               ['Uptime', seconds((broker?.uptimeMs ?? 0) / 1000)],
             ],
@@ -67,4 +68,9 @@ export const overviewView: View = context => {
     topics = count(names.length)
     render()
   })
+}
+
+function healthTile({ health, isHealthCurrent }: Stats): Tile {
+  const status = isHealthCurrent && health !== undefined ? health.status : 'unreachable'
+  return ['Health', status, status === 'ok' ? 'good' : status === 'degraded' ? 'warn' : 'bad']
 }

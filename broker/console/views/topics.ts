@@ -1,7 +1,7 @@
 // The Topics view: lists and creates topics.
 
 import type { TopicListing } from '../../../client/index.ts'
-import { numberColumn, pagedTable } from '../data-table.ts'
+import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { field, fill, heading, panel } from '../dom.ts'
 import { bytes } from '../format.ts'
 import { actionButton, type DialogAction, input, select } from '../forms.ts'
@@ -15,6 +15,7 @@ export const topicsView: View = (context, path) => {
     'Topics',
     [
       linkColumn('Topic', 'topics', t => t.topic),
+      textColumn('Kind', kindOf),
       numberColumn('Partitions', t => t.partitions),
       numberColumn('Records', t => t.records),
       numberColumn('Size', t => t.bytes, bytes),
@@ -31,6 +32,15 @@ export const topicsView: View = (context, path) => {
     ),
     polled(context, () => context.client.admin().listTopics(), list.show, panel(list.element)),
   )
+}
+
+function kindOf({ table, verifiable, jobs }: TopicListing): string {
+  const kinds = [
+    table && 'table',
+    verifiable && 'verifiable',
+    jobs && (jobs === 'failed' ? 'failed jobs' : 'job queue'),
+  ]
+  return kinds.filter(kind => kind !== undefined).join(', ') || 'topic'
 }
 
 function createTopic({ client }: ViewContext): DialogAction {
