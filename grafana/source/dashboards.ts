@@ -1,6 +1,7 @@
 // All dashboards.
 
 import type { DashboardBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
+import { applications } from './dashboards/applications.ts'
 import { groups } from './dashboards/groups.ts'
 import { log } from './dashboards/log.ts'
 import { overview } from './dashboards/overview.ts'
@@ -13,5 +14,6 @@ export const dashboards: Readonly<Record<string, DashboardBuilder>> = {
   topic: topics,
   'consumer-groups': groups,
   log,
+  applications,
   process,
 }

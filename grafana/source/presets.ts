@@ -4,6 +4,7 @@
 import * as common from '@grafana/grafana-foundation-sdk/common'
 import {
   MappingType,
+  RowBuilder,
   SpecialValueMatch,
   ThresholdsConfigBuilder,
   ThresholdsMode,
@@ -21,6 +22,7 @@ export type Unit =
   | 'bytes'
   | 'Bps'
   | 'ops'
+  | 'recps'
   | 'reqps'
   | 'percentunit'
   | 'bool_yes_no'
@@ -34,9 +36,19 @@ export interface Column {
   readonly header: string
   readonly unit: Unit
   readonly expr: string
+  /** By default, the columns share the remaining width. */
+  readonly widthPx?: number
 }
 
 export const datasource: common.DataSourceRef = { type: 'prometheus', uid: '${datasource}' }
+
+/** The lowest upper bound of a graph's axis. Grafana would otherwise scale a flat 0 up to 100, which is 10000%. */
+const axisMaxFloors: Partial<Record<Unit, number>> = { s: 0.001, bytes: 1024, Bps: 1000 }
+
+/** A row whose panels are hidden, and not queried, until it is opened. */
+export function collapsedRow(title: string): RowBuilder {
+  return new RowBuilder(title).collapsed(true)
+}
 
 export function graph(
   title: string,
@@ -51,6 +63,7 @@ export function graph(
     .targets(queries(series))
     .unit(unit)
     .min(0)
+    .axisSoftMax(axisMaxFloors[unit] ?? 1)
     .span(8)
     .height(8)
     .fillOpacity(8)
@@ -113,7 +126,7 @@ export function stat(
     .targets(queries(series).map(each => each.instant()))
     .unit(unit)
     .span(4)
-    .height(4)
+    .height(3)
     .reduceOptions(new common.ReduceDataOptionsBuilder().calcs(['lastNotNull']))
     .graphMode(common.BigValueGraphMode.None)
     .colorMode(common.BigValueColorMode.None)
@@ -156,10 +169,11 @@ export function table(
     .withTransformation({ id: 'organize', options: { excludeByName: { Time: true }, indexByName } })
   for (const [label, header] of Object.entries(labels))
     panel.overrideByName(label, [{ id: 'displayName', value: header }])
-  for (const [i, { header, unit }] of columns.entries())
+  for (const [i, { header, unit, widthPx }] of columns.entries())
     panel.overrideByName(fieldOf(i), [
       { id: 'displayName', value: header },
       { id: 'unit', value: unit },
+      ...(widthPx === undefined ? [] : [{ id: 'custom.width', value: widthPx }]),
     ])
   return panel
 }

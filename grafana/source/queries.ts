@@ -68,9 +68,9 @@ export function produceLatency(q: number): string {
   return quantile(q, 'logloom_request_duration_seconds', '', 'api="produce"')
 }
 
-/** The mean of a histogram over the cluster. */
-export function mean(metric: string): string {
-  return `${rate(ofCluster(`${metric}_sum`))} / ${rate(ofCluster(`${metric}_count`))}`
+/** The mean of a histogram. Unlike a quantile, it is exact however wide the buckets are. */
+export function mean(metric: string, select = ofCluster): string {
+  return `${rate(select(`${metric}_sum`))} / ${rate(select(`${metric}_count`))}`
 }
 
 export const openSegmentIndex = ofCluster('logloom_log_open_segment_index')

@@ -59,6 +59,22 @@ describe('the dashboards and rules', () => {
     }
   })
 
+  it.each(dashboardNames)('%s: has an axis up to at least 100% in each percentage graph', name => {
+    const unbounded = panelsOf(readDashboard(name)).filter(({ type, fieldConfig }) => {
+      const { unit, custom } = fieldConfig?.defaults ?? {}
+      return type === 'timeseries' && unit === 'percentunit' && custom.axisSoftMax !== 1
+    })
+    expect(unbounded.map(({ title }) => title)).toEqual([])
+  })
+
+  it.each(dashboardNames)('%s: collapses what starts below the first screen', name => {
+    // At 900 px, Grafana has room for about 20 grid rows of 38 px.
+    const open = (readDashboard(name).panels ?? []).filter(({ type }) => type !== 'row')
+    expect(open.filter(({ gridPos }) => (gridPos?.y ?? 0) > 20).map(({ title }) => title)).toEqual(
+      [],
+    )
+  })
+
   it.each(dashboardNames)('%s: limits each selector to the chosen job', name => {
     const unlimited = /\b(logloom|process|nodejs)_\w+\b(?!\{job="\$job")/
     expect(panelQueries(name).filter(({ expr }) => unlimited.test(expr))).toEqual([])

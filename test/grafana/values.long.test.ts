@@ -120,6 +120,57 @@ describe.skipIf(!hasPrometheus)(
       await eventually(() => view('topic').graph('Consumer lag')).toEqual({ orders: 1234 })
     })
 
+    it('show the rates, batch sizes and latency of a known load', async () => {
+      const [batches, recordsPerBatch] = [30, 10]
+      const scrapedAfter = (ms: number): Promise<boolean> =>
+        until(async () => {
+          const [scrape] = await prometheus.query(
+            `timestamp(logloom_build_info{instance="${instance}"})`,
+          )
+          return Number(scrape?.value[1]) * 1000 > ms
+        })
+      await client.admin().createTopic('known')
+      await scrapedAfter(Date.now())
+      const sinceMs = Date.now()
+      await scrapedAfter(sinceMs)
+      const producer = client.producer()
+      const records = Array(recordsPerBatch).fill({ topic: 'known', value: 'x'.repeat(200) })
+      let slowestMs = 0
+      for (let n = 0; n < batches; n++) {
+        const startMs = performance.now()
+        await producer.sendBatch(records)
+        slowestMs = Math.max(slowestMs, performance.now() - startMs)
+      }
+      await producer.close()
+      for (const _ of ['first', 'second'])
+        for await (const { offset } of client.read('known', { from: 'beginning', until: 'end' }))
+          expect(offset).toBeLessThan(batches * recordsPerBatch)
+      const [partition] = (await client.admin().describeTopic('known')).partitions
+      const bytes = partition?.bytes ?? 0
+      // `rate()` extrapolates to both ends of its window, which adds less to a longer one.
+      await scrapedAfter(Math.max(Date.now(), sinceMs + 8000))
+      const overview = view('overview')
+      const value = async (title: string): Promise<number> =>
+        Object.values(await overview.graph(title, sinceMs))[0] ?? Number.NaN
+      const totals = {
+        'Records in': batches * recordsPerBatch,
+        'Records out': 2 * batches * recordsPerBatch,
+        'Bytes in': bytes,
+      }
+      for (const [title, total] of Object.entries(totals))
+        await eventually(
+          async () => ((await value(title)) * (Date.now() - sinceMs)) / 1000 / total,
+        ).toSatisfy((ratio: number) => ratio > 0.99 && ratio < 1.25, title)
+      // The sum and the count are extrapolated alike, except that neither goes below 0.
+      await eventually(() => value('Records per batch')).toBeCloseTo(recordsPerBatch, 0)
+      await eventually(() => value('Batch size')).toBeCloseTo(bytes / batches, -2)
+      const [p50, p99] = [await value('Produce p50'), await value('Produce p99')]
+      expect(p50).toBeGreaterThan(0)
+      expect(p99).toBeGreaterThanOrEqual(p50)
+      // A bucket's upper bound is at most 2.5 times its lower one, and the first ends at 0.5 ms.
+      expect(p99 * 1000).toBeLessThanOrEqual(Math.max(0.5, 2.5 * slowestMs))
+    })
+
     it('name the columns of the topic table, and list idle topics with zeros', async () => {
       await client.admin().createTopic({ topic: 'idle', partitions: 2 })
       await eventually(() => view('topic').table('Topics')).toContainEqual({

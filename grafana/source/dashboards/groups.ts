@@ -2,7 +2,7 @@
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import { baseDashboard, labelFilter, topicFilter } from '../base-dashboard.ts'
-import { eventGraph, graph, table } from '../presets.ts'
+import { collapsedRow, eventGraph, graph, table } from '../presets.ts'
 import { aggregate, ofCluster, rateFromZero, stateReporter } from '../queries.ts'
 import {
   failedJobs,
@@ -68,105 +68,113 @@ export const groups = baseDashboard(
     ),
   )
 
-  .withRow(new RowBuilder('Members'))
-  .withPanel(
-    graph('Members', 'Includes disconnected members in their grace period.', 'short', {
-      '{{group}}': byGroup('logloom_consumer_group_members'),
-    })
-      .noValue(noGroups)
-      .span(6),
-  )
-  .withPanel(
-    eventGraph(
-      'Stalled members',
-      'Connected members that have lag but have not committed for 5 minutes.',
-      'short',
-      {
-        '{{group}}': byGroup('logloom_consumer_group_stalled_members'),
-      },
-    ).span(6),
-  )
-  .withPanel(
-    eventGraph('Rebalances', 'Partition reassignments per second.', 'ops', {
-      '{{group}}': stateRate('logloom_consumer_group_rebalances_total'),
-    }).span(6),
-  )
-  .withPanel(
-    graph('Commits', 'Offset commits across all brokers.', 'ops', {
-      '{{group}}': rateFromZero(
-        ofCluster('logloom_consumer_group_commits_total', selected),
-        'group',
+  .withRow(
+    collapsedRow('Members')
+      .withPanel(
+        graph('Members', 'Includes disconnected members in their grace period.', 'short', {
+          '{{group}}': byGroup('logloom_consumer_group_members'),
+        })
+          .noValue(noGroups)
+          .span(6),
+      )
+      .withPanel(
+        eventGraph(
+          'Stalled members',
+          'Connected members that have lag but have not committed for 5 minutes.',
+          'short',
+          {
+            '{{group}}': byGroup('logloom_consumer_group_stalled_members'),
+          },
+        ).span(6),
+      )
+      .withPanel(
+        eventGraph('Rebalances', 'Partition reassignments per second.', 'ops', {
+          '{{group}}': stateRate('logloom_consumer_group_rebalances_total'),
+        }).span(6),
+      )
+      .withPanel(
+        graph('Commits', 'Offset commits across all brokers.', 'ops', {
+          '{{group}}': rateFromZero(
+            ofCluster('logloom_consumer_group_commits_total', selected),
+            'group',
+          ),
+        })
+          .noValue(noGroups)
+          .span(6),
       ),
-    })
-      .noValue(noGroups)
-      .span(6),
   )
 
-  .withRow(new RowBuilder('Transactions'))
-  .withPanel(
-    graph('Open transactions', 'Started, but not yet committed or aborted.', 'short', {
-      open: `max(${ofCluster('logloom_transactions_open')})`,
-    }).span(12),
-  )
-  .withPanel(
-    graph(
-      'Oldest transaction',
-      'It blocks read_committed consumers; see `logloom transaction list`.',
-      's',
-      {
-        '{{transactional_id}}': `max by (transactional_id) (${ofCluster('logloom_transaction_oldest_age_seconds')})`,
-      },
-    )
-      .noValue('No open transactions')
-      .span(12),
+  .withRow(
+    collapsedRow('Transactions')
+      .withPanel(
+        graph('Open transactions', 'Started, but not yet committed or aborted.', 'short', {
+          open: `max(${ofCluster('logloom_transactions_open')})`,
+        }).span(12),
+      )
+      .withPanel(
+        graph(
+          'Oldest transaction',
+          'It blocks read_committed consumers; see `logloom transaction list`.',
+          's',
+          {
+            '{{transactional_id}}': `max by (transactional_id) (${ofCluster('logloom_transaction_oldest_age_seconds')})`,
+          },
+        )
+          .noValue('No open transactions')
+          .span(12),
+      ),
   )
 
-  .withRow(new RowBuilder('Jobs'))
-  .withPanel(jobQueues)
-  .withPanel(unfinishedJobs)
-  .withPanel(failedJobs)
-  .withPanel(scheduledJobs)
-  .withPanel(jobLateness)
-  .withPanel(skippedRuns)
-  .withPanel(jobUsage)
+  .withRow(
+    collapsedRow('Jobs')
+      .withPanel(jobQueues)
+      .withPanel(unfinishedJobs)
+      .withPanel(failedJobs)
+      .withPanel(scheduledJobs)
+      .withPanel(jobLateness)
+      .withPanel(skippedRuns)
+      .withPanel(jobUsage),
+  )
 
-  .withRow(new RowBuilder('Queues (share groups)'))
-  .withPanel(
-    graph('Queue lag', 'Records that are new, in flight or awaiting redelivery.', 'short', {
-      '{{group}} {{topic}}': byTopic('logloom_share_group_lag_records'),
-    }).noValue(noQueues),
-  )
-  .withPanel(
-    graph('In-flight records', 'Delivered but not yet acknowledged.', 'short', {
-      '{{group}} {{topic}}': byTopic('logloom_share_group_held_records'),
-    }).noValue(noQueues),
-  )
-  .withPanel(
-    graph('Active members', 'Members with records in flight.', 'short', {
-      '{{group}}': byGroup('logloom_share_group_members'),
-    }).noValue(noQueues),
-  )
-  .withPanel(
-    graph('Deliveries', 'All deliveries, and redeliveries.', 'ops', {
-      '{{group}}': stateRate('logloom_share_group_delivered_total'),
-      '{{group}} redelivered': stateRate('logloom_share_group_redelivered_total'),
-    }).noValue(noQueues),
-  )
-  .withPanel(
-    graph('Completed records', 'Acknowledged, or dropped without a dead letter.', 'ops', {
-      '{{group}} acknowledged': stateRate('logloom_share_group_acknowledged_total'),
-      '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
-    }).noValue(noQueues),
-  )
-  .withPanel(
-    graph(
-      'Failed records',
-      'Dead-lettered, dropped, or removed by retention before they were finished.',
-      'ops',
-      {
-        '{{group}} dead letters': stateRate('logloom_share_group_dead_lettered_total'),
-        '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
-        '{{group}} expired': stateRate('logloom_share_group_expired_total'),
-      },
-    ).noValue(noQueues),
+  .withRow(
+    collapsedRow('Queues (share groups)')
+      .withPanel(
+        graph('Queue lag', 'Records that are new, in flight or awaiting redelivery.', 'short', {
+          '{{group}} {{topic}}': byTopic('logloom_share_group_lag_records'),
+        }).noValue(noQueues),
+      )
+      .withPanel(
+        graph('In-flight records', 'Delivered but not yet acknowledged.', 'short', {
+          '{{group}} {{topic}}': byTopic('logloom_share_group_held_records'),
+        }).noValue(noQueues),
+      )
+      .withPanel(
+        graph('Active members', 'Members with records in flight.', 'short', {
+          '{{group}}': byGroup('logloom_share_group_members'),
+        }).noValue(noQueues),
+      )
+      .withPanel(
+        graph('Deliveries', 'All deliveries, and redeliveries.', 'recps', {
+          '{{group}}': stateRate('logloom_share_group_delivered_total'),
+          '{{group}} redelivered': stateRate('logloom_share_group_redelivered_total'),
+        }).noValue(noQueues),
+      )
+      .withPanel(
+        graph('Completed records', 'Acknowledged, or dropped without a dead letter.', 'recps', {
+          '{{group}} acknowledged': stateRate('logloom_share_group_acknowledged_total'),
+          '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
+        }).noValue(noQueues),
+      )
+      .withPanel(
+        graph(
+          'Failed records',
+          'Dead-lettered, dropped, or removed by retention before they were finished.',
+          'recps',
+          {
+            '{{group}} dead letters': stateRate('logloom_share_group_dead_lettered_total'),
+            '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
+            '{{group}} expired': stateRate('logloom_share_group_expired_total'),
+          },
+        ).noValue(noQueues),
+      ),
   )

@@ -19,7 +19,9 @@ export const jobQueues = table(
     { header: 'Failed', unit: 'locale', expr: inState('failed') },
     { header: 'Paused', unit: 'bool_yes_no', expr: byTopic('logloom_jobs_paused') },
   ],
-).height(6)
+)
+  .noValue(noJobs)
+  .height(6)
 
 export const unfinishedJobs = graph(
   'Waiting and running jobs',
@@ -65,4 +67,4 @@ export const jobUsage = usageGraph(
   'Scheduled jobs and the rows of jobs with an id, as a fraction of jobsBytesMax.',
   0.9,
   { used: aggregate('max', ofCluster('logloom_jobs_usage_ratio')) },
-).axisSoftMax(1)
+)

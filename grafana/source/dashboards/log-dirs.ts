@@ -43,4 +43,4 @@ export const directoryTable = table(
     { header: 'Pending I/O', unit: 's', expr: perDirectory('logloom_log_dir_io_pending_seconds') },
     { header: 'I/O errors', unit: 'short', expr: perDirectory('logloom_log_dir_io_errors_total') },
   ],
-)
+).overrideByName('path', [{ id: 'custom.width', value: 400 }])

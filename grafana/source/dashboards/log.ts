@@ -8,7 +8,15 @@ import {
 } from '@grafana/grafana-foundation-sdk/dashboard'
 import { PanelBuilder as TimelineBuilder } from '@grafana/grafana-foundation-sdk/statetimeline'
 import { baseDashboard } from '../base-dashboard.ts'
-import { datasource, eventGraph, graph, queries, stackedGraph, table } from '../presets.ts'
+import {
+  collapsedRow,
+  datasource,
+  eventGraph,
+  graph,
+  queries,
+  stackedGraph,
+  table,
+} from '../presets.ts'
 import {
   aggregate,
   mean,
@@ -59,221 +67,250 @@ export const log = baseDashboard(
   'The segment chain, and the effect of switching loglets.',
 )
   .withRow(new RowBuilder('Before and after a switch'))
-  .withPanel(lastSwitch)
+  .withPanel(lastSwitch().span(6))
   .withPanel(lastGain())
-  .withPanel(lastThroughput)
-  .withPanel(lastP50)
-  .withPanel(lastP99)
-  .withPanel(lastSaturated)
-  .withPanel(switchTable)
-
-  .withRow(new RowBuilder('Performance by loglet'))
+  .withPanel(lastThroughput())
+  .withPanel(lastP50().span(3))
+  .withPanel(lastP99().span(3))
+  .withPanel(lastSaturated())
   .withPanel(
     stackedGraph('Bytes appended by loglet', 'Purple lines mark switches.', 'Bps', {
       '{{loglet_kind}}': rateFromZero(ofBrokers('logloom_append_bytes_total'), 'loglet_kind'),
     })
       .span(12)
-      .height(10),
+      .height(8),
   )
   .withPanel(
     graph('Append p99 by loglet', 'Time until an entry is durable.', 's', {
       '{{loglet_kind}}': quantile(0.99, 'logloom_append_duration_seconds', 'loglet_kind'),
     })
       .span(12)
-      .height(10),
+      .height(8),
   )
-  .withPanel(
-    stackedGraph('Records appended by loglet', 'Acked records per second.', 'ops', {
-      '{{loglet_kind}}': rateFromZero(ofBrokers('logloom_append_records_total'), 'loglet_kind'),
-    }),
-  )
-  .withPanel(
-    graph('Produce latency', 'Time from request to response.', 's', {
-      p50: produceLatency(0.5),
-      p99: produceLatency(0.99),
-    }),
-  )
-  .withPanel(
-    graph('Replication and fsync p99', 'Both are part of the append latency.', 's', {
-      '{{loglet_kind}} quorum': quantile(
-        0.99,
-        'logloom_replication_duration_seconds',
-        'loglet_kind',
+  .withPanel(switchTable)
+
+  .withRow(
+    collapsedRow('Performance by loglet')
+      .withPanel(
+        stackedGraph('Records appended by loglet', 'Acked records per second.', 'recps', {
+          '{{loglet_kind}}': rateFromZero(ofBrokers('logloom_append_records_total'), 'loglet_kind'),
+        }),
+      )
+      .withPanel(
+        graph('Produce latency', 'Time from request to response.', 's', {
+          p50: produceLatency(0.5),
+          p99: produceLatency(0.99),
+        }),
+      )
+      .withPanel(
+        graph('Replication and fsync p99', 'Both are part of the append latency.', 's', {
+          '{{loglet_kind}} quorum': quantile(
+            0.99,
+            'logloom_replication_duration_seconds',
+            'loglet_kind',
+          ),
+          '{{loglet_kind}} fdatasync': quantile(
+            0.99,
+            'logloom_fsync_duration_seconds',
+            'loglet_kind',
+          ),
+        }),
       ),
-      '{{loglet_kind}} fdatasync': quantile(0.99, 'logloom_fsync_duration_seconds', 'loglet_kind'),
-    }),
   )
 
-  .withRow(new RowBuilder('Log directories'))
-  .withPanel(directoryWrites.span(12))
-  .withPanel(directoryUsage.span(12))
-  .withPanel(directoryTable)
-
-  .withRow(new RowBuilder('Segment chain'))
-  .withPanel(openSegment)
-  .withPanel(
-    eventGraph('Reconfigurations', 'Log switches, requested or automatic.', 'short', {
-      reconfigurations: reconfigurations('$__interval'),
-    })
-      .decimals(0)
-      .interval('10s'),
-  )
-  .withPanel(
-    table(
-      'Reconfigurations by reason',
-      'Since each broker started. lost-race means that a concurrent reconfiguration won.',
-      { reason: 'Reason', from_kind: 'From', to_kind: 'To', outcome: 'Outcome' },
-      [
-        {
-          header: 'Count',
-          unit: 'locale',
-          expr: `sum by (reason, from_kind, to_kind, outcome) (${ofCluster('logloom_reconfigurations_total')})`,
-        },
-      ],
-    )
-      .noValue('None reported')
-      .span(16),
-  )
-  .withPanel(
-    graph('Segments', 'By loglet and state.', 'short', {
-      '{{loglet_kind}} {{state}}': max('logloom_log_segments', 'loglet_kind, state'),
-    }).span(6),
-  )
-  .withPanel(
-    graph('Reconfiguration duration', 'Mean total time, and mean time to seal.', 's', {
-      reconfiguration: mean('logloom_reconfiguration_duration_seconds'),
-      seal: mean('logloom_seal_duration_seconds'),
-    })
-      .showPoints(VisibilityMode.Always)
-      .span(6),
-  )
-  .withPanel(
-    graph('Replicas', 'Replication factor and in-sync replicas.', 'short', {
-      '{{loglet_kind}} {{state}}': max('logloom_loglet_replicas', 'loglet_kind, state'),
-      '{{loglet_kind}} {{state}} in sync': `min by (loglet_kind, state) (${ofCluster('logloom_loglet_replicas_in_sync')})`,
-    })
-      .noValue('Requires a cluster')
-      .span(6),
-  )
-  .withPanel(
-    eventGraph(
-      'Metastore writes',
-      'Compare-and-swap outcomes; mismatch means a lost race.',
-      'ops',
-      {
-        '{{outcome}}': rate(ofBrokers('logloom_metastore_cas_total'), 'outcome'),
-      },
-    ).span(6),
-  )
-  .withPanel(
-    graph('Repair backlog', 'Bytes that replicas have yet to fetch.', 'bytes', {
-      pending: `max(${ofCluster('logloom_repair_pending_bytes')})`,
-      'pending while blocked': `max(${ofCluster('logloom_repair_pending_bytes')} * ${ofCluster('logloom_repair_blocked')})`,
-    })
-      .noValue('Requires a cluster')
-      .span(8),
-  )
-  .withPanel(
-    graph('Repair and scrub', 'Bytes that each log server fetches and scrubs.', 'Bps', {
-      '{{server}} repair': serverRate('logloom_repair_copied_bytes_total'),
-      '{{server}} scrub': serverRate('logloom_scrub_read_bytes_total'),
-    })
-      .noValue('Requires a cluster')
-      .span(8),
-  )
-  .withPanel(
-    graph('Scrub results', 'Passes and corrupt replicas since each log server started.', 'short', {
-      '{{server}} passes': max('logloom_scrub_passes_total', 'server'),
-      '{{server}} corrupt': max('logloom_replica_corruptions_total', 'server'),
-    })
-      .noValue('Requires a cluster')
-      .span(8),
+  .withRow(
+    collapsedRow('Log directories')
+      .withPanel(directoryWrites.span(12))
+      .withPanel(directoryUsage.span(12))
+      .withPanel(directoryTable),
   )
 
-  .withRow(new RowBuilder('Positions and size'))
-  .withPanel(
-    graph('Append rate', 'Log entries per second.', 'ops', {
-      entries: `max(rate(${ofCluster('logloom_log_tail_position')}[$__rate_interval]))`,
-    }),
-  )
-  .withPanel(
-    graph('Apply lag', 'Log tail minus the applied position.', 'short', {
-      '{{instance}}': `${ofBrokers('logloom_log_tail_position')} - ${ofBrokers('logloom_log_applied_position')}`,
-    }),
-  )
-  .withPanel(
-    graph('Trim position', 'First untrimmed position.', 'short', {
-      '{{instance}}': ofBrokers('logloom_log_trim_position'),
-    }),
-  )
-  .withPanel(
-    graph('Log size', 'Total size and live data.', 'bytes', {
-      log: max('logloom_log_bytes'),
-      live: max('logloom_log_live_bytes'),
-    }),
-  )
-  .withPanel(
-    graph('Relocated bytes', 'Live data that the cleaner moved to the tail.', 'Bps', {
-      '{{instance}}': rate(ofBrokers('logloom_relocated_bytes_total'), 'instance'),
-    }),
-  )
-  .withPanel(
-    graph('Cleaner activity', 'Relocated batches, compaction passes and removed records.', 'ops', {
-      'batches relocated': rate(ofCluster('logloom_relocated_batches_total')),
-      passes: rate(ofCluster('logloom_compaction_runs_total')),
-      'records removed': rate(ofCluster('logloom_compaction_removed_records_total')),
-    }),
+  .withRow(
+    collapsedRow('Segment chain')
+      .withPanel(openSegment)
+      .withPanel(
+        eventGraph('Reconfigurations', 'Log switches, requested or automatic.', 'short', {
+          reconfigurations: reconfigurations('$__interval'),
+        })
+          .decimals(0)
+          .interval('10s'),
+      )
+      .withPanel(
+        table(
+          'Reconfigurations by reason',
+          'Since each broker started. lost-race means that a concurrent reconfiguration won.',
+          { reason: 'Reason', from_kind: 'From', to_kind: 'To', outcome: 'Outcome' },
+          [
+            {
+              header: 'Count',
+              unit: 'locale',
+              expr: `sum by (reason, from_kind, to_kind, outcome) (${ofCluster('logloom_reconfigurations_total')})`,
+            },
+          ],
+        )
+          .noValue('None reported')
+          .span(16),
+      )
+      .withPanel(
+        graph('Segments', 'By loglet and state.', 'short', {
+          '{{loglet_kind}} {{state}}': max('logloom_log_segments', 'loglet_kind, state'),
+        }).span(6),
+      )
+      .withPanel(
+        graph('Reconfiguration duration', 'Mean total time, and mean time to seal.', 's', {
+          reconfiguration: mean('logloom_reconfiguration_duration_seconds'),
+          seal: mean('logloom_seal_duration_seconds'),
+        })
+          .showPoints(VisibilityMode.Always)
+          .span(6),
+      )
+      .withPanel(
+        graph('Replicas', 'Replication factor and in-sync replicas.', 'short', {
+          '{{loglet_kind}} {{state}}': max('logloom_loglet_replicas', 'loglet_kind, state'),
+          '{{loglet_kind}} {{state}} in sync': `min by (loglet_kind, state) (${ofCluster('logloom_loglet_replicas_in_sync')})`,
+        })
+          .noValue('Requires a cluster')
+          .span(6),
+      )
+      .withPanel(
+        eventGraph(
+          'Metastore writes',
+          'Compare-and-swap outcomes; mismatch means a lost race.',
+          'ops',
+          {
+            '{{outcome}}': rate(ofBrokers('logloom_metastore_cas_total'), 'outcome'),
+          },
+        ).span(6),
+      )
+      .withPanel(
+        graph('Repair backlog', 'Bytes that replicas have yet to fetch.', 'bytes', {
+          pending: `max(${ofCluster('logloom_repair_pending_bytes')})`,
+          'pending while blocked': `max(${ofCluster('logloom_repair_pending_bytes')} * ${ofCluster('logloom_repair_blocked')})`,
+        })
+          .noValue('Requires a cluster')
+          .span(8),
+      )
+      .withPanel(
+        graph('Repair and scrub', 'Bytes that each log server fetches and scrubs.', 'Bps', {
+          '{{server}} repair': serverRate('logloom_repair_copied_bytes_total'),
+          '{{server}} scrub': serverRate('logloom_scrub_read_bytes_total'),
+        })
+          .noValue('Requires a cluster')
+          .span(8),
+      )
+      .withPanel(
+        graph(
+          'Scrub results',
+          'Passes and corrupt replicas since each log server started.',
+          'short',
+          {
+            '{{server}} passes': max('logloom_scrub_passes_total', 'server'),
+            '{{server}} corrupt': max('logloom_replica_corruptions_total', 'server'),
+          },
+        )
+          .noValue('Requires a cluster')
+          .span(8),
+      ),
   )
 
-  .withRow(new RowBuilder('Storage backends and tiered storage'))
-  .withPanel(
-    graph('Size by loglet', 'Untrimmed segment bytes.', 'bytes', {
-      '{{loglet_kind}}': max('logloom_log_segment_bytes', 'loglet_kind'),
-    }),
+  .withRow(
+    collapsedRow('Positions and size')
+      .withPanel(
+        graph('Append rate', 'Log entries per second.', 'ops', {
+          entries: `max(rate(${ofCluster('logloom_log_tail_position')}[$__rate_interval]))`,
+        }),
+      )
+      .withPanel(
+        graph('Apply lag', 'Log tail minus the applied position.', 'short', {
+          '{{instance}}': `${ofBrokers('logloom_log_tail_position')} - ${ofBrokers('logloom_log_applied_position')}`,
+        }),
+      )
+      .withPanel(
+        graph('Trim position', 'First untrimmed position.', 'short', {
+          '{{instance}}': ofBrokers('logloom_log_trim_position'),
+        }),
+      )
+      .withPanel(
+        graph('Log size', 'Total size and live data.', 'bytes', {
+          log: max('logloom_log_bytes'),
+          live: max('logloom_log_live_bytes'),
+        }),
+      )
+      .withPanel(
+        graph('Relocated bytes', 'Live data that the cleaner moved to the tail.', 'Bps', {
+          '{{instance}}': rate(ofBrokers('logloom_relocated_bytes_total'), 'instance'),
+        }),
+      )
+      .withPanel(
+        graph(
+          'Cleaner activity',
+          'Relocated batches, compaction passes and removed records.',
+          'ops',
+          {
+            'batches relocated': rate(ofCluster('logloom_relocated_batches_total')),
+            passes: rate(ofCluster('logloom_compaction_runs_total')),
+            'records removed': rate(ofCluster('logloom_compaction_removed_records_total')),
+          },
+        ),
+      ),
   )
-  .withPanel(
-    graph('Backend unresponsive time', '`logloom health` names the servers.', 's', {
-      '{{engine}}': max('logloom_engine_silent_seconds', 'engine'),
-    }),
-  )
-  .withPanel(
-    graph('S3 requests', 'Includes retries. A PUT or LIST costs far more than a GET.', 'reqps', {
-      '{{kind}}': rate(ofCluster('logloom_s3_requests_total'), 'kind'),
-      errors: rate(ofCluster('logloom_s3_requests_total', 'outcome="error"')),
-    }),
-  )
-  .withPanel(
-    graph('S3 traffic', 'Request and response bodies.', 'Bps', {
-      '{{direction}}': rate(ofCluster('logloom_s3_bytes_total'), 'direction'),
-    }),
-  )
-  .withPanel(
-    graph('Checkpoint lag', 'What a new broker replays. Grows if uploads fail.', 'bytes', {
-      lag: orZero(max('logloom_checkpoint_lag_bytes')),
-    }),
-  )
-  .withPanel(
-    graph('Checkpoint uploads', 'Checkpoint files sent to the storage backend.', 'Bps', {
-      uploaded: orZero(rate(ofCluster('logloom_checkpoint_uploaded_bytes_total'))),
-    }),
-  )
-  .withPanel(
-    graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
-      moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
-    }),
-  )
-  .withPanel(
-    graph('Tiering backlog', 'Grows if tiered storage is down or too slow.', 'bytes', {
-      waiting: orZero(max('logloom_tier_waiting_bytes')),
-    }),
-  )
-  .withPanel(
-    graph('Tiering lag', 'How long the oldest segment has been overdue.', 's', {
-      wait: orZero(max('logloom_tier_oldest_wait_seconds')),
-    }),
-  )
-  .withPanel(
-    graph('Tiering failures', 'They are retried; `logloom health` shows the cause.', 'ops', {
-      failures: orZero(rate(ofCluster('logloom_tier_failures_total'))),
-    }),
+
+  .withRow(
+    collapsedRow('Storage backends and tiered storage')
+      .withPanel(
+        graph('Size by loglet', 'Untrimmed segment bytes.', 'bytes', {
+          '{{loglet_kind}}': max('logloom_log_segment_bytes', 'loglet_kind'),
+        }),
+      )
+      .withPanel(
+        graph('Backend unresponsive time', '`logloom health` names the servers.', 's', {
+          '{{engine}}': max('logloom_engine_silent_seconds', 'engine'),
+        }),
+      )
+      .withPanel(
+        graph(
+          'S3 requests',
+          'Includes retries. A PUT or LIST costs far more than a GET.',
+          'reqps',
+          {
+            '{{kind}}': rate(ofCluster('logloom_s3_requests_total'), 'kind'),
+            errors: rate(ofCluster('logloom_s3_requests_total', 'outcome="error"')),
+          },
+        ),
+      )
+      .withPanel(
+        graph('S3 traffic', 'Request and response bodies.', 'Bps', {
+          '{{direction}}': rate(ofCluster('logloom_s3_bytes_total'), 'direction'),
+        }),
+      )
+      .withPanel(
+        graph('Checkpoint lag', 'What a new broker replays. Grows if uploads fail.', 'bytes', {
+          lag: orZero(max('logloom_checkpoint_lag_bytes')),
+        }),
+      )
+      .withPanel(
+        graph('Checkpoint uploads', 'Checkpoint files sent to the storage backend.', 'Bps', {
+          uploaded: orZero(rate(ofCluster('logloom_checkpoint_uploaded_bytes_total'))),
+        }),
+      )
+      .withPanel(
+        graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
+          moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
+        }),
+      )
+      .withPanel(
+        graph('Tiering backlog', 'Grows if tiered storage is down or too slow.', 'bytes', {
+          waiting: orZero(max('logloom_tier_waiting_bytes')),
+        }),
+      )
+      .withPanel(
+        graph('Tiering lag', 'How long the oldest segment has been overdue.', 's', {
+          wait: orZero(max('logloom_tier_oldest_wait_seconds')),
+        }),
+      )
+      .withPanel(
+        graph('Tiering failures', 'They are retried; `logloom health` shows the cause.', 'ops', {
+          failures: orZero(rate(ofCluster('logloom_tier_failures_total'))),
+        }),
+      ),
   )

@@ -1,8 +1,10 @@
-// The dashboard for health, throughput, latency, load and connections.
+// The first screen answers four questions: is it healthy, how much load, how fast, and what did the last switch gain?
+// The other rows are collapsed.
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import { baseDashboard } from '../base-dashboard.ts'
 import {
+  collapsedRow,
   eventGraph,
   graph,
   healthStat,
@@ -13,6 +15,7 @@ import {
   usageGraph,
 } from '../presets.ts'
 import {
+  mean,
   ofBrokers,
   ofCluster,
   onlyBrokers,
@@ -25,21 +28,32 @@ import {
   reconfigurations,
 } from '../queries.ts'
 import { directoryDiskUsed, directoryOnline, diskUsedMax } from './log-dirs.ts'
-import { lastGain } from './switches.ts'
+import { lastGain, lastP50, lastP99, lastSwitch, lastThroughput } from './switches.ts'
 
 const buildInfo = ofCluster('logloom_build_info')
 /** 1 or 0 for each broker. In a job named `logloom`, a target counts even if it has never responded. */
 const up = onlyBrokers(ofCluster('up'), `(${recentBrokers(buildInfo)} or up{job="logloom"})`)
-const openReplicas = (metric: string): string => ofCluster(metric, 'state="open"')
 const dataDiskUsed = `1 - ${ofCluster('logloom_storage_disk_free_bytes')} / ${ofCluster('logloom_storage_disk_total_bytes')}`
+const recordsIn = rateFromZero(ofBrokers('logloom_produce_records_total'))
+const recordsOut = rateFromZero(ofBrokers('logloom_fetch_records_total'))
+const bytesIn = rateFromZero(ofBrokers('logloom_produce_bytes_total'))
 const needsCanary = 'Requires --canary-interval-ms'
 
 export const overview = baseDashboard(
   'logloom-overview',
   'Overview',
-  'Health, throughput and latency at a glance.',
+  'Health, load, latency and the last switch at a glance.',
 )
   .withRow(new RowBuilder('Health'))
+  .withPanel(
+    healthStat(
+      'Log available',
+      'No if a broker cannot append to or read the log, or if no broker is up.',
+      'bool_yes_no',
+      `min(${ofCluster('logloom_log_available')}) or vector(0)`,
+      redBelow(1),
+    ).span(3),
+  )
   .withPanel(
     healthStat(
       'Brokers up',
@@ -47,7 +61,7 @@ export const overview = baseDashboard(
       'short',
       `sum(${up}) or vector(0)`,
       redBelow(1),
-    ),
+    ).span(3),
   )
   .withPanel(
     healthStat(
@@ -56,16 +70,18 @@ export const overview = baseDashboard(
       'short',
       `sum(1 - ${up})`,
       redFrom(1),
-    ),
+    ).span(3),
   )
   .withPanel(
     healthStat(
-      'Log available',
-      '0 if a broker cannot append to or read the log, or if no broker is up.',
+      'Missing replicas',
+      'Replicas that are down or behind, in the worst segment. Always 0 on a standalone broker.',
       'short',
-      `min(${ofCluster('logloom_log_available')}) or vector(0)`,
-      redBelow(1),
-    ),
+      orZero(
+        `max(${ofCluster('logloom_loglet_replicas')} - ${ofCluster('logloom_loglet_replicas_in_sync')})`,
+      ),
+      redFrom(1),
+    ).span(3),
   )
   .withPanel(
     healthStat(
@@ -74,18 +90,7 @@ export const overview = baseDashboard(
       'short',
       `max(${ofCluster('logloom_log_damaged_ranges')})`,
       redFrom(1),
-    ),
-  )
-  .withPanel(
-    healthStat(
-      'Missing replicas',
-      'For the open segment. Always 0 on a standalone broker.',
-      'short',
-      orZero(
-        `max(${openReplicas('logloom_loglet_replicas')} - ${openReplicas('logloom_loglet_replicas_in_sync')})`,
-      ),
-      redFrom(1),
-    ),
+    ).span(3),
   )
   .withPanel(
     healthStat(
@@ -94,7 +99,7 @@ export const overview = baseDashboard(
       'short',
       orZero(`sum(1 - ${directoryOnline})`),
       redFrom(1),
-    ),
+    ).span(4),
   )
   .withPanel(
     healthStat(
@@ -103,24 +108,28 @@ export const overview = baseDashboard(
       'percentunit',
       `max(${directoryDiskUsed} or ${dataDiskUsed})`,
       redFrom(diskUsedMax),
-    ),
+    ).span(3),
   )
   .withPanel(
     stat(
-      'Reconfigurations (1 h)',
-      'Log switches, requested or automatic.',
+      'Versions',
+      'More than one during a rolling upgrade.',
       'short',
-      reconfigurations('1h'),
-    ),
+      `count(count by (version) (${buildInfo}))`,
+    ).span(2),
   )
-  .withPanel(lastGain())
+
+  .withRow(new RowBuilder('Load and latency'))
+  .withPanel(stat('Records in', 'Accepted from producers.', 'recps', orZero(recordsIn)))
+  .withPanel(stat('Records out', 'Sent to consumers.', 'recps', orZero(recordsOut)))
+  .withPanel(stat('Bytes in', 'Batch bytes per second, as stored.', 'Bps', orZero(bytesIn)))
   .withPanel(
     stat(
-      'Highest lag',
-      'The age of the oldest record that a group has not committed.',
+      'Produce p50',
+      'Time from request to response.',
       's',
-      `max(${ofCluster('logloom_consumer_group_lag_seconds')})`,
-    ).noValue('No groups'),
+      `${produceLatency(0.5)} >= 0`,
+    ).noValue('No writes'),
   )
   .withPanel(
     stat(
@@ -132,211 +141,240 @@ export const overview = baseDashboard(
   )
   .withPanel(
     stat(
-      'Versions',
-      'More than one during a rolling upgrade.',
-      'short',
-      `count(count by (version) (${buildInfo}))`,
-    ),
+      'Highest lag',
+      'The age of the oldest record that a group has not committed.',
+      's',
+      `max(${ofCluster('logloom_consumer_group_lag_seconds')})`,
+    ).noValue('No groups'),
   )
-
-  .withRow(new RowBuilder('Throughput'))
   .withPanel(
-    graph('Records', 'Records produced and consumed per second.', 'ops', {
-      in: rateFromZero(ofBrokers('logloom_produce_records_total')),
-      out: rateFromZero(ofBrokers('logloom_fetch_records_total')),
-    }),
+    graph('Records', 'Records produced and consumed per second.', 'recps', {
+      in: recordsIn,
+      out: recordsOut,
+    }).height(7),
   )
   .withPanel(
     graph('Bytes', 'Batch bytes per second, as stored.', 'Bps', {
-      in: rateFromZero(ofBrokers('logloom_produce_bytes_total')),
+      in: bytesIn,
       out: rateFromZero(ofBrokers('logloom_fetch_bytes_total')),
-    }),
+    }).height(7),
   )
-  .withPanel(
-    graph('Bytes in by topic', 'The 15 busiest topics.', 'Bps', {
-      '{{topic}}': `topk(15, ${rateFromZero(ofBrokers('logloom_produce_bytes_total'), 'topic')})`,
-    }),
-  )
-  .withPanel(
-    graph('Requests', 'Completed requests, by API.', 'reqps', {
-      '{{api}}': rateFromZero(ofBrokers('logloom_requests_total'), 'api'),
-    }),
-  )
-  .withPanel(
-    graph('Kafka requests', 'Completed requests, by Kafka API.', 'reqps', {
-      '{{api}}': rateFromZero(ofBrokers('logloom_kafka_request_duration_seconds_count'), 'api'),
-    }).noValue('No Kafka clients'),
-  )
-  .withPanel(
-    graph('Kafka fetch sessions', 'Evictions mean that the session cache is full.', 'short', {
-      '{{instance}} sessions': ofBrokers('logloom_kafka_fetch_sessions'),
-      '{{instance}} partitions': ofBrokers('logloom_kafka_fetch_session_partitions'),
-      'evictions/s': rate(ofBrokers('logloom_kafka_fetch_session_evictions_total')),
-    }),
-  )
-  .withPanel(
-    eventGraph('Request errors', 'By error code; see docs/errors.md.', 'reqps', {
-      '{{code}}': rateFromZero(ofBrokers('logloom_requests_total', 'code!="ok"'), 'code'),
-    }),
-  )
-  .withPanel(
-    graph('Records per batch', 'Small batches have the highest cost per record.', 'short', {
-      p50: quantile(0.5, 'logloom_produce_batch_records'),
-      p95: quantile(0.95, 'logloom_produce_batch_records'),
-    }),
-  )
-  .withPanel(
-    graph('Batch size', 'As stored, after producer compression.', 'bytes', {
-      p50: quantile(0.5, 'logloom_produce_batch_bytes'),
-      p95: quantile(0.95, 'logloom_produce_batch_bytes'),
-    }),
-  )
-
-  .withRow(new RowBuilder('Latency'))
   .withPanel(
     graph('Produce latency', 'Time from request to response.', 's', {
       p50: produceLatency(0.5),
       p95: produceLatency(0.95),
       p99: produceLatency(0.99),
-    }),
-  )
-  .withPanel(
-    graph('Produce stages p99', 'Latency of each stage; see docs/metrics.md.', 's', {
-      '{{stage}}': quantile(0.99, 'logloom_request_stage_duration_seconds', 'stage'),
-    }),
-  )
-  .withPanel(
-    graph('Fetch p99', 'Excludes long-poll waits.', 's', {
-      p99: quantile(0.99, 'logloom_request_duration_seconds', '', 'api="fetch"'),
-    }),
-  )
-  .withPanel(
-    graph('fsync latency', 'Duration of fdatasync calls.', 's', {
-      '{{loglet_kind}} p50': quantile(0.5, 'logloom_fsync_duration_seconds', 'loglet_kind'),
-      '{{loglet_kind}} p99': quantile(0.99, 'logloom_fsync_duration_seconds', 'loglet_kind'),
-    }),
-  )
-  .withPanel(
-    graph('Canary latency', 'Time to write a canary record and read it back.', 's', {
-      '{{instance}} p99': quantile(0.99, 'logloom_canary_roundtrip_seconds', 'instance'),
-    }).noValue(needsCanary),
-  )
-  .withPanel(
-    graph('Canary errors', 'Canary records that were lost (must be 0) or failed.', 'ops', {
-      '{{instance}} lost': rate(ofBrokers('logloom_canary_lost_total'), 'instance'),
-      '{{instance}} failed': rate(ofBrokers('logloom_canary_failed_total'), 'instance'),
-    }).noValue(needsCanary),
+    }).height(7),
   )
 
-  .withRow(new RowBuilder('Load'))
+  .withRow(new RowBuilder('Last switch of the log'))
+  .withPanel(lastSwitch().span(6))
+  .withPanel(lastGain())
+  .withPanel(lastThroughput())
+  .withPanel(lastP50().span(3))
+  .withPanel(lastP99().span(3))
   .withPanel(
-    usageGraph(
-      'Client memory',
-      'Memory for requests and responses. Writes are throttled above 75% of the budget.',
-      0.75,
-      {
-        '{{instance}}': `sum without (kind) (${ofBrokers('logloom_held_bytes')}) / ${ofBrokers('logloom_memory_budget_bytes')}`,
-      },
-    ),
-  )
-  .withPanel(
-    stackedGraph('Client memory by use', 'For the kinds, see docs/metrics.md.', 'bytes', {
-      '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
-    }),
-  )
-  .withPanel(
-    usageGraph('Subscriptions', 'Open subscriptions, as a percentage of their limit.', 0.9, {
-      '{{instance}}': `${ofBrokers('logloom_subscriptions')} / ${ofBrokers('logloom_subscriptions_limit')}`,
-    }),
-  )
-  .withPanel(
-    usageGraph(
-      'In-flight writes',
-      '100% is what the broker can complete within queueTimeTargetMs.',
-      1,
-      {
-        '{{instance}}': `${ofBrokers('logloom_writes_under_way_bytes')} / ${ofBrokers('logloom_write_window_bytes')}`,
-      },
-    ),
-  )
-  .withPanel(
-    eventGraph(
-      'Throttled writes',
-      'Rejected with THROTTLED before anything was written; clients retry.',
-      'ops',
-      {
-        '{{reason}}': rate(ofBrokers('logloom_shed_total'), 'reason'),
-      },
-    ),
-  )
-  .withPanel(
-    eventGraph('Quota throttle time', 'Seconds of throttling per second.', 'short', {
-      '{{kind}}': rate(ofBrokers('logloom_quota_throttle_seconds_total'), 'kind'),
-    }),
-  )
-
-  .withRow(new RowBuilder('Connections'))
-  .withPanel(
-    graph('Connections', 'Open connections, by broker.', 'short', {
-      '{{instance}}': ofBrokers('logloom_ws_connections'),
-    }),
-  )
-  .withPanel(
-    eventGraph('Connection churn', 'For close codes, see docs/protocol.md 1.2.', 'ops', {
-      opened: rate(ofBrokers('logloom_ws_opened_total')),
-      'closed {{code}}': rateFromZero(ofBrokers('logloom_ws_closed_total'), 'code'),
-    }),
-  )
-  .withPanel(
-    graph('Send buffer bytes', 'Grows when clients read too slowly.', 'bytes', {
-      '{{instance}}': ofBrokers('logloom_ws_buffered_bytes'),
-    }),
-  )
-  .withPanel(
-    graph(
-      'Paused connections',
-      'Paused by backpressure: too many requests in flight, or unread responses.',
+    stat(
+      'Reconfigurations (1 h)',
+      'Log switches, requested or automatic.',
       'short',
-      {
-        '{{instance}}': ofBrokers('logloom_ws_paused_connections'),
-      },
-    ),
+      reconfigurations('1h'),
+    ).height(4),
   )
-  .withPanel(
-    eventGraph('Rejected connections', 'By rejection reason.', 'ops', {
-      '{{reason}}': rateFromZero(ofBrokers('logloom_ws_rejected_total'), 'reason'),
-    }),
-  )
-  .withPanel(
-    graph('Pending handshakes', 'A high count suggests a reconnect storm or an attack.', 'short', {
-      '{{instance}}': ofBrokers('logloom_ws_strangers'),
-    }),
-  )
-  .withPanel(
-    eventGraph('Authorization failures', 'By missing permission. Check the ACLs.', 'ops', {
-      '{{operation}} {{resource}}': rate(
-        ofBrokers('logloom_authorization_denied_total'),
-        'operation, resource',
+
+  .withRow(
+    collapsedRow('Requests and batches')
+      .withPanel(
+        graph('Bytes in by topic', 'The 15 busiest topics.', 'Bps', {
+          '{{topic}}': `topk(15, ${rateFromZero(ofBrokers('logloom_produce_bytes_total'), 'topic')})`,
+        }),
+      )
+      .withPanel(
+        graph('Requests', 'Completed requests, by API.', 'reqps', {
+          '{{api}}': rateFromZero(ofBrokers('logloom_requests_total'), 'api'),
+        }),
+      )
+      .withPanel(
+        graph('Kafka requests', 'Completed requests, by Kafka API.', 'reqps', {
+          '{{api}}': rateFromZero(ofBrokers('logloom_kafka_request_duration_seconds_count'), 'api'),
+        }).noValue('No Kafka clients'),
+      )
+      .withPanel(
+        graph('Kafka fetch sessions', 'Evictions mean that the session cache is full.', 'short', {
+          '{{instance}} sessions': ofBrokers('logloom_kafka_fetch_sessions'),
+          '{{instance}} partitions': ofBrokers('logloom_kafka_fetch_session_partitions'),
+          'evictions/s': rate(ofBrokers('logloom_kafka_fetch_session_evictions_total')),
+        }),
+      )
+      .withPanel(
+        eventGraph('Request errors', 'By error code; see docs/errors.md.', 'reqps', {
+          '{{code}}': rateFromZero(ofBrokers('logloom_requests_total', 'code!="ok"'), 'code'),
+        }),
+      )
+      .withPanel(
+        graph('Records per batch', 'Small batches have the highest cost per record.', 'short', {
+          mean: mean('logloom_produce_batch_records', ofBrokers),
+        }),
+      )
+      .withPanel(
+        graph('Batch size', 'As stored, after producer compression.', 'bytes', {
+          mean: mean('logloom_produce_batch_bytes', ofBrokers),
+        }),
       ),
-    }),
   )
-  .withPanel(
-    eventGraph(
-      'Authentication failures',
-      'By mechanism. The broker log has addresses and reasons.',
-      'ops',
-      {
-        '{{mechanism}}': rate(ofBrokers('logloom_auth_failures_total'), 'mechanism'),
-      },
-    ),
+
+  .withRow(
+    collapsedRow('Latency in detail')
+      .withPanel(
+        graph('Produce stages p99', 'Latency of each stage; see docs/metrics.md.', 's', {
+          '{{stage}}': quantile(0.99, 'logloom_request_stage_duration_seconds', 'stage'),
+        }),
+      )
+      .withPanel(
+        graph(
+          'Fetch request p99',
+          'Kafka, HTTP and queue fetches, without long-poll waits. SDK readers and consumers subscribe instead.',
+          's',
+          { p99: `${quantile(0.99, 'logloom_request_duration_seconds', '', 'api="fetch"')} >= 0` },
+        ).noValue('No fetches: the broker pushes records to SDK consumers'),
+      )
+      .withPanel(
+        graph('fsync latency', 'Duration of fdatasync calls.', 's', {
+          '{{loglet_kind}} p50': quantile(0.5, 'logloom_fsync_duration_seconds', 'loglet_kind'),
+          '{{loglet_kind}} p99': quantile(0.99, 'logloom_fsync_duration_seconds', 'loglet_kind'),
+        }),
+      )
+      .withPanel(
+        graph('Canary latency', 'Time to write a canary record and read it back.', 's', {
+          '{{instance}} p99': quantile(0.99, 'logloom_canary_roundtrip_seconds', 'instance'),
+        }).noValue(needsCanary),
+      )
+      .withPanel(
+        graph('Canary errors', 'Canary records that were lost (must be 0) or failed.', 'ops', {
+          '{{instance}} lost': rate(ofBrokers('logloom_canary_lost_total'), 'instance'),
+          '{{instance}} failed': rate(ofBrokers('logloom_canary_failed_total'), 'instance'),
+        }).noValue(needsCanary),
+      ),
   )
-  .withPanel(
-    eventGraph(
-      'Resumed subscriptions',
-      'By outcome: resumed, or the offset was already trimmed.',
-      'ops',
-      {
-        '{{outcome}}': rate(ofBrokers('logloom_ws_resumes_total'), 'outcome'),
-      },
-    ),
+
+  .withRow(
+    collapsedRow('Memory and backpressure')
+      .withPanel(
+        usageGraph(
+          'Client memory',
+          'Memory for requests and responses. Writes are throttled above 75% of the budget.',
+          0.75,
+          {
+            '{{instance}}': `sum without (kind) (${ofBrokers('logloom_held_bytes')}) / ${ofBrokers('logloom_memory_budget_bytes')}`,
+          },
+        ),
+      )
+      .withPanel(
+        stackedGraph('Client memory by use', 'For the kinds, see docs/metrics.md.', 'bytes', {
+          '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
+        }),
+      )
+      .withPanel(
+        usageGraph('Subscriptions', 'Open subscriptions, as a percentage of their limit.', 0.9, {
+          '{{instance}}': `${ofBrokers('logloom_subscriptions')} / ${ofBrokers('logloom_subscriptions_limit')}`,
+        }),
+      )
+      .withPanel(
+        usageGraph(
+          'In-flight writes',
+          '100% is what the broker can complete within queueTimeTargetMs.',
+          1,
+          {
+            '{{instance}}': `${ofBrokers('logloom_writes_under_way_bytes')} / ${ofBrokers('logloom_write_window_bytes')}`,
+          },
+        ),
+      )
+      .withPanel(
+        eventGraph(
+          'Throttled writes',
+          'Rejected with THROTTLED before anything was written; clients retry.',
+          'ops',
+          {
+            '{{reason}}': rate(ofBrokers('logloom_shed_total'), 'reason'),
+          },
+        ),
+      )
+      .withPanel(
+        eventGraph('Quota throttle time', 'Seconds of throttling per second.', 'short', {
+          '{{kind}}': rate(ofBrokers('logloom_quota_throttle_seconds_total'), 'kind'),
+        }),
+      ),
+  )
+
+  .withRow(
+    collapsedRow('Connections')
+      .withPanel(
+        graph('Connections', 'Open connections, by broker.', 'short', {
+          '{{instance}}': ofBrokers('logloom_ws_connections'),
+        }),
+      )
+      .withPanel(
+        eventGraph('Connection churn', 'For close codes, see docs/protocol.md 1.2.', 'ops', {
+          opened: rate(ofBrokers('logloom_ws_opened_total')),
+          'closed {{code}}': rateFromZero(ofBrokers('logloom_ws_closed_total'), 'code'),
+        }),
+      )
+      .withPanel(
+        graph('Send buffer bytes', 'Grows when clients read too slowly.', 'bytes', {
+          '{{instance}}': ofBrokers('logloom_ws_buffered_bytes'),
+        }),
+      )
+      .withPanel(
+        graph(
+          'Paused connections',
+          'Paused by backpressure: too many requests in flight, or unread responses.',
+          'short',
+          {
+            '{{instance}}': ofBrokers('logloom_ws_paused_connections'),
+          },
+        ),
+      )
+      .withPanel(
+        eventGraph('Rejected connections', 'By rejection reason.', 'ops', {
+          '{{reason}}': rateFromZero(ofBrokers('logloom_ws_rejected_total'), 'reason'),
+        }),
+      )
+      .withPanel(
+        graph(
+          'Pending handshakes',
+          'Includes the scrape itself. Many suggest a reconnect storm or an attack.',
+          'short',
+          {
+            '{{instance}}': ofBrokers('logloom_ws_strangers'),
+          },
+        ),
+      )
+      .withPanel(
+        eventGraph('Authorization failures', 'By missing permission. Check the ACLs.', 'ops', {
+          '{{operation}} {{resource}}': rate(
+            ofBrokers('logloom_authorization_denied_total'),
+            'operation, resource',
+          ),
+        }),
+      )
+      .withPanel(
+        eventGraph(
+          'Authentication failures',
+          'By mechanism. The broker log has addresses and reasons.',
+          'ops',
+          {
+            '{{mechanism}}': rate(ofBrokers('logloom_auth_failures_total'), 'mechanism'),
+          },
+        ),
+      )
+      .withPanel(
+        eventGraph(
+          'Resumed subscriptions',
+          'By outcome: resumed, or the offset was already trimmed.',
+          'ops',
+          {
+            '{{outcome}}': rate(ofBrokers('logloom_ws_resumes_total'), 'outcome'),
+          },
+        ),
+      ),
   )

@@ -2,7 +2,7 @@
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import { baseDashboard } from '../base-dashboard.ts'
-import { eventGraph, graph, table, usageGraph } from '../presets.ts'
+import { collapsedRow, eventGraph, graph, table, usageGraph } from '../presets.ts'
 import { ofBrokers, onlyBrokers, rate } from '../queries.ts'
 
 const gauge = (metric: string): string => onlyBrokers(ofBrokers(metric))
@@ -82,33 +82,41 @@ export const process = baseDashboard(
     ),
   )
 
-  .withRow(new RowBuilder('Disk and files'))
-  .withPanel(
-    graph('Free disk space', 'On the data disk.', 'bytes', {
-      '{{instance}}': ofBrokers('logloom_storage_disk_free_bytes'),
-    }),
-  )
-  .withPanel(
-    usageGraph('Open files', 'Open file descriptors, as a percentage of their limit.', 0.9, {
-      '{{instance}}': `${gauge('process_open_fds')} / ${ofBrokers('process_max_fds')}`,
-    }),
-  )
-  .withPanel(
-    eventGraph('Log lines dropped', 'stderr was not read fast enough.', 'ops', {
-      '{{instance}}': rate(ofBrokers('logloom_log_lines_dropped_total'), 'instance'),
-    }),
-  )
-  .withPanel(
-    table(
-      'Nodes',
-      'Versions and roles.',
-      { node: 'Node', instance: 'Instance', role: 'Roles', version: 'Version', commit: 'Commit' },
-      [
-        {
-          header: 'Uptime',
-          unit: 's',
-          expr: `max by (node, instance, role, version, commit) (${uptime})`,
-        },
-      ],
-    ),
+  .withRow(
+    collapsedRow('Disk, files and versions')
+      .withPanel(
+        graph('Free disk space', 'On the data disk.', 'bytes', {
+          '{{instance}}': ofBrokers('logloom_storage_disk_free_bytes'),
+        }),
+      )
+      .withPanel(
+        usageGraph('Open files', 'Open file descriptors, as a percentage of their limit.', 0.9, {
+          '{{instance}}': `${gauge('process_open_fds')} / ${ofBrokers('process_max_fds')}`,
+        }),
+      )
+      .withPanel(
+        eventGraph('Log lines dropped', 'stderr was not read fast enough.', 'ops', {
+          '{{instance}}': rate(ofBrokers('logloom_log_lines_dropped_total'), 'instance'),
+        }),
+      )
+      .withPanel(
+        table(
+          'Nodes',
+          'Versions and roles.',
+          {
+            node: 'Node',
+            instance: 'Instance',
+            role: 'Roles',
+            version: 'Version',
+            commit: 'Commit',
+          },
+          [
+            {
+              header: 'Uptime',
+              unit: 's',
+              expr: `max by (node, instance, role, version, commit) (${uptime})`,
+            },
+          ],
+        ),
+      ),
   )

@@ -22,55 +22,63 @@ const last = `topk(1, ${time})`
 const ofLast = (expr: string): string => `${expr} and ${last}`
 const notMeasured = 'Not measured'
 
-export const lastSwitch = stat('Last switch', 'The loglet before and after it.', 'short', {
-  '{{from_kind}} → {{to_kind}}': last,
-})
-  .textMode(BigValueTextMode.Name)
-  .noValue('None')
+// Two dashboards have these panels, and each sets the position of those that it is given, so each call builds one.
 
-/** Builds a new panel on each call, because a dashboard sets the position of the panels that it is given. */
+export function lastSwitch(): StatBuilder {
+  const values = { '{{from_kind}} → {{to_kind}}': last }
+  return stat('Last switch', 'The loglet before and after it.', 'short', values)
+    .height(4)
+    .textMode(BigValueTextMode.Name)
+    .noValue('None')
+}
+
 export function lastGain(): StatBuilder {
   const description = 'Bytes produced per second after the last switch, divided by those before it.'
   return stat('Gain of the last switch', description, 'suffix:×', ofLast(gain))
+    .height(4)
     .decimals(2)
     .noValue(notMeasured)
 }
 
-export const lastThroughput = beforeAndAfter(
-  'Throughput',
-  'Bytes produced per second.',
-  'Bps',
-  bytes,
-)
-export const lastP50 = beforeAndAfter('p50', 'Median produce latency in the broker.', 's', p50)
-export const lastP99 = beforeAndAfter(
-  'p99',
-  '99th percentile of the produce latency in the broker.',
-  's',
-  p99,
-)
-export const lastSaturated = beforeAndAfter(
-  'Log saturated',
-  'If not, the producers limited throughput, and the log could do more.',
-  'bool_yes_no',
-  saturated,
-)
+export const lastThroughput = (): StatBuilder =>
+  beforeAndAfter('Throughput', 'Bytes produced per second.', 'Bps', bytes)
+export const lastP50 = (): StatBuilder =>
+  beforeAndAfter('p50', 'Median produce latency in the broker.', 's', p50)
+export const lastP99 = (): StatBuilder =>
+  beforeAndAfter('p99', '99th percentile of the produce latency in the broker.', 's', p99)
+export const lastSaturated = (): StatBuilder =>
+  beforeAndAfter(
+    'Log saturated',
+    'If not, the producers limited throughput, and the log could do more.',
+    'bool_yes_no',
+    saturated,
+  )
 
+/** The widths leave 220 px for each spec on a screen of 1,440 px. */
 export const switchTable = table(
   'Switches',
   'The last 20, measured for up to 5 minutes on each side. The history is lost when the reporting broker restarts.',
   { segment: 'Segment', from_kind: 'From', to_kind: 'To' },
   [
-    { header: 'Switched at', unit: 'dateTimeAsIso', expr: `sort_desc(${time} * 1000)` },
-    { header: 'Gain', unit: 'suffix:×', expr: gain },
-    ...columns('Bytes', 'Bps', bytes),
-    ...columns('Records', 'ops', records),
-    ...columns('p50', 's', p50),
-    ...columns('p99', 's', p99),
-    ...columns('Saturated', 'bool_yes_no', saturated),
-    { header: 'Measured for', unit: 's', expr: after('logloom_switch_window_seconds') },
+    {
+      header: 'Switched at',
+      unit: 'dateTimeAsIso',
+      expr: `sort_desc(${time} * 1000)`,
+      widthPx: 170,
+    },
+    { header: 'Gain', unit: 'suffix:×', expr: gain, widthPx: 80 },
+    ...columns('Records', 'recps', records, 135),
+    ...columns('p99', 's', p99, 105),
+    {
+      header: 'Measured for',
+      unit: 's',
+      expr: after('logloom_switch_window_seconds'),
+      widthPx: 125,
+    },
   ],
-).minWidth(100)
+)
+  .height(6)
+  .overrideByName('segment', [{ id: 'custom.width', value: 90 }])
 
 function beforeAndAfter(
   title: string,
@@ -82,14 +90,15 @@ function beforeAndAfter(
     before: ofLast(before(metric)),
     after: ofLast(after(metric)),
   })
+    .height(4)
     .textMode(BigValueTextMode.ValueAndName)
     .orientation(VizOrientation.Horizontal)
     .noValue(notMeasured)
 }
 
-function columns(name: string, unit: Unit, metric: string): readonly Column[] {
+function columns(name: string, unit: Unit, metric: string, widthPx: number): readonly Column[] {
   return [
-    { header: `${name} before`, unit, expr: before(metric) },
-    { header: `${name} after`, unit, expr: after(metric) },
+    { header: `${name} before`, unit, expr: before(metric), widthPx },
+    { header: `${name} after`, unit, expr: after(metric), widthPx },
   ]
 }
