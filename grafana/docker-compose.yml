@@ -6,8 +6,8 @@ services:
     build:
       context: ..
       dockerfile: examples/docker/Dockerfile
-    # Each step spans several scrapes. Prometheus connects from another container, by the service name.
-    command: demo --repeat --for 40s --port 5640 --host 0.0.0.0 --insecure-public --allowed-hosts logloom
+    # Each step spans several scrapes. Prometheus connects to the three nodes by the service name.
+    command: demo --for 40s --linger 24h --port 5640 --host 0.0.0.0 --insecure-public --allowed-hosts logloom
     ports: ['127.0.0.1:5640:5640']
   prometheus:
     image: prom/prometheus:v3.5.0
@@ -18,7 +18,7 @@ services:
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
-      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/log.json
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/overview.json
     volumes:
       - ./provisioning:/etc/grafana/provisioning:ro
       - ./dashboards:/var/lib/grafana/dashboards:ro

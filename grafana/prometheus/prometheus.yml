@@ -7,4 +7,4 @@ rule_files:
 scrape_configs:
   - job_name: logloom
     static_configs:
-      - targets: ['logloom:5640']
+      - targets: ['logloom:5640', 'logloom:5641', 'logloom:5642']

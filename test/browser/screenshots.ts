@@ -46,7 +46,7 @@ try {
   for (const cleanUp of cleanUps.reverse()) await cleanUp()
 }
 
-/** The Log view after the three switches of `logloom demo`. */
+/** The Log view at the end of `logloom demo`. */
 async function demo({ page }: Browser): Promise<void> {
   const args = [cliPath, 'demo', '--for', '10s', '--port', '0']
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -55,10 +55,9 @@ async function demo({ page }: Browser): Promise<void> {
     output += chunk.toString()
   })
   try {
-    await page.setViewportSize(sizes.desktop)
+    await page.setViewportSize({ ...sizes.desktop, height: 880 })
     await page.goto(`${await until(() => /http:\S+\/console\//.exec(output)?.[0])}#/log`)
-    await page.getByRole('heading', { name: 'memory → file' }).waitFor({ timeout: 120_000 })
-    await sleep(12_000)
+    await until(() => output.includes('Summary'), 120_000)
     await shot(page, 'demo')
   } finally {
     await page.goto('about:blank')

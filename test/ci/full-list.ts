@@ -32,7 +32,7 @@ const fixedParts: TestList = {
     files: longFiles({
       'broker/cli': `admin/acl admin/connection admin/group admin/log-try admin/profile admin/topic-log
         bench/bench bench/trial clock completion/completion consume/consume-range
-        consume/queue demo/demo demo/storage help npm-scripts produce-consume
+        consume/queue demo/demo help npm-scripts produce-consume
         produce/produce-input produce/text-files sql/files sql/sql start/dev start/hangup
         start/start start/start-help table/table job/job`,
       docs: 'sessions',

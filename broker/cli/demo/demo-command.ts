@@ -9,21 +9,21 @@ const dayMs = 86_400_000
 export function addDemoCommand(program: Command): void {
   program
     .command('demo')
-    .description('run a temporary broker under load, switch its log and compare the results')
+    .description('run a temporary cluster under load, switch its log and kill a node')
     .addOption(
       new Option('--for <time>', 'time to measure each loglet')
         .argParser(duration('s', 1000, 120_000))
         .default(10_000, '10s'),
     )
     .addOption(
-      new Option('--linger <time>', 'time to keep running after the last switch')
+      new Option('--linger <time>', 'time to keep running after the last step')
         .argParser(duration('s', 0, dayMs))
         .default(600_000, '10m'),
     )
-    .addOption(new Option('--repeat', 'repeat the switches until stopped').conflicts('linger'))
+    .addOption(new Option('--repeat', 'repeat the steps until stopped').conflicts('linger'))
     .option(
       '--port <n>',
-      'port to listen on (default: 5640, or a free one if that is in use)',
+      'port of the first node (default: 5640, or a free one if that is in use)',
       integer(0, 65_535),
     )
     .option('--host <address>', 'address to listen on', '127.0.0.1')
@@ -32,7 +32,7 @@ export function addDemoCommand(program: Command): void {
     .addHelpText(
       'after',
       `
-The demo uses its own broker and ignores --url, logloom.json and broker settings in the environment.
+The demo runs three nodes on emulated disks. It ignores --url, logloom.json and broker settings in the environment.
 Its data is in a temporary directory, which is deleted when it stops.
 ${examples('logloom demo', 'logloom demo --for 5s --linger 0', 'logloom demo --repeat')}`,
     )

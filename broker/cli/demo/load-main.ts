@@ -1,10 +1,14 @@
-// The entry point of the demo's load process. load-process.ts is the other end of its IPC channel.
+// The entry point of the demo's load. It has its own process, so that it shares no broker's event loop or CPU metrics.
 
-import { OrderLoad } from './order-load.ts'
+import { serveRequests } from './demo-process.ts'
+import { type LoadReport, OrderLoad } from './order-load.ts'
 
-// The channel also closes when the demo is killed, so this process never outlives it.
-process.on('disconnect', () => process.exit())
-const load = new OrderLoad(process.argv[2] ?? '')
-await load.start()
-process.on('message', () => void load.verify().then(report => process.send?.(report)))
-process.send?.('started')
+/** `start` has the brokers' URLs. The response is a report of `OrderLoad.verify`. */
+export type LoadRequest = { readonly start: readonly string[] } | { readonly readsBack: boolean }
+
+const load = new OrderLoad()
+
+serveRequests(async (request: LoadRequest): Promise<LoadReport> => {
+  if ('start' in request) await load.start(request.start)
+  return load.verify('readsBack' in request && request.readsBack)
+})

@@ -1,14 +1,11 @@
-// The demo's load: producers that wait for each ack, as a service does before it confirms an order, and a consumer
-// group that verifies their records.
-//
-// With so few records in flight, group commit cannot spread an fsync over many of them, so the log's append latency
-// limits throughput. Producers that batch are limited by CPU or disk bandwidth instead, which these switches do not
-// change.
+// The demo's load: a producer on each broker that writes as fast as its acks allow, and a consumer group that verifies
+// their records.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, connect } from '../../../client/index.ts'
+import { type Client, connect, type Producer } from '../../../client/index.ts'
 import { failureOf, formatFailureOf } from '../base/failure.ts'
 import { printStderr } from '../base/output.ts'
+import { readBack, type StoredOrder } from './read-back.ts'
 import { Verifier } from './verifier.ts'
 
 export interface LoadReport {
@@ -18,58 +15,101 @@ export interface LoadReport {
   readonly reordered: number
   /** Failed sends, and a failure of the consumer. */
   readonly errors: number
+  /** The number of records that were read from the log again for this report. */
+  readonly readBack: number
+  /** The longest time that a producer went without an ack, since the previous report. */
+  readonly ackGapMsMax: number
 }
 
-export const topic = 'orders'
-export const producerCount = 2
+/** Concurrent sends of each producer: enough to keep all disks busy. */
+const sendsInFlight = 1000
+const topic = 'orders'
+const partitions = 4
+/** Bounds the disk use. The consumer can lag by this much per partition. */
+const retentionBytes = 16 << 20
 const keysPerProducer = 50
 const address = '221B Baker Street, London NW1 6XE, United Kingdom'
+/** About five seconds of the load. */
+const recentAcksMax = 100_000
 const errorBackoffMs = 1000
 /** How long the consumer may take to catch up before its missing records count as lost. */
 const catchUpTimeoutMs = 10_000
 
 export class OrderLoad {
   private readonly verifier = new Verifier()
-  private readonly url: string
+  /** By producer. */
+  private readonly lastAckMs: number[] = []
+  /** A ring buffer. */
+  private readonly recentAcks: StoredOrder[] = []
+  /** Ids that a consumer may have received, but that were missing when they were read again. */
+  private readonly vanished = new Set<number>()
+  private auditClient: Client | undefined
+  private ackGapMsMax = 0
   private errors = 0
 
-  constructor(url: string) {
-    this.url = url
-  }
-
-  /** Connects the clients and starts them. They run until the process exits. */
-  async start(): Promise<void> {
-    const audit = await connect(this.url, { clientId: 'audit' })
+  /** Connects the clients and starts them. They run until the process exits. The consumer uses the last broker. */
+  async start(urls: readonly string[]): Promise<void> {
+    // Each client is given one broker, and discovers the others.
+    const audit = await connect(urls.slice(-1), { clientId: 'audit' })
+    this.auditClient = audit
+    const config = { 'retention.bytes': String(retentionBytes) }
+    await audit.admin().createTopic({ topic, partitions, config })
+    // Frequent commits keep the lag in the console close to the real one.
+    const group = { groupId: 'audit', topics: topic, autoCommitIntervalMs: 500 }
     audit
-      .consumer({ groupId: 'audit', topics: topic, as: 'json', autoOffsetReset: 'earliest' })
+      .consumer({ ...group, as: 'json', autoOffsetReset: 'earliest' })
       .run(({ key, value }) => this.verifier.onConsume(String(key), (value as { id: number }).id))
       .catch((error: unknown) => this.onError('audit', error))
-    for (let i = 0; i < producerCount; i++)
-      void this.produce(await connect(this.url, { clientId: `checkout-${i + 1}` }), i)
+    for (const [index, url] of urls.entries()) {
+      const producer = (await connect(url, { clientId: `checkout-${index + 1}` })).producer()
+      this.lastAckMs.push(performance.now())
+      for (let n = 0; n < sendsInFlight; n++) void this.produce(producer, index)
+    }
   }
 
-  /** Waits for the consumer to receive the records acked so far, and reports the totals since the start. */
-  async verify(): Promise<LoadReport> {
+  /**
+   * Waits for the consumer to receive the records acked so far, and reports the totals since the start. With
+   * `readsBack`, it also reads the recently acked records from the log again.
+   */
+  async verify(readsBack: boolean): Promise<LoadReport> {
     const { verifier } = this
     const { acked } = verifier
+    const recent = readsBack ? [...this.recentAcks] : []
     const expected = new Set(verifier.outstanding())
-    const missing = (): number => verifier.outstanding().filter(id => expected.has(id)).length
+    const missing = (): readonly number[] => verifier.outstanding().filter(id => expected.has(id))
     const deadline = performance.now() + catchUpTimeoutMs
-    while (missing() > 0 && performance.now() < deadline) await sleep(50)
+    while (missing().length > 0 && performance.now() < deadline) await sleep(50)
+    // Include a gap that has not ended yet.
+    const gapMs = Math.max(this.ackGapMsMax, performance.now() - Math.min(...this.lastAckMs))
+    for (const id of await readBack(this.auditClient as Client, topic, recent))
+      this.vanished.add(id)
+    this.ackGapMsMax = 0
+    const lost = new Set([...missing(), ...this.vanished]).size
     const { duplicated, reordered } = verifier
-    return { acked, lost: missing(), duplicated, reordered, errors: this.errors }
+    const { errors } = this
+    return {
+      acked,
+      lost,
+      duplicated,
+      reordered,
+      errors,
+      readBack: recent.length,
+      ackGapMsMax: Math.round(gapMs),
+    }
   }
 
-  private async produce(client: Client, index: number): Promise<never> {
-    const producer = client.producer({ lingerMs: 0 })
-    for (let n = 0; ; n++) {
-      // Each key has one producer, which defines its order.
-      const key = `customer-${index * keysPerProducer + (n % keysPerProducer)}`
+  private async produce(producer: Producer, index: number): Promise<never> {
+    for (;;) {
       const id = this.verifier.onSend()
-      const value = { id, items: [{ sku: `sku-${id % 997}`, quantity: 1 + (id % 3) }], address }
+      // Each key has one producer, which defines its order.
+      const key = `customer-${index * keysPerProducer + (id % keysPerProducer)}`
+      const items = [0, 1].map(n => ({ sku: `sku-${(id + n) % 997}`, quantity: 1 + (id % 3) }))
       try {
-        await producer.send(topic, { key, value })
-        this.verifier.onAck(id)
+        const { partition, offset } = await producer.send(topic, {
+          key,
+          value: { id, items, address },
+        })
+        this.onAck({ id, partition, offset }, index)
       } catch (error) {
         this.onError('checkout', error)
         await sleep(errorBackoffMs)
@@ -77,8 +117,16 @@ export class OrderLoad {
     }
   }
 
+  private onAck(order: StoredOrder, index: number): void {
+    const now = performance.now()
+    this.ackGapMsMax = Math.max(this.ackGapMsMax, now - (this.lastAckMs[index] ?? now))
+    this.lastAckMs[index] = now
+    this.recentAcks[this.verifier.acked % recentAcksMax] = order
+    this.verifier.onAck(order.id)
+  }
+
+  /** Prints only the first error, because thousands of sends fail together. */
   private onError(client: string, error: unknown): void {
-    this.errors++
-    printStderr(formatFailureOf(failureOf(error), client))
+    if (this.errors++ === 0) printStderr(formatFailureOf(failureOf(error), client))
   }
 }

@@ -1,49 +1,112 @@
-// The switches that the demo walks through, and its verdict on each.
+// The steps of the demo: switch the log, then kill a node and restart it. Each prints what it does and what it
+// measured.
 
-export interface Step {
-  readonly spec: string
-  readonly expected: 'gain' | 'loss'
-  readonly tradeoff: string
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Admin } from '../../../client/index.ts'
+import { settleSeconds } from '../../../wire/load-history.ts'
+import { type Format, writeResult } from '../base/output.ts'
+import { formatComparison } from '../bench/comparison-table.ts'
+import { trySpec } from '../bench/trial.ts'
+import { type DemoCluster, disksPerNode, initialSpec } from './demo-cluster.ts'
+import type { LoadReport } from './order-load.ts'
+import { type Findings, formatCount, formatRecords, verdictOf } from './summary.ts'
+
+export interface StepContext {
+  readonly format: Format
+  /** The time to measure each phase. */
+  readonly phaseMs: number
+  readonly cluster: DemoCluster
+  /** Connected to the first node, which is never killed. */
+  readonly admin: Admin
+  readonly verifyLoad: (readsBack?: boolean) => Promise<LoadReport>
+  readonly findings: Findings
+  /** Aborts when the demo should stop. */
+  readonly signal: AbortSignal
 }
 
-export const initialSpec = 'file'
+const stripedSpec = `striped:${disksPerNode}:native`
+/** The last node, which serves a producer and the consumer. Like each node, it orders the writes of a stripe. */
+const victim = 'n3'
+/** Keeps JIT compilation out of the baseline, where it would inflate the gain. */
+const warmUpMsMax = 3000
+/** Short enough that the records which are read back include some from before the kill. */
+const downtimeMsMax = 3000
 
-/** Ends on `initialSpec`, so that the steps can repeat, and so that a gain cannot be mistaken for warm-up. */
-export const steps: readonly Step[] = [
-  {
-    spec: 'file,sync=1000ms',
-    expected: 'gain',
-    tradeoff:
-      'Acks no longer wait for an fsync. A power failure can lose the last second of acked records.',
-  },
-  {
-    spec: 'memory',
-    expected: 'gain',
-    tradeoff:
-      'Appends no longer write to a file. New records are lost if the broker stops before the next switch.',
-  },
-  {
-    spec: initialSpec,
-    expected: 'loss',
-    tradeoff:
-      'Acks wait for an fsync again and survive a power failure. The records in memory are copied to disk.',
-  },
-]
+/** Measures the baseline, which must be on `initialSpec`, and runs all steps. */
+export async function runSteps(context: StepContext): Promise<void> {
+  const { phaseMs, signal } = context
+  await sleep(Math.min(phaseMs, warmUpMsMax) + phaseMs + settleSeconds * 1000, undefined, {
+    signal,
+  })
+  await switchLog(context)
+  await killNode(context)
+  await restartNode(context)
+}
 
-/** Smaller ratios are within the noise of a short measurement. */
-const significantRatio = 1.1
+/** Prepares another round. */
+export async function switchBack({ admin, format }: StepContext): Promise<void> {
+  const tradeoff = 'Each node writes to one disk again, for the baseline of the next round.'
+  await writeResult(
+    format,
+    { event: 'switching', spec: initialSpec, tradeoff },
+    `\nSwitching back to ${initialSpec}. ${tradeoff}\n`,
+  )
+  await admin.switchLog(initialSpec)
+}
 
-/** States the measured change in records per second, whether or not it is the expected one. */
-export function verdictOf(expected: Step['expected'], before: number, after: number): string {
-  if (before === 0 || after === 0)
-    return 'No result: no records were acked on one side of the switch.'
-  const ratio = after / before
-  const change = `${ratio.toFixed(2)}× the throughput`
-  if (expected === 'gain')
-    return ratio >= significantRatio
-      ? `Gain: ${change}.`
-      : `No gain on this machine: ${change}. The CPU may be the bottleneck, or busy with other programs.`
-  return ratio <= 1 / significantRatio
-    ? `Cost of durability: ${change}.`
-    : `Durability had no measurable cost on this machine: ${change}.`
+async function switchLog({ format, admin, phaseMs, findings, signal }: StepContext): Promise<void> {
+  const tradeoff =
+    'The log uses all disks of each node. An ack still waits for an fsync on two of three nodes.'
+  await writeResult(
+    format,
+    { event: 'switching', spec: stripedSpec, tradeoff },
+    `\nStep 1 of 2: logloom log switch ${stripedSpec}\n${tradeoff}\n\n`,
+  )
+  const trial = { seconds: Math.ceil(phaseMs / 1000), keep: true, baseline: false, signal }
+  const { comparison, pauseMs, outcome, openSpec } = await trySpec(admin, stripedSpec, trial)
+  signal.throwIfAborted()
+  if (outcome === 'superseded' || comparison === undefined) {
+    const text = `Another client switched the log to ${openSpec}. The demo continues there.\n`
+    return writeResult(format, { event: 'superseded', spec: openSpec }, text)
+  }
+  const { from, to, before, after } = comparison
+  const verdict = verdictOf(before.recordsPerSecond, after.recordsPerSecond)
+  findings.switched = { from, to, before, after }
+  await writeResult(
+    format,
+    { event: 'measured', ...comparison, pauseMs, verdict },
+    `${formatComparison(comparison)}\nThe switch paused writes for ${pauseMs} ms.\n${verdict}\n`,
+  )
+}
+
+async function killNode(context: StepContext): Promise<void> {
+  const { format, cluster, phaseMs, verifyLoad, findings, signal } = context
+  await writeResult(
+    format,
+    { event: 'killing', node: victim },
+    `\nStep 2 of 2: kill -9 ${victim}\nIt orders writes, stores replicas, and serves a producer and the consumer.\n\n`,
+  )
+  // This report ends the interval of the earlier gaps between acks.
+  await verifyLoad()
+  await cluster.kill(victim)
+  await sleep(Math.min(phaseMs, downtimeMsMax), undefined, { signal })
+  const report = await verifyLoad(true)
+  findings.killed = { node: victim, ackGapMsMax: report.ackGapMsMax }
+  await writeResult(
+    format,
+    { event: 'killed', node: victim, ...report },
+    `The producers waited at most ${report.ackGapMsMax} ms between two acks.
+${formatRecords(report)}.
+That includes reading the last ${formatCount(report.readBack)} records back from the other two nodes.
+`,
+  )
+}
+
+async function restartNode({ format, cluster }: StepContext): Promise<void> {
+  await cluster.startNode(victim)
+  await writeResult(
+    format,
+    { event: 'restarted', node: victim },
+    `\n${victim} is running again. Health is degraded until its replicas are in sync, about a minute on these disks.\n`,
+  )
 }

@@ -6,7 +6,6 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { newSigningKey } from '../../applications/verifiable/tlog/checkpoint.ts'
@@ -17,6 +16,7 @@ import { globalsOf } from '../base/options.ts'
 import { type Format, writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { type DevNode, startNode } from './dev-node.ts'
+import { probePorts } from './probe-ports.ts'
 import { unknownVariables } from './unknown-variables.ts'
 
 export interface DevOptions {
@@ -121,23 +121,4 @@ async function peersOf(names: readonly string[], file: string, port: number): Pr
   const peers = names.map((node, i) => `${node}=ws://127.0.0.1:${ports?.[i]}`).join(',')
   writeFileSync(file, `${peers}\n`)
   return peers
-}
-
-/** Briefly binds the ports (0 picks a free one) and returns their numbers, or undefined if one is in use. */
-async function probePorts(preferred: readonly number[]): Promise<readonly number[] | undefined> {
-  const servers = preferred.map(() => createServer())
-  const listening = await Promise.allSettled(
-    servers.map(
-      (server, i) =>
-        new Promise<number>((resolve, reject) => {
-          server.once('error', reject)
-          server.listen(preferred[i], '127.0.0.1', () =>
-            resolve((server.address() as { port: number }).port),
-          )
-        }),
-    ),
-  )
-  await Promise.all(servers.map(server => new Promise(done => server.close(done))))
-  const ports = listening.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
-  return ports.length === preferred.length ? ports : undefined
 }

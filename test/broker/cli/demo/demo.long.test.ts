@@ -5,30 +5,25 @@ import { get } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import type { SwitchComparison } from '../../../../client/index.ts'
 import { linesOf, rootDirectory, run, start, temporaryDirectory } from '../cli-process.ts'
 
 describe('logloom demo', () => {
-  it('measures each switch without errors, and deletes its data', async () => {
+  it('switches the log and kills a node without errors, and deletes its data', async () => {
     const { code, stdout } = await run(
       ['demo', '--for', '1s', '--linger', '0', '--port', '0', '--format', 'json'],
       // Settings that are meant for a real broker must not reach the demo's.
       { env: { LOGLOOM_LOGLET: 'nonsense', TMPDIR: temporaryDirectory() } },
     )
     const events = linesOf(stdout).map(line => JSON.parse(line) as { event: string; data: string })
-    const switches = events.filter(
-      ({ event }) => event === 'measured',
-    ) as unknown as readonly SwitchComparison[]
-    expect(switches.map(({ from, to }) => [from, to])).toEqual([
-      ['file', 'file,sync=1000ms'],
-      ['file,sync=1000ms', 'memory'],
-      ['memory', 'file'],
+    expect(events).toMatchObject([
+      { event: 'ready' },
+      { event: 'switching' },
+      { event: 'measured', from: 'native', to: 'striped:4:native' },
+      { event: 'killing', node: 'n3' },
+      { event: 'killed', lost: 0, readBack: expect.toSatisfy((count: number) => count > 0) },
+      { event: 'restarted', node: 'n3' },
+      { event: 'verified' },
     ])
-    // A window is one second long, so one slow fsync or a stalled process can leave it without an ack.
-    const windows = switches.flatMap(({ before, after }) => [before, after])
-    const withAcks = windows.filter(({ recordsPerSecond }) => recordsPerSecond > 0)
-    expect(withAcks).not.toEqual([])
-    expect(windows.filter(({ p99Ms }) => p99Ms !== null)).toEqual(withAcks)
     expect(events.at(-1)).toEqual({
       event: 'verified',
       acked: expect.toSatisfy((acked: number) => acked > 0),
@@ -64,6 +59,21 @@ describe('logloom demo', () => {
     const { code, stdout } = await demo.exited
     expect(stdout).toContain('0 lost, 0 duplicated, 0 reordered, 0 client errors')
     expect([code, existsSync(data)]).toEqual([0, false])
+  })
+
+  it('leaves no node running after kill -9', async () => {
+    const demo = start(['demo', '--port', '0', '--format', 'json'], {
+      env: { TMPDIR: temporaryDirectory() },
+    })
+    await demo.until(stdout => stdout.endsWith('\n'))
+    const { urls } = JSON.parse(demo.stdout()) as { urls: readonly string[] }
+    const statuses = async (): Promise<readonly string[]> => {
+      const requests = urls.map(url => fetch(`${url.replace('ws', 'http')}/health`))
+      return (await Promise.allSettled(requests)).map(({ status }) => status)
+    }
+    expect(await statuses()).toEqual(Array(3).fill('fulfilled'))
+    demo.child.kill('SIGKILL')
+    await expect.poll(statuses).toEqual(Array(3).fill('rejected'))
   })
 
   it('fails if an explicit port is in use', async () => {

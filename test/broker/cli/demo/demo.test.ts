@@ -1,8 +1,11 @@
 // The demo's verifier and verdicts must be able to report bad news.
 
-import { describe, expect, it } from 'vitest'
-import { type Step, verdictOf } from '../../../../broker/cli/demo/steps.ts'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { readBack } from '../../../../broker/cli/demo/read-back.ts'
+import { formatSummary, verdictOf } from '../../../../broker/cli/demo/summary.ts'
 import { Verifier } from '../../../../broker/cli/demo/verifier.ts'
+import { startBroker } from '../../../../broker/index.ts'
+import { connect } from '../../../../client/index.ts'
 
 describe('the verifier', () => {
   /** Sends the records 0 to 3, acks the first three, and consumes `ids`. Even ids have one key, odd ids another. */
@@ -33,13 +36,35 @@ describe('the verifier', () => {
   })
 })
 
-it.each<[Step['expected'], number, number, string]>([
-  ['gain', 1000, 2500, 'Gain: 2.50×'],
-  ['gain', 1000, 1050, 'No gain on this machine: 1.05×'],
-  ['gain', 1000, 500, 'No gain on this machine: 0.50×'],
-  ['gain', 0, 500, 'No result'],
-  ['loss', 1000, 400, 'Cost of durability: 0.40×'],
-  ['loss', 1000, 990, 'no measurable cost on this machine: 0.99×'],
-])('an expected %s from %d to %d records/s is reported as "%s"', (expected, from, to, verdict) => {
-  expect(verdictOf(expected, from, to)).toContain(verdict)
+it.each([
+  [1000, 2500, 'Gain: 2.50×'],
+  [1000, 1050, 'No gain on this machine: 1.05×'],
+  [1000, 500, 'No gain on this machine: 0.50×'],
+  [0, 500, 'No result'],
+])('a switch from %d to %d records/s is reported as "%s"', (from, to, verdict) => {
+  expect(verdictOf(from, to)).toContain(verdict)
+})
+
+it('the summary reports a loss, and omits the steps that did not run', () => {
+  const load = {
+    acked: 1234,
+    lost: 2,
+    duplicated: 3,
+    reordered: 4,
+    errors: 5,
+    readBack: 0,
+    ackGapMsMax: 6,
+  }
+  const summary = formatSummary({}, load)
+  expect(summary).toContain('1,234 acked: 2 lost, 3 duplicated, 4 reordered, 5 client errors')
+  expect(summary).not.toMatch(/Switch|Failure/)
+})
+
+it('reading back finds an acked record that was replaced, and one beyond the end', async () => {
+  const broker = await startBroker({ loglet: 'memory', port: 0 })
+  const client = await connect(broker.url)
+  onTestFinished(() => client.close().then(() => broker.close()))
+  await client.producer().sendBatch([10, 99, 12].map(id => ({ topic: 'orders', value: { id } })))
+  const acked = [10, 11, 12, 13].map((id, offset) => ({ id, partition: 0, offset }))
+  expect(await readBack(client, 'orders', acked.toReversed())).toEqual([11, 13])
 })

@@ -1,0 +1,55 @@
+// The demo's verdicts and its summary. They state what was measured, whether or not it is the expected result.
+
+import type { SwitchComparison } from '../../../client/index.ts'
+import { diskMegabytesPerSecond, disksPerNode } from './demo-cluster.ts'
+import type { LoadReport } from './order-load.ts'
+
+/** The results of the steps that have finished. */
+export interface Findings {
+  switched?: Pick<SwitchComparison, 'from' | 'to' | 'before' | 'after'>
+  killed?: { readonly node: string; readonly ackGapMsMax: number }
+}
+
+export const emulation =
+  `The disks: ` +
+  `each node has ${disksPerNode} directories that sync at most ${diskMegabytesPerSecond} MB/s each.`
+
+/** Smaller ratios are within the noise of a short measurement. */
+const significantRatio = 1.1
+
+/** Compares the records per second before and after the switch. */
+export function verdictOf(before: number, after: number): string {
+  if (before === 0 || after === 0)
+    return 'No result: no records were acked on one side of the switch.'
+  const change = `${(after / before).toFixed(2)}× the throughput`
+  return after / before >= significantRatio
+    ? `Gain: ${change}, with the same durability.`
+    : `No gain on this machine: ${change}. The CPU may be the bottleneck, or busy with other programs.`
+}
+
+export function formatRecords({ acked, lost, duplicated, reordered, errors }: LoadReport): string {
+  const faults = `${lost} lost, ${duplicated} duplicated, ${reordered} reordered, ${errors} client errors`
+  return `${formatCount(acked)} acked: ${faults}`
+}
+
+export function formatSummary({ switched, killed }: Findings, load: LoadReport): string {
+  const lines: string[] = []
+  if (switched !== undefined) {
+    const [before, after] = [switched.before.recordsPerSecond, switched.after.recordsPerSecond]
+    const rates = `from ${formatCount(before)} to ${formatCount(after)} records/s`
+    lines.push(
+      `Switch    ${switched.from} to ${switched.to}: ${rates}.`,
+      `          ${verdictOf(before, after)}`,
+    )
+  }
+  if (killed !== undefined)
+    lines.push(
+      `Failure   kill -9 of ${killed.node}: at most ${killed.ackGapMsMax} ms between two acks.`,
+    )
+  lines.push(`Records   ${formatRecords(load)}.`, `Emulated  ${emulation}`)
+  return `\nSummary\n${lines.map(line => `  ${line}\n`).join('')}`
+}
+
+export function formatCount(n: number): string {
+  return Math.round(n).toLocaleString('en-US')
+}
