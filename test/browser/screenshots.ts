@@ -3,7 +3,7 @@
 //
 // Usage, after `npm run build:all`: node dist/test/browser/screenshots.js [DIRECTORY [VARIANT]]
 // DIRECTORY defaults to `screenshots`. VARIANT, a regular expression, selects from `desktop-light` to `phone-dark`, and
-// `demo`. docs/console.png is demo.png, and docs/console-topic.png is topic-desktop-light.png.
+// `demo`. docs/console.png is demo.png, and docs/reference/console-topic.png is topic-desktop-light.png.
 
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -46,7 +46,7 @@ try {
   for (const cleanUp of cleanUps.reverse()) await cleanUp()
 }
 
-/** The Log view at the end of `logloom demo`. */
+/** The Log view after the switch of `logloom demo`. */
 async function demo({ page }: Browser): Promise<void> {
   const args = [cliPath, 'demo', '--for', '10s', '--port', '0']
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -55,10 +55,10 @@ async function demo({ page }: Browser): Promise<void> {
     output += chunk.toString()
   })
   try {
-    await page.setViewportSize({ ...sizes.desktop, height: 880 })
+    await page.setViewportSize({ ...sizes.desktop, height: 850 })
     await page.goto(`${await until(() => /http:\S+\/console\//.exec(output)?.[0])}#/log`)
-    await until(() => output.includes('Summary'), 120_000)
-    await shot(page, 'demo')
+    await until(() => output.includes('Step 2'), 120_000)
+    await page.screenshot({ path: join(folder, 'demo.png') })
   } finally {
     await page.goto('about:blank')
     child.kill()

@@ -56,7 +56,7 @@ export async function demo(options: DemoOptions, format: Format): Promise<void> 
       phaseMs: options.for,
       cluster,
       admin: client.admin(),
-      verifyLoad: (readsBack = false) => load.call({ readsBack }),
+      verifyLoad: extra => load.call({ extra }),
       findings: {},
       signal,
     }

@@ -8,6 +8,9 @@ import { printStderr } from '../base/output.ts'
 import { readBack, type StoredOrder } from './read-back.ts'
 import { Verifier } from './verifier.ts'
 
+/** `remember` notes the latest acks, and a later `readBack` reads those records from the log again. */
+export type ExtraCheck = 'remember' | 'readBack' | undefined
+
 export interface LoadReport {
   readonly acked: number
   readonly lost: number
@@ -29,8 +32,8 @@ const partitions = 4
 const retentionBytes = 16 << 20
 const keysPerProducer = 50
 const address = '221B Baker Street, London NW1 6XE, United Kingdom'
-/** About five seconds of the load. */
-const recentAcksMax = 100_000
+/** Several times the records in flight. Reading more would dominate the console's graph. */
+const recentAcksMax = 10_000
 const errorBackoffMs = 1000
 /** How long the consumer may take to catch up before its missing records count as lost. */
 const catchUpTimeoutMs = 10_000
@@ -41,6 +44,7 @@ export class OrderLoad {
   private readonly lastAckMs: number[] = []
   /** A ring buffer. */
   private readonly recentAcks: StoredOrder[] = []
+  private remembered: readonly StoredOrder[] = []
   /** Ids that a consumer may have received, but that were missing when they were read again. */
   private readonly vanished = new Set<number>()
   private auditClient: Client | undefined
@@ -67,14 +71,12 @@ export class OrderLoad {
     }
   }
 
-  /**
-   * Waits for the consumer to receive the records acked so far, and reports the totals since the start. With
-   * `readsBack`, it also reads the recently acked records from the log again.
-   */
-  async verify(readsBack: boolean): Promise<LoadReport> {
+  /** Waits for the consumer to receive the records acked so far, and reports the totals since the start. */
+  async verify(extra?: ExtraCheck): Promise<LoadReport> {
     const { verifier } = this
     const { acked } = verifier
-    const recent = readsBack ? [...this.recentAcks] : []
+    if (extra === 'remember') this.remembered = [...this.recentAcks]
+    const recent = extra === 'readBack' ? this.remembered : []
     const expected = new Set(verifier.outstanding())
     const missing = (): readonly number[] => verifier.outstanding().filter(id => expected.has(id))
     const deadline = performance.now() + catchUpTimeoutMs

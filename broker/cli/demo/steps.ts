@@ -8,7 +8,7 @@ import { type Format, writeResult } from '../base/output.ts'
 import { formatComparison } from '../bench/comparison-table.ts'
 import { trySpec } from '../bench/trial.ts'
 import { type DemoCluster, disksPerNode, initialSpec } from './demo-cluster.ts'
-import type { LoadReport } from './order-load.ts'
+import type { ExtraCheck, LoadReport } from './order-load.ts'
 import { type Findings, formatCount, formatRecords, verdictOf } from './summary.ts'
 
 export interface StepContext {
@@ -18,7 +18,7 @@ export interface StepContext {
   readonly cluster: DemoCluster
   /** Connected to the first node, which is never killed. */
   readonly admin: Admin
-  readonly verifyLoad: (readsBack?: boolean) => Promise<LoadReport>
+  readonly verifyLoad: (extra?: ExtraCheck) => Promise<LoadReport>
   readonly findings: Findings
   /** Aborts when the demo should stop. */
   readonly signal: AbortSignal
@@ -29,7 +29,7 @@ const stripedSpec = `striped:${disksPerNode}:native`
 const victim = 'n3'
 /** Keeps JIT compilation out of the baseline, where it would inflate the gain. */
 const warmUpMsMax = 3000
-/** Short enough that the records which are read back include some from before the kill. */
+/** The longer the node is down, the longer its repair takes on saturated disks. */
 const downtimeMsMax = 3000
 
 /** Measures the baseline, which must be on `initialSpec`, and runs all steps. */
@@ -89,15 +89,17 @@ async function killNode(context: StepContext): Promise<void> {
   // This report ends the interval of the earlier gaps between acks.
   await verifyLoad()
   await cluster.kill(victim)
+  const atKill = await verifyLoad('remember')
   await sleep(Math.min(phaseMs, downtimeMsMax), undefined, { signal })
-  const report = await verifyLoad(true)
+  const later = await verifyLoad('readBack')
+  const report = { ...later, ackGapMsMax: Math.max(atKill.ackGapMsMax, later.ackGapMsMax) }
   findings.killed = { node: victim, ackGapMsMax: report.ackGapMsMax }
   await writeResult(
     format,
     { event: 'killed', node: victim, ...report },
     `The producers waited at most ${report.ackGapMsMax} ms between two acks.
 ${formatRecords(report)}.
-That includes reading the last ${formatCount(report.readBack)} records back from the other two nodes.
+That includes reading the last ${formatCount(report.readBack)} records before the kill from the other two nodes.
 `,
   )
 }
