@@ -116,5 +116,6 @@ function headlinesOf({ throughput }: Result, p: Params): readonly Headline[] {
   const [first, last] = [throughput[0], throughput.at(-1)]
   if (first === undefined || last === undefined || first === last) return []
   const label = `Throughput from ${first.nodes} to ${last.nodes} nodes (emulated ${p.link} MB/s links)`
-  return [{ label, value: `${number(last.striped / first.striped)}×` }]
+  const [striped, native] = [last.striped / first.striped, last.native / first.native].map(number)
+  return [{ label, value: `${striped}× with a stripe per node, ${native}× on \`native\`` }]
 }

@@ -30,9 +30,10 @@ export function peersSection({ rows, notRun }: PeersResult, p: PeersParams): Sec
   )
   return {
     body: blocks(
-      `${[...new Set(rows.map(row => row.version))].join(', ')}. One stream and one Node client (the SDK, \`redis\` or
-      \`@nats-io/jetstream\`) with ${bytesText(inFlightBytes)} in flight; reads come from memory. The SDK sends batches,
-      the others pipeline one command per record. Logloom and Redis share a sync among many records; NATS syncs each
+      `${[...new Set(rows.map(row => row.version))].join(', ')}. One stream and one Node client (the SDK, \`redis\`,
+      \`@nats-io/jetstream\` or \`@platformatic/kafka\`) with ${bytesText(inFlightBytes)} in flight; reads come
+      from memory. The SDK sends batches; the clients of Redis and NATS pipeline one command per record.
+      Logloom and Redis share a sync among many records; NATS syncs each
       one. Latency is at ${count(p.rate)} records/s of ${bytesText(latencyBytes)}.`,
       table(
         ['broker', 'mode', 'settings', 'p50 ms', 'p99 ms'],
@@ -56,10 +57,11 @@ export function peersSection({ rows, notRun }: PeersResult, p: PeersParams): Sec
     ),
     plots: [synced, unsynced].flatMap(group => plotOf(group, p)),
     headlines: synced
-      .filter(row => row.kind !== 'logloom')
+      // Kafka's own scenario compares it with its Java client, which is much faster than this Node client.
+      .filter(row => row.kind !== 'logloom' && row.kind !== 'kafka')
       .flatMap(row =>
         operations.map(operation => ({
-          label: `Versus ${names[row.kind]}: ${operation}, synced`,
+          label: `Versus ${names[row.kind]}, ${operation}, synced`,
           value: ratiosBySize(row[operation]),
         })),
       ),

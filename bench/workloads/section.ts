@@ -72,7 +72,7 @@ export function workloadsSection(result: WorkloadsResult, p: WorkloadsParams): S
       synced === undefined ? '' : syncedText(synced),
     ),
     plots: workloads.length === 0 ? [] : [cpuPlot(workloads)],
-    headlines: [...workloads.map(cpuHeadline), ...(synced?.loads.flatMap(syncedHeadlines) ?? [])],
+    headlines: [...cpuHeadlines(workloads), ...(synced?.loads.flatMap(syncedHeadlines) ?? [])],
   }
 }
 
@@ -140,12 +140,18 @@ function cpuPlot(workloads: readonly WorkloadResult[]): Plot {
   return { name: 'cpu', alt: title, svg }
 }
 
-function cpuHeadline(workload: WorkloadResult): Headline {
-  const [unsynced, synced] = cpuRatiosOf(workload).map(ratio => cell(ratio, median))
-  return {
-    label: `CPU per record versus Kafka (lower is better): \`${workload.name}\``,
-    value: `${unsynced}× unsynced, ${synced}× default`,
-  }
+/** The worst ratio is always shown with the best. */
+function cpuHeadlines(workloads: readonly WorkloadResult[]): readonly Headline[] {
+  const ranked = workloads
+    .flatMap(workload => {
+      const [, ratio] = cpuRatiosOf(workload)
+      return ratio === undefined ? [] : [{ ratio, name: workload.name }]
+    })
+    .sort((a, b) => b.ratio.median - a.ratio.median)
+    .map(({ ratio, name }) => `${median(ratio)}× (\`${name}\`)`)
+  if (ranked.length === 0) return []
+  const label = 'Broker CPU per record versus Kafka, default (lower is better)'
+  return [{ label, value: `worst ${ranked[0]}, best ${ranked.at(-1)}` }]
 }
 
 function syncedText({ partitions, loads, fsync }: SyncedResult): string {
@@ -204,12 +210,11 @@ function isClientBound(rounds: readonly Throughput[]): boolean {
 
 /** Only for the stepped load, because the ratio of the unbounded one is not reproducible. */
 function syncedHeadlines({ name, rounds }: SyncedLoad): readonly Headline[] {
-  if (name !== 'stepped') return []
   const versus = (label: string, kafka: typeof rounds.flush): Headline => ({
-    label: `Keyed throughput, stepped producer: Logloom synced versus Kafka ${label}`,
+    label: `Keyed records, ${name === 'stepped' ? 'waiting after each 100' : 'without waiting'}, ${label}`,
     value: cell(figureRatioOf(rounds.default, kafka, 'recordsPerSecond'), timesSpread),
   })
-  return [versus('synced', rounds.flush), versus('with its defaults (unsynced)', rounds.kafka)]
+  return [versus('synced', rounds.flush), versus('default', rounds.kafka)]
 }
 
 const median = (value: Spread): string => number(value.median)

@@ -77,7 +77,9 @@ describe('the page', () => {
     expect(markdown).toContain(
       'Machine: 2 × x, 4 GB of memory, linux, ext4, Node v20. For `b`: Node v22.',
     )
-    expect(markdown).toContain('| b | late | 2026-02-01 |\n| a, c | early | 2026-01-01 |')
+    expect(markdown.replaceAll('\n', ' ')).toContain(
+      'Build: commit early, 2026-01-01, default sizes. For `b`: commit late, 2026-02-01.',
+    )
   })
 
   it('shows why a scenario failed, along with its earlier figures', () => {
@@ -154,7 +156,7 @@ describe('the comparisons with other brokers', () => {
     )
     expect(markdown).toContain('| NATS JetStream | synced | `a=b` | 12,300 | 12,300 |')
     expect(markdown).toContain(
-      '| Versus NATS JetStream: produce, synced | 123× (100 B), 123× (1 KiB), ',
+      '  - Versus NATS JetStream, produce, synced: 123× (100 B), 123× (1 KiB), ',
     )
     expect(markdown).toContain('- NATS JetStream, unsynced: not run, no very')
     expect(markdown).not.toContain('- Kafka')

@@ -57,7 +57,7 @@ describe('the SDK section', () => {
 
   it('names a side that did not run, also in the summary', () => {
     expect(page).toContain('**Not run: NATS**: nats-server is not installed.')
-    expect(page).toContain('| SDK versus NATS, default | not run |')
+    expect(page).toContain('- SDK versus NATS, default: not run')
   })
 })
 

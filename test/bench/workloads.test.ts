@@ -67,11 +67,11 @@ describe('the workloads section', () => {
   })
 
   it('shows medians of the per-round ratios, and no goals', () => {
-    expect(page).toContain('`keyed:1000` | 0.4× unsynced, 0.8× default |')
+    expect(page).toContain('0.8× (`keyed:1000`)')
     expect(page).toContain(
       '| written per record | `keyed:1000` | 250 | 300 (1.20×) | 500 (2.00×) |',
     )
-    expect(page).toContain('versus Kafka synced | 15.0× (15.0–15.0) |')
+    expect(page).toContain('waiting after each 100, synced: 15.0× (15.0–15.0)')
     expect(page).not.toMatch(/goal|MISSED/)
   })
 
