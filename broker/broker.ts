@@ -410,7 +410,7 @@ export class Broker {
     return Math.max(this.proposer.stalledMs, this.tailCheckMs)
   }
 
-  /** A broker that refuses clients must not be a coordinator or the job leader, so it ends its session. */
+  /** A broker that refuses clients must not be a coordinator or the maintenance leader, so it ends its session. */
   setWithdrawal(reason: 'stalled' | 'removed' | undefined): void {
     this.withdrawal = reason
     // Other brokers expire the session of one that cannot append.
@@ -453,7 +453,7 @@ export class Broker {
     return this.maintenance.cleaner.stats
   }
 
-  /** Failures per background job since startup. */
+  /** Failures per maintenance task since startup. */
   get jobFailures(): ReadonlyMap<string, number> {
     return this.jobs.failures
   }
@@ -479,7 +479,8 @@ export class Broker {
   propose(command: Command): Promise<ProposalResult> {
     const { readOnly } = this.options
     if (readOnly?.allows(command) === false) return Promise.reject(readOnly.writeError())
-    // Without heartbeats, another broker becomes the job leader. Other changes can wait in memory, up to a limit.
+    // Without heartbeats, another broker becomes the maintenance leader. Other changes can wait in memory, up to a
+    // limit.
     const needsStore = addsRecords(command) || command.type === 'stamp'
     if (this.persister.stalled && (needsStore || this.persister.isBehind))
       return Promise.reject(
@@ -761,7 +762,9 @@ export class Broker {
     return { node: found.node, isSelf: found.id === this.proposer.sessionId }
   }
 
-  /** True on the job leader, which has the oldest session, runs the cluster-wide jobs and reports their metrics. */
+  /**
+   * True on the maintenance leader, which has the oldest session, runs the cluster-wide jobs and reports their metrics.
+   */
   get isOldest(): boolean {
     return this.machine.sessions.isOldest(this.proposer.sessionId)
   }

@@ -1,4 +1,5 @@
-// Protocol errors (docs/protocol.md 1, docs/errors.md). hints/ lists the codes, each with a hint that suggests a fix.
+// Protocol errors (docs/reference/protocol.md 1, docs/reference/errors.md). hints/ lists the codes, each with a hint
+// that suggests a fix.
 //
 // `retriable` means that the request had no effect and may succeed later. An unknown outcome is OUTCOME_UNKNOWN, which
 // is not retriable by itself.

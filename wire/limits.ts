@@ -1,4 +1,5 @@
-// Protocol limits (protocol.md 1, docs/limits.md). The `hello` response gives a client the limits of its connection.
+// Protocol limits (protocol.md 1, docs/reference/limits.md). The `hello` response gives a client the limits of its
+// connection.
 
 const kib = 1024
 const mib = 1024 * kib

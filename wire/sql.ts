@@ -1,4 +1,5 @@
-// What brokers and clients share about SQL (docs/sql.md): the shape of results, and the forms of their values.
+// What brokers and clients share about SQL (docs/reference/sql.md): the shape of results, and the forms of their
+// values.
 
 /** `type` is DuckDB's name of it, such as `BIGINT`, `DECIMAL(10,2)` or `VARCHAR[]`. */
 export interface SqlColumn {
@@ -48,7 +49,7 @@ export function cellKindOf(type: string): CellKind {
   return type === 'BOOLEAN' ? 'boolean' : type === 'BLOB' ? 'bytes' : 'text'
 }
 
-/** A cell as JSON text. Numbers that `JSON.parse` would change become strings, as in docs/schemas.md. */
+/** A cell as JSON text. Numbers that `JSON.parse` would change become strings, as in docs/reference/schemas.md. */
 export function cellJson(kind: CellKind, cell: SqlCell): string {
   if (cell === null) return 'null'
   const isLiteral =

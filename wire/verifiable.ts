@@ -1,4 +1,4 @@
-// What the broker and its clients share about verifiable topics (docs/verifiable.md).
+// What the broker and its clients share about verifiable topics (docs/reference/verifiable.md).
 
 /** The topic setting that makes a topic verifiable. */
 export const verifiableConfigKey = 'logloom.verifiable'

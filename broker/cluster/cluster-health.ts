@@ -1,4 +1,5 @@
-// A node's cluster findings for `health` (docs/cluster.md, "Health"). Pure functions of the node's current view.
+// A node's cluster findings for `health` (docs/reference/cluster.md, "Health"). Pure functions of the node's current
+// view.
 
 import type { Segment } from '../../loglets/chain.ts'
 import { majority } from '../../loglets/majority.ts'
@@ -54,7 +55,7 @@ export interface PeerRejection {
 const segmentsShown = 5
 
 /** The manual section for failures that no command can repair. */
-export const recoverySection = 'docs/cluster.md, "Two of three data directories are lost"'
+export const recoverySection = 'docs/reference/cluster.md, "Two of three data directories are lost"'
 
 /** All findings; none for a healthy cluster. */
 export function clusterFindings(view: ClusterView): readonly Finding[] {

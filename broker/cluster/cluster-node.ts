@@ -461,7 +461,7 @@ export class ClusterNode {
   /** Completes an import, if there is one. Call it once the broker is open. */
   async finishImport(broker: Pick<Broker, 'endSessions'>): Promise<void> {
     if (this.pendingImport === undefined) return
-    // The standalone broker had another node id, and would remain job leader and coordinator until its timeout.
+    // The standalone broker had another node id, and would remain maintenance leader and coordinator until its timeout.
     await broker.endSessions(node => !this.peers.all.has(node))
     await this.pendingImport.finish()
     this.pendingImport = undefined

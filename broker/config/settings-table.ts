@@ -1,6 +1,6 @@
-// Every broker setting with its type, default, range and description, by category. docs/configuration.md and `logloom
-// start --help-all` are generated from this table. Descriptions are phrases without a final period; backticks mark
-// code.
+// Every broker setting with its type, default, range and description, by category. docs/reference/configuration.md and
+// `logloom start --help-all` are generated from this table. Descriptions are phrases without a final period; backticks
+// mark code.
 
 import { wireLimits } from '../../wire/limits.ts'
 

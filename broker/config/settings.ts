@@ -1,5 +1,5 @@
 // Resolves and validates the broker settings listed in settings-table.ts. Precedence: flag, LOGLOOM_* variable,
-// ./logloom.json, default (docs/configuration.md).
+// ./logloom.json, default (docs/reference/configuration.md).
 
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'

@@ -1,4 +1,5 @@
-// The settings that follow from `storage`, which keeps the log and the metastore in a bucket (docs/storage.md).
+// The settings that follow from `storage`, which keeps the log and the metastore in a bucket
+// (docs/reference/storage.md).
 
 import { networkInterfaces } from 'node:os'
 import { invalidConfig } from './setting-value.ts'
@@ -17,7 +18,7 @@ export function applyStorageDefaults(
     throw invalidConfig(
       `storage=${storage} is not a bucket`,
       'storage',
-      'use s3://BUCKET/PREFIX; for other backends, see docs/backends.md',
+      'use s3://BUCKET/PREFIX; for other backends, see docs/reference/backends.md',
     )
   // `peers`, `metastore` and `logDirs` locate a log that has yet to move to the bucket (start/move-to-storage.ts).
   const isMoving = String(resolved.peers) !== ''

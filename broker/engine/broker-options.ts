@@ -14,7 +14,7 @@ import type { StateStore } from '../state/store/store.ts'
 import type { Progress } from './checkpoints/replay-cost.ts'
 import type { ReadOnlyMode } from './read-only.ts'
 
-/** Limits of the broker core. docs/configuration.md explains what happens when each is reached. */
+/** Limits of the broker core. docs/reference/configuration.md explains what happens when each is reached. */
 export interface BrokerSettings {
   readonly appendsInFlightMax: number
   readonly entryBytesMax: number
@@ -144,7 +144,7 @@ export interface BrokerOptions {
   readonly space?: SpaceSource | undefined
   /** The object store of a spec, if it can have a quota. It must return the same object for the same location. */
   readonly quotaStore?: (spec: string) => BlockStore | undefined
-  /** True if the start has left part of the check for missing objects to a background job (check-store.ts). */
+  /** True if the start has left part of the check for missing objects to a maintenance task (check-store.ts). */
   readonly needsStoreCheck?: boolean
   /** Checks that all brokers can use a spec's backend. @throws LOG_UNAVAILABLE with their names; LogletSpecError */
   readonly prove?: (spec: string) => Promise<void>

@@ -1,5 +1,5 @@
 // One WebSocket connection: reads frames, sends responses and pushes, and enforces the per-connection limits
-// (protocol.md 1.2, docs/configuration.md).
+// (protocol.md 1.2, docs/reference/configuration.md).
 //
 //   in    handshake.ts until the client is authenticated, then session.ts; inbound.ts applies backpressure
 //   out   above `outputBytesHigh`, pushes and fetches wait;

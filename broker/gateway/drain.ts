@@ -1,5 +1,5 @@
-// Disconnects clients during a graceful shutdown (docs/operations.md). Disconnects are staggered to avoid a thundering
-// herd on the other brokers.
+// Disconnects clients during a graceful shutdown (docs/reference/operations.md). Disconnects are staggered to avoid a
+// thundering herd on the other brokers.
 //
 //   0 ──── goaway, in random order ──── spread ───────── drainMs ── grace
 //          each is closed once it is idle                 all are closed

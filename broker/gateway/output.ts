@@ -1,4 +1,4 @@
-// The send buffer of a connection and its memory accounting (docs/configuration.md).
+// The send buffer of a connection and its memory accounting (docs/reference/configuration.md).
 //
 // Guarantees: everything sent in one event loop iteration goes out in one write. Large responses reserve capacity
 // first, in FIFO order, so that together they use at most half of `outputBytesMax`. A read returns at least one batch,

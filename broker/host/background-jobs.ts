@@ -131,14 +131,14 @@ export class BackgroundJobs {
   findings(): readonly Finding[] {
     return [...this.failing].map(([job, { error, count }]) =>
       degraded(
-        `${this.consequences.get(job)}: the background job ${job} ` +
+        `${this.consequences.get(job)}: the maintenance task ${job} ` +
           `failed ${pluralize(count, 'time')} in a row (${error.message})`,
       ),
     )
   }
 
   private succeeded(job: JobName): void {
-    if (this.failing.delete(job)) this.logger?.info({ job }, 'a background job has recovered')
+    if (this.failing.delete(job)) this.logger?.info({ job }, 'a maintenance task has recovered')
   }
 
   private failed(job: JobName, error: Error): void {
@@ -150,7 +150,7 @@ export class BackgroundJobs {
     const { code } = error as { readonly code?: unknown }
     this.logger?.warn(
       { job, code, error: error.message, failures: count + 1 },
-      'a background job failed and will be retried',
+      'a maintenance task failed and will be retried',
     )
   }
 }

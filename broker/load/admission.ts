@@ -1,4 +1,5 @@
-// Admission control: sheds writes when more arrive than the broker can handle (docs/operations.md, "Under load").
+// Admission control: sheds writes when more arrive than the broker can handle (docs/reference/operations.md, "Under
+// load").
 //
 //   offered ──► [ admitted and in flight ≤ window ] ──► completed at the broker's rate
 //                 └ otherwise THROTTLED { retryAfterMs }, with no side effects

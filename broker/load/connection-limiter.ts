@@ -1,5 +1,5 @@
-// Limits sockets that have not completed the handshake (docs/configuration.md, "Connections"). Their number, lifetime
-// and share per address are bounded, so a connection flood is cheap and does not lock out other clients.
+// Limits sockets that have not completed the handshake (docs/reference/configuration.md, "Connections"). Their number,
+// lifetime and share per address are bounded, so a connection flood is cheap and does not lock out other clients.
 //
 //   TCP accept ──► HTTP headers ──► upgrade ──► hello ──► a connection with an account
 //    └ connectionsPerAddressMax      └ handshakesPerSecondMax (503, Retry-After)

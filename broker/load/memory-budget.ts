@@ -1,4 +1,5 @@
-// Tracks the bytes that the process holds for its clients against one budget (docs/operations.md, "Under load").
+// Tracks the bytes that the process holds for its clients against one budget (docs/reference/operations.md, "Under
+// load").
 //
 //   0 ────────────── soft ──────────── hard
 //      unrestricted   │ writes rejected │ reads wait as well

@@ -19,7 +19,7 @@ export interface TopicTraffic {
   fetchBytes: number
 }
 
-/** Bucket bounds of the request latency histogram, in seconds (docs/metrics.md). */
+/** Bucket bounds of the request latency histogram, in seconds (docs/reference/metrics.md). */
 export const latencyBuckets = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ] as const
@@ -51,7 +51,7 @@ export const recordBuckets = [1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 50
 /** Bucket bounds for bytes per batch. */
 export const byteBuckets = [100, 1000, 4096, 16_384, 65_536, 262_144, 1_048_576, 4_194_304] as const
 
-/** The stages of a produce request. docs/metrics.md defines where each begins and ends. */
+/** The stages of a produce request. docs/reference/metrics.md defines where each begins and ends. */
 export const stages = ['queue', 'append', 'replicate', 'sync', 'apply', 'reply'] as const
 export type Stage = (typeof stages)[number]
 

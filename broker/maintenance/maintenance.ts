@@ -37,7 +37,7 @@ export interface MaintenanceDependencies extends JobContext {
   readonly trimmer: LogTrimmer
   readonly logOperations: LogOperations
   readonly backlogBytes: () => number
-  /** Whether this broker is the job leader and all brokers can read the cleaner's commands. */
+  /** Whether this broker is the maintenance leader and all brokers can read the cleaner's commands. */
   readonly canClean: () => boolean
 }
 

@@ -1,4 +1,4 @@
-// Enforces topic retention on the job leader. The cleaner then frees the disk space (cleaner/).
+// Enforces topic retention on the maintenance leader. The cleaner then frees the disk space (cleaner/).
 
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'

@@ -1,5 +1,6 @@
-// Consumer group and share group metrics (docs/metrics.md). Only the broker with the oldest session exports replicated
-// state, so that sums over brokers do not count it twice. Series are built at scrape time, so deleted groups disappear.
+// Consumer group and share group metrics (docs/reference/metrics.md). Only the broker with the oldest session exports
+// replicated state, so that sums over brokers do not count it twice. Series are built at scrape time, so deleted groups
+// disappear.
 
 import type { Broker } from '../broker.ts'
 import type { GatewayStats } from '../load/stats.ts'
@@ -56,7 +57,7 @@ export function groupMetrics(families: Families, options: GroupMetricsOptions): 
   )
   families.gauge(
     'logloom_consumer_group_members',
-    'Group members, including disconnected ones in their grace period',
+    'Group members, including disconnected ones until their session times out',
     ['group'],
     () => groups.each(memberCount),
   )
@@ -100,7 +101,11 @@ export function shareGroupMetrics(families: Families, options: GroupMetricsOptio
   )
   const sum = (name: string, help: string, counter: ShareCounter): void =>
     families.counter(name, help, ['group'], () => groups.sum(counter))
-  sum('logloom_share_group_delivered_total', 'Record deliveries', 'delivered')
+  sum(
+    'logloom_share_group_delivered_total',
+    'Record deliveries since the group was created',
+    'delivered',
+  )
   sum('logloom_share_group_redelivered_total', 'Record redeliveries', 'redelivered')
   sum('logloom_share_group_acknowledged_total', 'Records acknowledged', 'acknowledged')
   sum('logloom_share_group_archived_total', 'Records dropped without a dead letter', 'archived')
@@ -111,7 +116,7 @@ export function shareGroupMetrics(families: Families, options: GroupMetricsOptio
   )
   sum(
     'logloom_share_group_expired_total',
-    'Records removed by retention before they were finished',
+    'Records removed by retention or a trim before they were finished',
     'expired',
   )
 }

@@ -1,5 +1,5 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
-// (docs/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
+// (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
 import type { Broker } from '../broker.ts'
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'

@@ -1,4 +1,4 @@
-// Log directory metrics. A node without a broker serves no metrics, so the job leader exports them for it.
+// Log directory metrics. A node without a broker serves no metrics, so the maintenance leader exports them for it.
 
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
@@ -62,7 +62,7 @@ export function logDirMetrics(families: Families, sources: LogDirSources): void 
   )
   families.counter(
     'logloom_log_dir_io_errors_total',
-    'Failed I/O calls in the directory',
+    'Failed I/O calls in the directory, except on a full disk',
     labels,
     rows(({ ioErrors = 0 }) => ioErrors),
   )

@@ -29,7 +29,7 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
   )
   families.histogram(
     'logloom_fsync_duration_seconds',
-    'Duration of fdatasync calls',
+    'Duration of fdatasync calls, and of writes with O_DSYNC',
     'loglet_kind',
     syncBuckets,
     () => log.syncs,
@@ -52,13 +52,17 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
       const current = broker()
       return current === undefined ? undefined : value(current)
     })
-  gauge('logloom_log_available', '1 if the log accepts appends and reads', b =>
+  gauge('logloom_log_available', '0 while health is unavailable, otherwise 1', b =>
     Number(b.health().status !== 'unavailable'),
   )
   gauge('logloom_log_tail_position', 'Log tail as known to this broker', b => b.tail)
   gauge('logloom_log_applied_position', 'Next position to apply', b => b.applied)
   gauge('logloom_log_trim_position', 'First untrimmed position', b => b.describeLog().trim)
-  gauge('logloom_log_bytes', 'Size of the untrimmed log', b => b.logBytes.total)
+  gauge(
+    'logloom_log_bytes',
+    'Size of the untrimmed log; up to 1/4096 or 64 KiB too high',
+    b => b.logBytes.total,
+  )
   gauge('logloom_log_live_bytes', 'Size of the live data in the log', b => b.logBytes.live)
   gauge(
     'logloom_log_damaged_ranges',
@@ -95,7 +99,7 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
 function segments(families: Families, broker: () => Broker | undefined): void {
   families.gauge(
     'logloom_log_segments',
-    'Segments in the chain',
+    'Segments in the chain: open, sealed or lost',
     ['loglet_kind', 'state'],
     function* () {
       const counts = new Map<string, number>()
@@ -205,7 +209,7 @@ function tiering(families: Families, broker: () => Broker | undefined): void {
 function reconfigurations(families: Families, log: LogStats): void {
   families.counter(
     'logloom_reconfigurations_total',
-    'Log reconfigurations',
+    'Log reconfigurations: installed, or lost-race',
     ['reason', 'from_kind', 'to_kind', 'outcome'],
     function* () {
       for (const [key, n] of log.reconfigurations) {
@@ -230,7 +234,7 @@ function reconfigurations(families: Families, log: LogStats): void {
   )
   families.counterBy(
     'logloom_metastore_cas_total',
-    'Compare-and-swap writes to the metastore',
+    'Compare-and-swap writes to the metastore: installed, mismatch, or failed with an unknown outcome',
     'outcome',
     () => log.cas,
   )

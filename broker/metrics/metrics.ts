@@ -1,5 +1,5 @@
-// Prometheus metrics (docs/metrics.md). Only this folder uses prom-client: hot paths update plain numbers, which are
-// read at scrape time.
+// Prometheus metrics (docs/reference/metrics.md). Only this folder uses prom-client: hot paths update plain numbers,
+// which are read at scrape time.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import type { Broker } from '../broker.ts'
@@ -49,6 +49,7 @@ export interface MetricsOptions extends LogDirSources, BackendSources {
 export interface MetricDescription {
   readonly name: string
   readonly type: string
+  readonly help: string
   readonly labels: readonly string[]
 }
 
@@ -65,7 +66,7 @@ export interface MetricsPage {
 export interface Metrics {
   /** Pass `kafka_exporter` as `names` to use that exporter's metric names. */
   render(names?: string): Promise<MetricsPage>
-  /** Lists all metrics, for the test that compares them with the docs. */
+  /** Lists all metrics, for the test that generates their reference. */
   list(): Promise<readonly MetricDescription[]>
 }
 
@@ -97,9 +98,10 @@ export function createMetrics(options: MetricsOptions): Metrics {
     }),
     list: async () => {
       const labeled = registry.getMetricsAsArray() as unknown as readonly LabeledMetric[]
-      return (await registry.getMetricsAsJSON()).map(({ name, type }, i) => ({
+      return (await registry.getMetricsAsJSON()).map(({ name, type, help }, i) => ({
         name,
         type: String(type),
+        help,
         labels: labeled[i]?.labelNames ?? [],
       }))
     },
@@ -108,10 +110,13 @@ export function createMetrics(options: MetricsOptions): Metrics {
 
 function nodeMetrics(families: Families, options: MetricsOptions): void {
   const { version, commit, nodeId: node, role, dataPath, canary, droppedLogLines } = options
-  families.gauge('logloom_build_info', 'Version of this broker', ['version', 'commit'], () => [
-    [{ version, commit }, 1],
-  ])
-  families.gauge('logloom_node_info', 'Identity of this node', ['node', 'role'], () => [
+  families.gauge(
+    'logloom_build_info',
+    'Version of this broker; always 1',
+    ['version', 'commit'],
+    () => [[{ version, commit }, 1]],
+  )
+  families.gauge('logloom_node_info', 'Identity of this node; always 1', ['node', 'role'], () => [
     [{ node, role }, 1],
   ])
   families.scalarCounter(
@@ -121,7 +126,7 @@ function nodeMetrics(families: Families, options: MetricsOptions): void {
   )
   families.counterBy(
     'logloom_background_job_failures_total',
-    'Failed background job runs',
+    'Failed maintenance task runs',
     'name',
     () => options.broker()?.jobFailures ?? [],
   )

@@ -15,13 +15,13 @@ export function securityMetrics(
 ): void {
   families.counterBy(
     'logloom_auth_failures_total',
-    'Authentication failures, by mechanism',
+    'Authentication failures, by mechanism as in the audit log, or missing',
     'mechanism',
     () => authFailures,
   )
   families.gauge(
     'logloom_tls_cert_expiry_timestamp_seconds',
-    'Expiry of the listener certificate, in Unix time',
+    'Expiry of the certificate for clients or nodes, in Unix time',
     ['listener'],
     function* () {
       for (const { listener, expiresAt } of certificates())

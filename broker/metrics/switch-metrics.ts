@@ -1,5 +1,5 @@
-// The load before and after each recent switch. The figures are for the whole cluster, so only the job leader exports
-// them; having the oldest session, it usually has the longest history too.
+// The load before and after each recent switch. The figures are for the whole cluster, so only the maintenance leader
+// exports them; having the oldest session, it usually has the longest history too.
 
 import type { LoadWindow, SwitchComparison } from '../../wire/load-history.ts'
 import type { Broker } from '../broker.ts'
@@ -33,8 +33,11 @@ export function switchMetrics(
     })
   const underLoad: typeof gauge = (name, help, pick) =>
     gauge(name, help, load => (load.seconds === 0 ? null : pick(load)))
-  families.gauge('logloom_switch_timestamp_seconds', 'Time of a log switch', switchLabels, () =>
-    comparisons().map(comparison => [labelsOf(comparison), comparison.at / 1000]),
+  families.gauge(
+    'logloom_switch_timestamp_seconds',
+    'Unix time of a log switch',
+    switchLabels,
+    () => comparisons().map(comparison => [labelsOf(comparison), comparison.at / 1000]),
   )
   gauge('logloom_switch_window_seconds', 'Seconds of load measured around a switch', w => w.seconds)
   underLoad(

@@ -25,13 +25,17 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
       for (const topic of uncounted(broker()?.topics(), gateway.traffic, gateway.topicsMax))
         yield [{ topic }, 0]
     })
-  traffic('logloom_produce_records_total', 'Records accepted', 'produceRecords')
+  traffic(
+    'logloom_produce_records_total',
+    'Records accepted, excluding duplicates',
+    'produceRecords',
+  )
   traffic('logloom_produce_bytes_total', 'Batch bytes accepted', 'produceBytes')
   traffic('logloom_fetch_records_total', 'Records sent to consumers', 'fetchRecords')
   traffic('logloom_fetch_bytes_total', 'Batch bytes sent to consumers', 'fetchBytes')
   families.counter(
     'logloom_requests_total',
-    'Completed requests, by result',
+    'Completed requests, by ok or their error code; produceMany counts each batch',
     ['api', 'code'],
     function* () {
       for (const [api, codes] of gateway.requests)
@@ -60,7 +64,7 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
   )
   families.histogram(
     'logloom_request_duration_seconds',
-    'Request latency, excluding long-poll waits',
+    'Latency of produce, fetch, group and admin requests, excluding long-poll waits',
     'api',
     latencyBuckets,
     () => gateway.durations,
@@ -159,12 +163,15 @@ export function loadMetrics(families: Families, gateway: GatewayStats): void {
     'Limit on in-flight write bytes at the current throughput',
     () => load()?.admission.windowBytes,
   )
-  families.counterBy('logloom_shed_total', 'Writes rejected with THROTTLED', 'reason', () =>
-    Object.entries(load()?.admission.shed ?? {}),
+  families.counterBy(
+    'logloom_shed_total',
+    'Writes rejected with THROTTLED, because of memory or the queue',
+    'reason',
+    () => Object.entries(load()?.admission.shed ?? {}),
   )
   families.counterBy(
     'logloom_quota_throttle_seconds_total',
-    'Time that principals were throttled by quotas',
+    'Time that principals were throttled by produce, consume or request quotas',
     'kind',
     () => gateway.throttles,
   )
@@ -188,16 +195,21 @@ export function connectionMetrics(families: Families, gateway: GatewayStats): vo
     () => gateway.pausedConnections,
   )
   families.scalarCounter('logloom_ws_opened_total', 'Connections opened', () => gateway.opened)
-  families.counterBy('logloom_ws_closed_total', 'Connections closed', 'code', () => gateway.closed)
+  families.counterBy(
+    'logloom_ws_closed_total',
+    'Connections closed, by close code; 1006 is a broken socket',
+    'code',
+    () => gateway.closed,
+  )
   families.counterBy(
     'logloom_ws_rejected_total',
-    'Upgrades and connections rejected',
+    'Upgrades and connections rejected, by error code or connection limit',
     'reason',
     () => gateway.rejected,
   )
   families.counterBy(
     'logloom_ws_resumes_total',
-    'Subscriptions that started at an explicit offset',
+    'Subscriptions that started at an explicit offset: resumed or trimmed',
     'outcome',
     () => gateway.resumes,
   )

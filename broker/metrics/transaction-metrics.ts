@@ -1,5 +1,5 @@
-// Open transaction metrics (docs/metrics.md). They come from replicated state, so only the broker with the oldest
-// session exports them.
+// Open transaction metrics (docs/reference/metrics.md). They come from replicated state, so only the broker with the
+// oldest session exports them.
 
 import type { Broker } from '../broker.ts'
 import { clientTransactionalId } from '../service/producer-owner.ts'
@@ -17,7 +17,7 @@ export function transactionMetrics(families: Families, get: () => Broker | undef
   )
   families.gauge(
     'logloom_transaction_oldest_age_seconds',
-    'Age of the oldest open transaction',
+    'Age of the oldest open transaction; absent if none is open',
     ['transactional_id'],
     () => {
       const broker = reporter()

@@ -110,7 +110,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
   const registry = new LogletRegistry([...local, ...backendLoglets], {
     native:
       'it needs a cluster, and one restart with --node and --peers turns this broker into one, ' +
-      'with all its data (docs/cluster.md, "From one broker to a cluster")',
+      'with all its data (docs/reference/cluster.md, "From one broker to a cluster")',
     ...(directory === undefined ? { file: 'it needs a data directory (--data)' } : {}),
   })
   // The chain is in memory too, so tiered segments could never be found again.
@@ -236,7 +236,7 @@ function rejectLocalSpec({ storage }: Pick<Settings, 'storage'>, spec: string): 
     'INVALID_SPEC',
     `${spec} keeps records on the brokers, but with storage their directories are only a cache`,
     { spec },
-    { hint: 'use a storage backend; see docs/backends.md' },
+    { hint: 'use a storage backend; see docs/reference/backends.md' },
   )
 }
 

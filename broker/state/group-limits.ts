@@ -1,4 +1,4 @@
-// Limits on consumer group requests (docs/limits.md).
+// Limits on consumer group requests (docs/reference/limits.md).
 
 /** Also applies to instance ids and transactional ids. */
 export const memberIdLengthMax = 128

@@ -1,4 +1,4 @@
-// Limits on share group requests (docs/limits.md). The defaults are those of KIP-932.
+// Limits on share group requests (docs/reference/limits.md). The defaults are those of KIP-932.
 
 /** Records in one shareFetch. */
 export const shareRecordsPerFetchMax = 2000

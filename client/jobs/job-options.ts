@@ -52,7 +52,7 @@ export interface ListJobsOptions {
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */
 export type FailedJobs = { readonly id?: string; readonly offset?: number } | 'all'
 
-const lacking = 'see "Coming from BullMQ" in docs/jobs.md for what is not supported'
+const lacking = 'see "Coming from BullMQ" in docs/guides/jobs.md for what is not supported'
 
 // An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {

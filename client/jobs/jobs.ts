@@ -1,4 +1,4 @@
-// Background jobs (docs/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
+// Background jobs (docs/reference/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
 import { LogloomError } from '../../wire/index.ts'
 import {

@@ -150,8 +150,8 @@ export class Producer {
   /**
    * Sends one record and resolves with its ack. If the buffer is full, the record first waits in memory for space. When
    * sending many records without awaiting each, await {@link ready} before each call for backpressure.
-   * @throws a {@link LogloomError} (docs/errors.md). After OUTCOME_UNKNOWN, or TIMEOUT with `details.outcome` set to
-   * `'unknown'`, the record may have been written.
+   * @throws a {@link LogloomError} (docs/reference/errors.md). After OUTCOME_UNKNOWN, or TIMEOUT with `details.outcome`
+   * set to `'unknown'`, the record may have been written.
    */
   send<T = PlainValue>(
     topic: string | Topic<unknown, T>,

@@ -1,4 +1,4 @@
-// A handle to a stream: a sequence of values that can be closed and expires (docs/streams.md).
+// A handle to a stream: a sequence of values that can be closed and expires (docs/reference/streams.md).
 
 import { LogloomError, warn } from '../../wire/index.ts'
 import { type StreamDescription, streamLimits } from '../../wire/streams.ts'

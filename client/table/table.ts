@@ -1,4 +1,4 @@
-// A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/tables.md).
+// A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/reference/tables.md).
 
 import type { Frame } from '../../wire/index.ts'
 import { checkOptions } from '../base/check-options.ts'

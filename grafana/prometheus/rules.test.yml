@@ -16,7 +16,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 cannot be scraped'
-              runbook_url: docs/metrics.md#logloombrokerdown
+              runbook_url: docs/guides/alerts.md#logloombrokerdown
   - interval: 1m
     input_series:
       - series: 'logloom_log_available{instance="a:1"}'
@@ -30,7 +30,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 cannot append to or read the log'
-              runbook_url: docs/metrics.md#logloomlogunavailable
+              runbook_url: docs/guides/alerts.md#logloomlogunavailable
   - interval: 1m
     input_series:
       - series: 'logloom_log_damaged_ranges{instance="a:1"}'
@@ -44,7 +44,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 found 2 lost or corrupt log ranges'
-              runbook_url: docs/metrics.md#logloomlogdamaged
+              runbook_url: docs/guides/alerts.md#logloomlogdamaged
   - interval: 1m
     input_series:
       - series: 'logloom_loglet_replicas{instance="a:1",loglet_kind="native",state="open"}'
@@ -62,7 +62,7 @@ tests:
               state: 'open'
             exp_annotations:
               summary: '1 replicas of open native segments are not in sync'
-              runbook_url: docs/metrics.md#logloomunderreplicated
+              runbook_url: docs/guides/alerts.md#logloomunderreplicated
   - interval: 1m
     input_series:
       - series: 'logloom_loglet_replicas{instance="a:1",loglet_kind="native",state="open"}'
@@ -80,7 +80,7 @@ tests:
               state: 'open'
             exp_annotations:
               summary: 'the open native segment has no quorum in sync'
-              runbook_url: docs/metrics.md#logloomunderminreplicas
+              runbook_url: docs/guides/alerts.md#logloomunderminreplicas
   - interval: 1m
     input_series:
       - series: 'logloom_fsync_duration_seconds_bucket{instance="a:1",loglet_kind="file",le="0.5"}'
@@ -98,7 +98,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'p99 fsync latency on a:1 is 995ms'
-              runbook_url: docs/metrics.md#logloomfsyncslow
+              runbook_url: docs/guides/alerts.md#logloomfsyncslow
   - interval: 1m
     input_series:
       - series: 'logloom_log_open_segment_index{instance="a:1",loglet_kind="native"}'
@@ -113,7 +113,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: 'the log was reconfigured 10 times in 10 minutes, excluding restarts'
-              runbook_url: docs/metrics.md#logloomreconfigurationloop
+              runbook_url: docs/guides/alerts.md#logloomreconfigurationloop
   - interval: 1m
     input_series:
       - series: 'logloom_requests_total{instance="a:1",api="produce",code="STORAGE_FULL"}'
@@ -127,7 +127,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 is failing 1 requests per second'
-              runbook_url: docs/metrics.md#logloomrequesterrors
+              runbook_url: docs/guides/alerts.md#logloomrequesterrors
   - interval: 1m
     input_series:
       - series: 'logloom_storage_disk_free_bytes{instance="a:1"}'
@@ -141,7 +141,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'the data disk on a:1 will be full within four hours'
-              runbook_url: docs/metrics.md#logloomdiskwillfill
+              runbook_url: docs/guides/alerts.md#logloomdiskwillfill
       - alertname: LogloomDiskFull
         eval_time: 5m
         exp_alerts:
@@ -150,7 +150,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'the data disk on a:1 has 90.6MiB free'
-              runbook_url: docs/metrics.md#logloomdiskfull
+              runbook_url: docs/guides/alerts.md#logloomdiskfull
   - interval: 1m
     input_series:
       - series: 'logloom_tls_cert_expiry_timestamp_seconds{instance="a:1",listener="clients"}'
@@ -165,7 +165,7 @@ tests:
               listener: clients
             exp_annotations:
               summary: 'the certificate for clients on a:1 expires in 3d 0h 0m 0s'
-              runbook_url: docs/metrics.md#logloomcertexpiring
+              runbook_url: docs/guides/alerts.md#logloomcertexpiring
   - interval: 1m
     input_series:
       - series: 'logloom_engine_silent_seconds{instance="a:1",engine="etcd"}'
@@ -180,7 +180,7 @@ tests:
               engine: etcd
             exp_annotations:
               summary: 'etcd has not responded to a:1 for 2m 0s'
-              runbook_url: docs/metrics.md#logloomenginesilent
+              runbook_url: docs/guides/alerts.md#logloomenginesilent
   - interval: 1m
     input_series:
       - series: 'logloom_background_job_failures_total{instance="a:1",name="retention"}'
@@ -196,8 +196,8 @@ tests:
               instance: 'a:1'
               name: retention
             exp_annotations:
-              summary: 'the background job retention keeps failing on a:1'
-              runbook_url: docs/metrics.md#logloombackgroundjobfailing
+              summary: 'the maintenance task retention keeps failing on a:1'
+              runbook_url: docs/guides/alerts.md#logloombackgroundjobfailing
   - interval: 1m
     input_series:
       - series: 'nodejs_eventloop_lag_p99_seconds{job="logloom",instance="a:1"}'
@@ -216,7 +216,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'p99 event loop delay on a:1 is 2s'
-              runbook_url: docs/metrics.md#logloomeventloopblocked
+              runbook_url: docs/guides/alerts.md#logloomeventloopblocked
   - interval: 1m
     input_series:
       - series: 'logloom_shed_total{instance="a:1",reason="queue"}'
@@ -231,7 +231,7 @@ tests:
               reason: queue
             exp_annotations:
               summary: 'a:1 is overloaded and rejects 10 writes per second (queue)'
-              runbook_url: docs/metrics.md#logloomshedding
+              runbook_url: docs/guides/alerts.md#logloomshedding
   - interval: 1m
     input_series:
       - series: 'logloom_canary_lost_total{instance="a:1"}'
@@ -245,7 +245,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 could not read back an acked canary record'
-              runbook_url: docs/metrics.md#logloomcanarylost
+              runbook_url: docs/guides/alerts.md#logloomcanarylost
   - interval: 1m
     input_series:
       - series: 'logloom_consumer_group_lag_seconds{instance="a:1",group="g",topic="t"}'
@@ -260,7 +260,7 @@ tests:
               topic: 't'
             exp_annotations:
               summary: 'group g is 10m 0s behind on t'
-              runbook_url: docs/metrics.md#logloomlagsecondshigh
+              runbook_url: docs/guides/alerts.md#logloomlagsecondshigh
   - interval: 1m
     input_series:
       - series: 'logloom_consumer_group_lag_records{instance="a:1",group="g",topic="t"}'
@@ -275,7 +275,7 @@ tests:
               topic: 't'
             exp_annotations:
               summary: 'the lag of group g on t is growing by 2 records per second'
-              runbook_url: docs/metrics.md#logloomlagkeepsincreasing
+              runbook_url: docs/guides/alerts.md#logloomlagkeepsincreasing
   - interval: 1m
     input_series:
       - series: 'logloom_consumer_group_stalled_members{instance="a:1",group="g"}'
@@ -290,7 +290,7 @@ tests:
               group: 'g'
             exp_annotations:
               summary: '1 members of group g are stalled'
-              runbook_url: docs/metrics.md#logloomstalledmember
+              runbook_url: docs/guides/alerts.md#logloomstalledmember
   - interval: 1m
     input_series:
       - series: 'logloom_share_group_archived_total{instance="a:1",group="q"}'
@@ -304,7 +304,7 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'queue q dropped 10 records without a dead letter'
-              runbook_url: docs/metrics.md#logloomqueuegivesup
+              runbook_url: docs/guides/alerts.md#logloomqueuegivesup
   - interval: 1m
     input_series:
       - series: 'logloom_share_group_dead_lettered_total{instance="a:1",group="q"}'
@@ -318,7 +318,7 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'queue q dead-lettered 10 records'
-              runbook_url: docs/metrics.md#logloomqueuedeadletters
+              runbook_url: docs/guides/alerts.md#logloomqueuedeadletters
   - interval: 1m
     input_series:
       - series: 'logloom_share_group_expired_total{instance="a:1",group="q"}'
@@ -332,7 +332,7 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'retention removed 10 unfinished records of queue q'
-              runbook_url: docs/metrics.md#logloomqueuerecordsexpired
+              runbook_url: docs/guides/alerts.md#logloomqueuerecordsexpired
   # A stopped broker is recognized in a job of any name, and other programs in that job are ignored.
   - interval: 1m
     input_series:
@@ -352,7 +352,7 @@ tests:
               instance: 'a:1'
             exp_annotations:
               summary: 'a:1 cannot be scraped'
-              runbook_url: docs/metrics.md#logloombrokerdown
+              runbook_url: docs/guides/alerts.md#logloombrokerdown
   # Neither a second cluster, nor a node with a stale chain, nor a rolling restart is a reconfiguration loop.
   - interval: 1m
     input_series:
@@ -391,7 +391,7 @@ tests:
               topic: mail
             exp_annotations:
               summary: 'job queue mail has 3 failed jobs'
-              runbook_url: docs/metrics.md#logloomjobsfailed
+              runbook_url: docs/guides/alerts.md#logloomjobsfailed
   # Waiting jobs are fine while one runs, quick ones are delivered, or the queue is paused.
   - interval: 1m
     input_series:
@@ -429,14 +429,14 @@ tests:
               topic: stuck
             exp_annotations:
               summary: '7 jobs are waiting in stuck, but none is running'
-              runbook_url: docs/metrics.md#logloomjobsnotrunning
+              runbook_url: docs/guides/alerts.md#logloomjobsnotrunning
           - exp_labels:
               severity: warning
               job: one
               topic: new
             exp_annotations:
               summary: '7 jobs are waiting in new, but none is running'
-              runbook_url: docs/metrics.md#logloomjobsnotrunning
+              runbook_url: docs/guides/alerts.md#logloomjobsnotrunning
   # A short delay is normal when many jobs are due at once.
   - interval: 1m
     input_series:
@@ -453,7 +453,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'a scheduled job was due 5m 0s ago and is not in its queue'
-              runbook_url: docs/metrics.md#logloomjobsoverdue
+              runbook_url: docs/guides/alerts.md#logloomjobsoverdue
   # Only the cluster above 90% is reported.
   - interval: 1m
     input_series:
@@ -470,7 +470,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'jobs use 95% of jobsBytesMax'
-              runbook_url: docs/metrics.md#logloomjobsnearlimit
+              runbook_url: docs/guides/alerts.md#logloomjobsnearlimit
   # One denied run is enough, but missed runs do not count.
   - interval: 1m
     input_series:
@@ -489,7 +489,7 @@ tests:
               job: one
             exp_annotations:
               summary: 'a repeating job was skipped, because its owner may not write to the topic'
-              runbook_url: docs/metrics.md#logloomjobsdenied
+              runbook_url: docs/guides/alerts.md#logloomjobsdenied
   # A queue's first sample counts, unless its series only moved to another broker.
   - interval: 1m
     input_series:
@@ -511,7 +511,7 @@ tests:
               group: new
             exp_annotations:
               summary: 'queue new dropped 2 records without a dead letter'
-              runbook_url: docs/metrics.md#logloomqueuegivesup
+              runbook_url: docs/guides/alerts.md#logloomqueuegivesup
   # Each directory alerts on its own, and the data directory only once.
   - interval: 1m
     input_series:
@@ -536,35 +536,35 @@ tests:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/a }
             exp_annotations:
               summary: 'I/O in /mnt/a on node n1 has been pending for 45s'
-              runbook_url: docs/metrics.md#logloomdiskhung
+              runbook_url: docs/guides/alerts.md#logloomdiskhung
       - alertname: LogloomDiskErrors
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/a }
             exp_annotations:
               summary: 'I/O in /mnt/a on node n1 is failing'
-              runbook_url: docs/metrics.md#logloomdiskerrors
+              runbook_url: docs/guides/alerts.md#logloomdiskerrors
       - alertname: LogloomDiskFull
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /data }
             exp_annotations:
               summary: 'the disk of /data on node n1 has 1MiB free'
-              runbook_url: docs/metrics.md#logloomdiskfull
+              runbook_url: docs/guides/alerts.md#logloomdiskfull
       - alertname: LogloomDiskWillFill
         eval_time: 80m
         exp_alerts:
           - exp_labels: { severity: warning, instance: 'a:1', node: n1, path: /mnt/a }
             exp_annotations:
               summary: 'the disk of /mnt/a on node n1 will be full within four hours'
-              runbook_url: docs/metrics.md#logloomdiskwillfill
+              runbook_url: docs/guides/alerts.md#logloomdiskwillfill
       - alertname: LogloomLogDirOffline
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/b }
             exp_annotations:
               summary: 'the log directory /mnt/b on node n1 is offline'
-              runbook_url: docs/metrics.md#logloomlogdiroffline
+              runbook_url: docs/guides/alerts.md#logloomlogdiroffline
   # Nothing fires on a healthy broker.
   - interval: 1m
     input_series:

@@ -21,7 +21,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} cannot be scraped'
-          runbook_url: docs/metrics.md#logloombrokerdown
+          runbook_url: docs/guides/alerts.md#logloombrokerdown
       - alert: LogloomLogUnavailable
         expr: 'logloom_log_available == 0'
         for: 1m
@@ -29,7 +29,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} cannot append to or read the log'
-          runbook_url: docs/metrics.md#logloomlogunavailable
+          runbook_url: docs/guides/alerts.md#logloomlogunavailable
       - alert: LogloomLogDamaged
         expr: 'logloom_log_damaged_ranges > 0'
         for: 0m
@@ -37,7 +37,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} found {{ $value }} lost or corrupt log ranges'
-          runbook_url: docs/metrics.md#logloomlogdamaged
+          runbook_url: docs/guides/alerts.md#logloomlogdamaged
       - alert: LogloomUnderReplicated
         expr: 'logloom_loglet_replicas - logloom_loglet_replicas_in_sync > 0'
         for: 5m
@@ -45,7 +45,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} replicas of {{ $labels.state }} {{ $labels.loglet_kind }} segments are not in sync'
-          runbook_url: docs/metrics.md#logloomunderreplicated
+          runbook_url: docs/guides/alerts.md#logloomunderreplicated
       - alert: LogloomUnderMinReplicas
         expr: 'logloom_loglet_replicas_in_sync{state="open"} / logloom_loglet_replicas{state="open"} <= 0.5'
         for: 1m
@@ -53,7 +53,7 @@ groups:
           severity: critical
         annotations:
           summary: 'the open {{ $labels.loglet_kind }} segment has no quorum in sync'
-          runbook_url: docs/metrics.md#logloomunderminreplicas
+          runbook_url: docs/guides/alerts.md#logloomunderminreplicas
       - alert: LogloomFsyncSlow
         expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(logloom_fsync_duration_seconds_bucket[5m]))) > 0.5'
         for: 10m
@@ -61,7 +61,7 @@ groups:
           severity: warning
         annotations:
           summary: 'p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
-          runbook_url: docs/metrics.md#logloomfsyncslow
+          runbook_url: docs/guides/alerts.md#logloomfsyncslow
       - alert: LogloomReconfigurationLoop
         expr: 'clamp_min(max by (job) (logloom_log_open_segment_index) - (max by (job) (logloom_log_open_segment_index offset 10m) or max by (job) (max_over_time(logloom_log_open_segment_index[1h] offset 10m)) or min by (job) (min_over_time(logloom_log_open_segment_index[10m]))), 0) - 3 * sum by (job) (changes(process_start_time_seconds[10m]) and on (job, instance) present_over_time(logloom_log_open_segment_index[10m])) > 5'
         for: 0m
@@ -69,7 +69,7 @@ groups:
           severity: warning
         annotations:
           summary: 'the log was reconfigured {{ $value }} times in 10 minutes, excluding restarts'
-          runbook_url: docs/metrics.md#logloomreconfigurationloop
+          runbook_url: docs/guides/alerts.md#logloomreconfigurationloop
       - alert: LogloomRequestErrors
         expr: 'sum by (instance) (rate(logloom_requests_total{code=~"INTERNAL|LOG_UNAVAILABLE|LOG_LOST|STORAGE_FULL"}[5m])) > 0'
         for: 2m
@@ -77,7 +77,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} is failing {{ $value }} requests per second'
-          runbook_url: docs/metrics.md#logloomrequesterrors
+          runbook_url: docs/guides/alerts.md#logloomrequesterrors
       - alert: LogloomDiskFull
         expr: '(logloom_log_dir_free_bytes or on (job, instance) logloom_storage_disk_free_bytes) < 1.5e9'
         for: 1m
@@ -85,7 +85,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}{{ else }}the data disk on {{ $labels.instance }}{{ end }} has {{ $value | humanize1024 }}B free'
-          runbook_url: docs/metrics.md#logloomdiskfull
+          runbook_url: docs/guides/alerts.md#logloomdiskfull
       - alert: LogloomDiskWillFill
         expr: '(predict_linear(logloom_log_dir_free_bytes[1h], 4 * 3600) or on (job, instance) predict_linear(logloom_storage_disk_free_bytes[1h], 4 * 3600)) < 0'
         for: 15m
@@ -93,7 +93,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}{{ else }}the data disk on {{ $labels.instance }}{{ end }} will be full within four hours'
-          runbook_url: docs/metrics.md#logloomdiskwillfill
+          runbook_url: docs/guides/alerts.md#logloomdiskwillfill
       - alert: LogloomLogDirOffline
         expr: 'logloom_log_dir_online == 0'
         for: 1m
@@ -101,7 +101,7 @@ groups:
           severity: critical
         annotations:
           summary: 'the log directory {{ $labels.path }} on node {{ $labels.node }} is offline'
-          runbook_url: docs/metrics.md#logloomlogdiroffline
+          runbook_url: docs/guides/alerts.md#logloomlogdiroffline
       - alert: LogloomDiskHung
         expr: 'logloom_log_dir_io_pending_seconds > 10'
         for: 0m
@@ -109,7 +109,7 @@ groups:
           severity: critical
         annotations:
           summary: 'I/O in {{ $labels.path }} on node {{ $labels.node }} has been pending for {{ $value | humanizeDuration }}'
-          runbook_url: docs/metrics.md#logloomdiskhung
+          runbook_url: docs/guides/alerts.md#logloomdiskhung
       - alert: LogloomDiskErrors
         expr: 'increase(logloom_log_dir_io_errors_total[5m]) > 0'
         for: 0m
@@ -117,7 +117,7 @@ groups:
           severity: critical
         annotations:
           summary: 'I/O in {{ $labels.path }} on node {{ $labels.node }} is failing'
-          runbook_url: docs/metrics.md#logloomdiskerrors
+          runbook_url: docs/guides/alerts.md#logloomdiskerrors
       - alert: LogloomCertExpiring
         expr: 'logloom_tls_cert_expiry_timestamp_seconds - time() < 7 * 86400'
         for: 10m
@@ -125,15 +125,15 @@ groups:
           severity: warning
         annotations:
           summary: 'the certificate for {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
-          runbook_url: docs/metrics.md#logloomcertexpiring
+          runbook_url: docs/guides/alerts.md#logloomcertexpiring
       - alert: LogloomBackgroundJobFailing
         expr: 'increase(logloom_background_job_failures_total[15m]) > 0'
         for: 20m
         labels:
           severity: warning
         annotations:
-          summary: 'the background job {{ $labels.name }} keeps failing on {{ $labels.instance }}'
-          runbook_url: docs/metrics.md#logloombackgroundjobfailing
+          summary: 'the maintenance task {{ $labels.name }} keeps failing on {{ $labels.instance }}'
+          runbook_url: docs/guides/alerts.md#logloombackgroundjobfailing
       - alert: LogloomEngineSilent
         expr: 'logloom_engine_silent_seconds > 10'
         for: 1m
@@ -141,7 +141,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.engine }} has not responded to {{ $labels.instance }} for {{ $value | humanizeDuration }}'
-          runbook_url: docs/metrics.md#logloomenginesilent
+          runbook_url: docs/guides/alerts.md#logloomenginesilent
       - alert: LogloomEventLoopBlocked
         expr: '(nodejs_eventloop_lag_p99_seconds and on (job, instance) logloom_build_info) > 0.5'
         for: 5m
@@ -149,7 +149,7 @@ groups:
           severity: warning
         annotations:
           summary: 'p99 event loop delay on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
-          runbook_url: docs/metrics.md#logloomeventloopblocked
+          runbook_url: docs/guides/alerts.md#logloomeventloopblocked
       - alert: LogloomShedding
         expr: 'sum by (instance, reason) (rate(logloom_shed_total[5m])) > 0'
         for: 5m
@@ -157,7 +157,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} is overloaded and rejects {{ $value }} writes per second ({{ $labels.reason }})'
-          runbook_url: docs/metrics.md#logloomshedding
+          runbook_url: docs/guides/alerts.md#logloomshedding
       - alert: LogloomCanaryLost
         expr: 'increase(logloom_canary_lost_total[10m]) > 0'
         for: 0m
@@ -165,7 +165,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} could not read back an acked canary record'
-          runbook_url: docs/metrics.md#logloomcanarylost
+          runbook_url: docs/guides/alerts.md#logloomcanarylost
       - alert: LogloomJobsFailed
         expr: 'max by (job, topic) (logloom_jobs{state="failed"}) > 0'
         for: 5m
@@ -173,7 +173,7 @@ groups:
           severity: warning
         annotations:
           summary: 'job queue {{ $labels.topic }} has {{ $value }} failed jobs'
-          runbook_url: docs/metrics.md#logloomjobsfailed
+          runbook_url: docs/guides/alerts.md#logloomjobsfailed
       - alert: LogloomJobsNotRunning
         expr: 'max by (job, topic) (logloom_jobs{state="waiting", topic!="_other"}) > 0 unless on (job, topic) (max by (job, topic) (logloom_jobs{state="running"}) > 0 or label_replace(increase(logloom_share_group_delivered_total{group=~".+[.]workers"}[5m]), "topic", "$1", "group", "(.+)[.]workers") > 0 or logloom_jobs_paused > 0)'
         for: 10m
@@ -181,7 +181,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} jobs are waiting in {{ $labels.topic }}, but none is running'
-          runbook_url: docs/metrics.md#logloomjobsnotrunning
+          runbook_url: docs/guides/alerts.md#logloomjobsnotrunning
       - alert: LogloomJobsOverdue
         expr: 'max by (job) (logloom_jobs_overdue_seconds) > 60'
         for: 2m
@@ -189,7 +189,7 @@ groups:
           severity: warning
         annotations:
           summary: 'a scheduled job was due {{ $value | humanizeDuration }} ago and is not in its queue'
-          runbook_url: docs/metrics.md#logloomjobsoverdue
+          runbook_url: docs/guides/alerts.md#logloomjobsoverdue
       - alert: LogloomJobsNearLimit
         expr: 'max by (job) (logloom_jobs_usage_ratio) > 0.9'
         for: 5m
@@ -197,7 +197,7 @@ groups:
           severity: warning
         annotations:
           summary: 'jobs use {{ $value | humanizePercentage }} of jobsBytesMax'
-          runbook_url: docs/metrics.md#logloomjobsnearlimit
+          runbook_url: docs/guides/alerts.md#logloomjobsnearlimit
       - alert: LogloomJobsDenied
         expr: 'sum by (job) (increase(logloom_jobs_skipped_total{reason="denied"}[1h])) > 0'
         for: 0m
@@ -205,7 +205,7 @@ groups:
           severity: warning
         annotations:
           summary: 'a repeating job was skipped, because its owner may not write to the topic'
-          runbook_url: docs/metrics.md#logloomjobsdenied
+          runbook_url: docs/guides/alerts.md#logloomjobsdenied
       - alert: LogloomLagSecondsHigh
         expr: 'max by (job, group, topic) (logloom_consumer_group_lag_seconds) > 300'
         for: 5m
@@ -213,7 +213,7 @@ groups:
           severity: warning
         annotations:
           summary: 'group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}'
-          runbook_url: docs/metrics.md#logloomlagsecondshigh
+          runbook_url: docs/guides/alerts.md#logloomlagsecondshigh
       - alert: LogloomLagKeepsIncreasing
         expr: 'min by (job, group, topic) (min_over_time(deriv(logloom_consumer_group_lag_records[5m])[10m:15s])) > 0'
         for: 10m
@@ -221,7 +221,7 @@ groups:
           severity: warning
         annotations:
           summary: 'the lag of group {{ $labels.group }} on {{ $labels.topic }} is growing by {{ $value }} records per second'
-          runbook_url: docs/metrics.md#logloomlagkeepsincreasing
+          runbook_url: docs/guides/alerts.md#logloomlagkeepsincreasing
       - alert: LogloomStalledMember
         expr: 'logloom_consumer_group_stalled_members > 0'
         for: 5m
@@ -229,7 +229,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} members of group {{ $labels.group }} are stalled'
-          runbook_url: docs/metrics.md#logloomstalledmember
+          runbook_url: docs/guides/alerts.md#logloomstalledmember
       - alert: LogloomQueueGivesUp
         expr: 'sum by (job, group) ((logloom_share_group_archived_total unless logloom_share_group_archived_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_archived_total[10m])) > 0'
         for: 0m
@@ -237,7 +237,7 @@ groups:
           severity: warning
         annotations:
           summary: 'queue {{ $labels.group }} dropped {{ $value }} records without a dead letter'
-          runbook_url: docs/metrics.md#logloomqueuegivesup
+          runbook_url: docs/guides/alerts.md#logloomqueuegivesup
       - alert: LogloomQueueDeadLetters
         expr: 'sum by (job, group) ((logloom_share_group_dead_lettered_total unless logloom_share_group_dead_lettered_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_dead_lettered_total[10m])) > 0'
         for: 0m
@@ -245,7 +245,7 @@ groups:
           severity: warning
         annotations:
           summary: 'queue {{ $labels.group }} dead-lettered {{ $value }} records'
-          runbook_url: docs/metrics.md#logloomqueuedeadletters
+          runbook_url: docs/guides/alerts.md#logloomqueuedeadletters
       - alert: LogloomQueueRecordsExpired
         expr: 'sum by (job, group) ((logloom_share_group_expired_total unless logloom_share_group_expired_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_expired_total[10m])) > 0'
         for: 0m
@@ -253,4 +253,4 @@ groups:
           severity: warning
         annotations:
           summary: 'retention removed {{ $value }} unfinished records of queue {{ $labels.group }}'
-          runbook_url: docs/metrics.md#logloomqueuerecordsexpired
+          runbook_url: docs/guides/alerts.md#logloomqueuerecordsexpired

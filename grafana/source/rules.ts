@@ -204,7 +204,7 @@ export const alerts: readonly Alert[] = [
     condition: '> 0',
     for: '20m',
     severity: 'warning',
-    summary: 'the background job {{ $labels.name }} keeps failing on {{ $labels.instance }}',
+    summary: 'the maintenance task {{ $labels.name }} keeps failing on {{ $labels.instance }}',
   },
   {
     name: 'LogloomEngineSilent',
@@ -334,7 +334,7 @@ export const alerts: readonly Alert[] = [
 ]
 
 /** The runbook's path in the package and the repository. */
-const runbooks = 'docs/metrics.md'
+const runbooks = 'docs/guides/alerts.md'
 
 /** Renders the Prometheus rule file. */
 export function rulesYaml(): string {

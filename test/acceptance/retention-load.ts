@@ -2,7 +2,7 @@
 // Prints disk usage over time, write amplification, and the latency of small produce requests with and without
 // cleaning. For the latter, a second broker that never trims gets the same load in alternating phases.
 // Usage: node retention-load.js [--gb 20] [--bound-gb 2] [--mb-per-second 50] [--phase-seconds 10]
-//                               [--svg docs/retention-load.svg]
+//                               [--svg FILE]
 // Exits with 1 if disk usage exceeded the bound, or a record of the unlimited topic is unreadable.
 
 import { readFile, writeFile } from 'node:fs/promises'
@@ -255,8 +255,7 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
     phaseMs: option('phase-seconds', 10) * 1000,
   })
   const at = process.argv.indexOf('--svg')
-  const path = at < 0 ? 'docs/retention-load.svg' : (process.argv[at + 1] as string)
-  await writeFile(path, plot(report))
+  if (at >= 0) await writeFile(process.argv[at + 1] as string, plot(report))
   const { samples, ...rest } = report
   const shown = samples.filter((_, i) => i % Math.ceil(samples.length / 20) === 0)
   for (const { seconds, disk, live } of shown)

@@ -23,7 +23,7 @@ export class Tally {
 
 const unknownCodes = ['TIMEOUT', 'CONNECTION_CLOSED', 'OUTCOME_UNKNOWN', 'UNKNOWN_PRODUCER']
 
-/** What docs/errors.md promises about a failed write. @throws the error, if no fault explains it */
+/** What docs/reference/errors.md promises about a failed write. @throws the error, if no fault explains it */
 export function outcomeOf(error: unknown): 'conflict' | 'refused' | 'unknown' {
   if (!(error instanceof LogloomError)) throw error
   if (error.code === 'CONFLICT') return 'conflict'

@@ -35,7 +35,6 @@ const fixedParts: TestList = {
         consume/queue demo/demo help npm-scripts produce-consume
         produce/produce-input produce/text-files sql/files sql/sql start/dev start/hangup
         start/start start/start-help table/table job/job`,
-      docs: 'sessions',
       examples: 'kubernetes tables',
     }),
   },

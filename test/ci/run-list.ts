@@ -30,7 +30,7 @@ export const runList: TestList = {
       'broker/start': 'incomplete-store',
       browser: 'browser chat console',
       client: 'package producer/retries reader/as-of',
-      docs: 'samples',
+      docs: 'samples sessions',
       grafana: 'values',
       loglets: 'crash-points file/crash-points',
       reliability: 'supply-chain',

@@ -1,5 +1,5 @@
-// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/sdk.md and docs/react.md state
-// the sizes.
+// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/reference/sdk.md and
+// docs/reference/react.md state the sizes.
 
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'

@@ -1,5 +1,6 @@
-// An in-memory fake broker for SDK tests. It serves sections 1 to 6 of docs/protocol.md on a real socket, and injects
-// the fault that `plan` chooses for each request. Each batch of a `produceMany` is a `produce` with its own fault.
+// An in-memory fake broker for SDK tests. It serves sections 1 to 6 of docs/reference/protocol.md on a real socket, and
+// injects the fault that `plan` chooses for each request. Each batch of a `produceMany` is a `produce` with its own
+// fault.
 
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'

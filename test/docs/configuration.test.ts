@@ -1,4 +1,5 @@
-// Compares docs/configuration.md with the broker and topic settings in the code. UPDATE_DOCS=1 regenerates its lists.
+// Compares docs/reference/configuration.md with the broker and topic settings in the code. UPDATE_DOCS=1 regenerates
+// its lists.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,9 +10,9 @@ import { topicConfigKeys } from '../../broker/service/topic-config.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { withSettings } from './settings-lists.ts'
 
-const path = join(rootDirectory, 'docs/configuration.md')
+const path = join(rootDirectory, 'docs/reference/configuration.md')
 
-describe('docs/configuration.md', () => {
+describe('docs/reference/configuration.md', () => {
   it('matches the settings table', () => {
     const page = readFileSync(path, 'utf8')
     if (process.env['UPDATE_DOCS']) writeFileSync(path, withSettings(page))

@@ -1,12 +1,12 @@
-// The API table in docs/kafka.md matches the table from which the broker builds its ApiVersions response.
+// The API table in docs/reference/kafka.md matches the table from which the broker builds its ApiVersions response.
 
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { apis } from '../../broker/kafka/apis.ts'
 
-const page = readFileSync(new URL('../../docs/kafka.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/reference/kafka.md', import.meta.url), 'utf8')
 
-it('docs/kafka.md lists exactly the supported APIs and versions', () => {
+it('docs/reference/kafka.md lists exactly the supported APIs and versions', () => {
   const table = /^\| area \| APIs and versions \|\n.*\n((?:\|.*\n)+)/m.exec(page)?.[1] ?? ''
   const documented = [...table.matchAll(/ \| (.+) \|$/gm)].flatMap(([, cell = '']) =>
     cell.split(', '),

@@ -1,4 +1,4 @@
-// The values in docs/limits.md match the limits that the code exports.
+// The values in docs/reference/limits.md match the limits that the code exports.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +44,7 @@ import { streamLimits } from '../../wire/streams.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
-const page = readFileSync(join(rootDirectory, 'docs/limits.md'), 'utf8')
+const page = readFileSync(join(rootDirectory, 'docs/reference/limits.md'), 'utf8')
 const units: Readonly<Record<string, number>> = {
   '': 1,
   KiB: 2 ** 10,
@@ -64,7 +64,7 @@ const documented = Object.fromEntries(
   ),
 )
 
-it('docs/limits.md has the values that the broker enforces', () => {
+it('docs/reference/limits.md has the values that the broker enforces', () => {
   expect(documented).toMatchObject({
     'partitions across all topics': partitionsMax,
     'records plus headers per batch': wireLimits.batchElementsMax,
@@ -104,7 +104,7 @@ it('docs/limits.md has the values that the broker enforces', () => {
   })
 })
 
-it('docs/limits.md has each limit of the applications and of subjects, by its name', () => {
+it('docs/reference/limits.md has each limit of the applications and of subjects, by its name', () => {
   const named = Object.entries(documented).map(([label, value]) => [
     /\(`(\w+)`\)$/.exec(label)?.[1],
     value,
@@ -132,7 +132,7 @@ it('docs/limits.md has each limit of the applications and of subjects, by its na
   })
 })
 
-it('docs/limits.md has the limits of the ZooKeeper port', () => {
+it('docs/reference/limits.md has the limits of the ZooKeeper port', () => {
   const section = page.split('## ZooKeeper clients')[1]?.split('\n## ')[0] ?? ''
   const rows = [...section.matchAll(/^\| (.+\(`(\w+)`\)) \|/gm)]
   const values = rows.map(([, label = '', name]) => [name, documented[label]])

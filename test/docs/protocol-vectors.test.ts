@@ -1,4 +1,4 @@
-// The test vectors of docs/protocol.md match the code. Authors of other clients rely on them.
+// The test vectors of docs/reference/protocol.md match the code. Authors of other clients rely on them.
 //
 // In a hex block, two spaces start a comment. A JSON block has one record per line.
 
@@ -14,7 +14,10 @@ import {
 } from '../../wire/batches/batch.ts'
 import { murmur2, partitionForKey } from '../../wire/batches/partitioner.ts'
 
-const page = readFileSync(fileURLToPath(new URL('../../docs/protocol.md', import.meta.url)), 'utf8')
+const page = readFileSync(
+  fileURLToPath(new URL('../../docs/reference/protocol.md', import.meta.url)),
+  'utf8',
+)
 
 interface ShownRecord {
   readonly offsetDelta: number
@@ -55,7 +58,7 @@ async function recordsIn(batch: Uint8Array): Promise<readonly ShownRecord[]> {
   }))
 }
 
-describe('the batches in docs/protocol.md', () => {
+describe('the batches in docs/reference/protocol.md', () => {
   it('decode to the documented records', async () => {
     expect(plainRecords).toHaveLength(2)
     expect(compressedRecords).toHaveLength(2)
@@ -86,7 +89,7 @@ describe('the batches in docs/protocol.md', () => {
   })
 })
 
-describe('the keys in docs/protocol.md', () => {
+describe('the keys in docs/reference/protocol.md', () => {
   const rows = [...section('3.2 Partitioning by key').matchAll(/^\| (.+) \|$/gm)]
     .slice(2)
     .map(([, row = '']) => row.split('|').map(cell => cell.trim().replaceAll('`', '')))

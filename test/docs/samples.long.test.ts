@@ -5,18 +5,11 @@
 //   js, ts, tsx   must type-check
 //   tsx, html     must bundle for a browser
 //
-// A sample that imports neither logloom nor kafkajs continues the first sample of its page.
+// A sample that imports neither logloom nor kafkajs continues the first sample of its page. One with a file name is
+// only type-checked here: sessions.long.test.ts runs it with the page's commands.
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -24,6 +17,7 @@ import { promisify } from 'node:util'
 import { build, transform } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
+import { pages as allPages, type Page } from './pages.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const address = 'localhost:5640'
@@ -33,25 +27,26 @@ interface Sample {
   readonly name: string
   readonly language: string
   readonly text: string
+  readonly file: string | undefined
 }
 
-const docs = readdirSync(`${root}docs`).filter(name => name.endsWith('.md'))
-const pages = ['README.md', ...docs.map(name => `docs/${name}`)]
-  .map(page => ({ page, samples: samplesOf(page) }))
+const pages = allPages
+  .map(page => ({ page: page.name, samples: samplesOf(page) }))
   .filter(({ samples }) => samples.length > 0)
 
-function samplesOf(page: string): readonly Sample[] {
-  const text = readFileSync(root + page, 'utf8')
-  const blocks = [...text.matchAll(/^```(js|ts|jsx|tsx|html)\n([^]*?)^```$/gm)]
-  const first = blocks[0]?.[2] ?? ''
-  return blocks.map(({ 1: language = '', 2: sample = '', index }) => ({
-    name: `${page}:${text.slice(0, index).split('\n').length}`,
-    language,
-    text:
-      language === 'html' || /from '(logloom|kafkajs)/.test(sample)
-        ? sample
-        : `${first}\n${sample}`,
-  }))
+function samplesOf({ name, blocks }: Page): readonly Sample[] {
+  const samples = blocks.filter(({ language }) => /^(js|ts|jsx|tsx|html)$/.test(language))
+  const first = samples[0]?.text ?? ''
+  return samples.map(({ language, text, line, file }) => {
+    const isComplete =
+      language === 'html' || file !== undefined || /from '(logloom|kafkajs)/.test(text)
+    return {
+      name: `${name}:${line}`,
+      language,
+      file,
+      text: isComplete ? text : `${first}\n${text}`,
+    }
+  })
 }
 
 /** The expected output, from the comments after `console.log(…)`. */
@@ -105,53 +100,62 @@ async function run(file: string, text: string, printed: readonly RegExp[]): Prom
   return code === null || code === 0 ? output : `${output}\nexit code ${code}`
 }
 
-describe.each(pages)('$page', ({ samples }) => {
-  let broker: RunningBroker
+describe.each(pages.filter(({ samples }) => samples.some(({ file }) => file === undefined)))(
+  '$page',
+  ({ samples }) => {
+    let broker: RunningBroker
 
-  beforeAll(async () => {
-    broker = await startBroker({ loglet: 'memory', port: 0, sql: true })
-  })
-
-  afterAll(() => broker.close())
-
-  const programs = samples.filter(({ language }) => language === 'js' || language === 'ts')
-
-  it.each(programs)('$name runs', async ({ name, language, text }) => {
-    const source = text.replaceAll(address, new URL(broker.url).host)
-    const { code } =
-      language === 'ts' ? await transform(source, { loader: 'ts' }) : { code: source }
-    const printed = printedBy(text)
-    const output = await run(join(project, `${name.replaceAll(/\W/g, '-')}.mjs`), code, printed)
-    for (const line of printed) expect(output).toMatch(line)
-    expect(output).not.toMatch(/exit code|LOGLOOM_MISTAKE|Warning:/)
-  })
-
-  const scripts = samples.filter(({ language }) => /jsx|tsx|html/.test(language))
-
-  it.each(scripts)('$name bundles for a browser', async ({ language, text }) => {
-    const script = /<script type="module">\n([^]*?)<\/script>/.exec(text)?.[1] ?? text
-    const { outputFiles, warnings } = await build({
-      stdin: { contents: script, resolveDir: project, loader: language === 'html' ? 'js' : 'tsx' },
-      bundle: true,
-      format: 'esm',
-      jsx: 'automatic',
-      external: ['react', 'react/jsx-runtime'],
-      write: false,
-      logLevel: 'silent',
+    beforeAll(async () => {
+      broker = await startBroker({ loglet: 'memory', port: 0, sql: true })
     })
-    expect(warnings).toEqual([])
-    // The bundle contains the SDK, unless the sample uses the HTTP API.
-    const isBundled = (outputFiles[0]?.text.length ?? 0) > 10_000
-    expect(isBundled).toBe(/from 'logloom\/(client|react)'/.test(text))
-  })
-})
+
+    afterAll(() => broker.close())
+
+    const programs = samples.filter(
+      ({ language, file }) => /^[jt]s$/.test(language) && file === undefined,
+    )
+
+    it.each(programs)('$name runs', async ({ name, language, text }) => {
+      const source = text.replaceAll(address, new URL(broker.url).host)
+      const { code } =
+        language === 'ts' ? await transform(source, { loader: 'ts' }) : { code: source }
+      const printed = printedBy(text)
+      const output = await run(join(project, `${name.replaceAll(/\W/g, '-')}.mjs`), code, printed)
+      for (const line of printed) expect(output).toMatch(line)
+      expect(output).not.toMatch(/exit code|LOGLOOM_MISTAKE|Warning:/)
+    })
+
+    const scripts = samples.filter(({ language }) => /jsx|tsx|html/.test(language))
+
+    it.each(scripts)('$name bundles for a browser', async ({ language, text }) => {
+      const script = /<script type="module">\n([^]*?)<\/script>/.exec(text)?.[1] ?? text
+      const { outputFiles, warnings } = await build({
+        stdin: {
+          contents: script,
+          resolveDir: project,
+          loader: language === 'html' ? 'js' : 'tsx',
+        },
+        bundle: true,
+        format: 'esm',
+        jsx: 'automatic',
+        external: ['react', 'react/jsx-runtime'],
+        write: false,
+        logLevel: 'silent',
+      })
+      expect(warnings).toEqual([])
+      // The bundle contains the SDK, unless the sample uses the HTTP API.
+      const isBundled = (outputFiles[0]?.text.length ?? 0) > 10_000
+      expect(isBundled).toBe(/from 'logloom\/(client|react)'/.test(text))
+    })
+  },
+)
 
 it('all samples type-check', async () => {
   const typed = pages.flatMap(({ samples }) =>
     samples.filter(({ language }) => language !== 'html'),
   )
-  const files = typed.map(({ name, language, text }) => {
-    const file = `${name.replaceAll(/\W/g, '-')}.${language}`
+  const files = typed.map(({ name, language, text, file: named }) => {
+    const file = named ?? `${name.replaceAll(/\W/g, '-')}.${language}`
     writeFileSync(join(project, file), text)
     return file
   })

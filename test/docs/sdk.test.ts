@@ -1,4 +1,4 @@
-// The reference in docs/sdk.md matches the SDK: functions, class members, options and defaults.
+// The reference in docs/reference/sdk.md matches the SDK: functions, class members, options and defaults.
 
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -33,11 +33,11 @@ import { watchOptions } from '../../client/table/watch.ts'
 import { transactionOptions } from '../../client/transaction.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
-const page = readFileSync(`${root}docs/sdk.md`, 'utf8')
+const page = readFileSync(`${root}docs/reference/sdk.md`, 'utf8')
 
 /** The text below a heading of the reference, up to the next one. */
 function section(heading: string): string {
-  const reference = page.slice(page.indexOf('\n# Reference'))
+  const reference = page.slice(page.indexOf('\n# Options and methods'))
   const [, text] = reference.split(new RegExp(`^#+ ${heading.replace('.', '\\.')}$`, 'm'))
   return text?.split(/^#+ /m)[0] ?? ''
 }
@@ -51,7 +51,7 @@ const codeIn = (cell = ''): string[] =>
 
 const sorted = (names: Iterable<string>): string[] => [...new Set(names)].sort()
 
-describe('exports in docs/sdk.md', () => {
+describe('exports in docs/reference/sdk.md', () => {
   it('are the functions of the SDK', () => {
     const named = codeIn(rows('Functions').flat().join(' ')).map(
       code => /^\w+(?=\()/.exec(code)?.[0],
@@ -118,7 +118,7 @@ describe('exports in docs/sdk.md', () => {
   )
 })
 
-describe('options in docs/sdk.md', () => {
+describe('options in docs/reference/sdk.md', () => {
   const calls = [
     connectOptions,
     producerOptions,

@@ -1,51 +1,24 @@
 // Runs the ```console sessions of README.md and docs/. Each page gets its own folder, shell and broker, unless it
-// starts a broker itself.
+// starts a broker itself. The page's samples with a file name are saved there first.
 //
 // `$ ` starts a command, `\` continues it, and the following lines are its output. Values that vary between runs are
 // masked, and `…` matches anything. Background commands may print more than the page shows. ```sh blocks are for
 // commands that cannot run here (root, systemd, other machines); only their syntax is checked.
 
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, type TestContext, vi } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
 import { startBroker } from '../../broker/index.ts'
-import { cliPath, rootDirectory } from '../broker/cli/cli-process.ts'
-
-interface Block {
-  readonly language: string
-  readonly text: string
-  readonly line: number
-}
+import { hasChromium, openBrowser } from '../browser/chromium.ts'
+import { type Page, pages } from './pages.ts'
+import { Shell } from './shell.ts'
 
 interface Command {
   readonly text: string
   readonly output: readonly string[]
-}
-
-const pages = [
-  'README.md',
-  ...readdirSync(join(rootDirectory, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter(name => name.endsWith('.md'))
-    .map(name => `docs/${name}`),
-].map(name => ({ name, blocks: blocksOf(readFileSync(join(rootDirectory, name), 'utf8')) }))
-
-function blocksOf(page: string): readonly Block[] {
-  return [...page.matchAll(/^( *)```(\w*)\n([^]*?)^\1```$/gm)].map(match => ({
-    language: match[2] ?? '',
-    text: (match[3] ?? '').replaceAll(new RegExp(`^${match[1]}`, 'gm'), ''),
-    line: page.slice(0, match.index).split('\n').length,
-  }))
 }
 
 function commandsOf(session: string): readonly Command[] {
@@ -78,61 +51,6 @@ function linesOf(output: string): readonly string[] {
     .filter(line => line !== '')
 }
 
-/** One shell per page. Each command writes to its own file, which also captures background output. */
-class Shell {
-  readonly #bash: ChildProcess
-  readonly #folder: string
-  readonly #closed: Promise<unknown>
-  #typed = 0
-
-  constructor(folder: string, port: number) {
-    this.#folder = join(folder, '.output')
-    for (const name of ['.output', '.bin', 'work']) mkdirSync(join(folder, name))
-    const logloom = join(folder, '.bin', 'logloom')
-    writeFileSync(logloom, `#!/bin/sh\nexec '${process.execPath}' '${cliPath}' "$@"\n`)
-    chmodSync(logloom, 0o755)
-    // Suppress curl's progress meter, which it prints when its output is redirected.
-    writeFileSync(join(folder, '.curlrc'), 'silent\n')
-    this.#bash = spawn('bash', [], {
-      cwd: join(folder, 'work'),
-      detached: true, // its own process group, so that one signal stops everything
-      env: {
-        PATH: `${join(folder, '.bin')}:${process.env['PATH']}`,
-        HOME: folder,
-        TZ: 'UTC',
-        AWS_EC2_METADATA_DISABLED: 'true',
-        LOGLOOM_PORT: String(port),
-        LOGLOOM_DRAIN_MS: '500',
-        LOGLOOM_URL: `ws://127.0.0.1:${port}`,
-      },
-      stdio: ['pipe', 'pipe', 'ignore'],
-    })
-    this.#closed = new Promise(resolve => this.#bash.once('close', resolve))
-    // During cleanup, the shell may exit before its last line is written.
-    this.#bash.stdin?.on('error', () => {})
-    this.#bash.stdin?.write('trap : TERM\n')
-  }
-
-  /** Runs a command and resolves with a function that reads its output. */
-  async type(command: string): Promise<() => string> {
-    const file = join(this.#folder, String(this.#typed++))
-    const prompt = new Promise(resolve => this.#bash.stdout?.once('data', () => resolve(true)))
-    this.#bash.stdin?.write(`{ ${command}\n} >'${file}' 2>&1 </dev/null; (s=$?; echo; exit $s)\n`)
-    if ((await Promise.race([prompt, this.#closed])) !== true)
-      throw new Error(`the shell ended at: ${command}`)
-    return () => readFileSync(file, 'utf8')
-  }
-
-  /** Sends SIGTERM to the background commands, including the nodes of `logloom dev`, and waits for them. */
-  async end(): Promise<void> {
-    const { pid, stdin } = this.#bash
-    if (pid === undefined) return
-    process.kill(-pid, 'SIGTERM')
-    stdin?.end('until wait; do :; done\n')
-    await this.#closed
-  }
-}
-
 /** Returns `output` if `shown` matches it, and otherwise `shown`, so that a mismatch prints a diff. */
 function expected(shown: readonly string[], output: string): string {
   const text = shown.join('\n')
@@ -140,9 +58,11 @@ function expected(shown: readonly string[], output: string): string {
   return new RegExp(`^${pattern}$`).test(output) ? output : text
 }
 
-/** Maps the ports from 5640 and 5740 up, which `logloom dev` uses, to this test's ports. */
-const portsOf = (command: string, port: number): string =>
-  command.replaceAll(/\b5([67]4\d)\b/g, (_, n: string) => String(port + Number(n) - 640))
+/** Maps the ports from 5640 and 5740 up, which `logloom dev` uses, and a web server's 8000 to this test's ports. */
+const portsOf = (text: string, port: number): string =>
+  text
+    .replaceAll(/\b8000\b/g, '5646')
+    .replaceAll(/\b5([67]4\d)\b/g, (_, n: string) => String(port + Number(n) - 640))
 
 /** A broker, unless the page starts one, and a shell that ends with the test. */
 async function shellFor(
@@ -162,54 +82,88 @@ async function shellFor(
   return { shell, port }
 }
 
-const [readme, ...manual] = pages
-  .map(({ name, blocks }) => ({
-    name,
-    sessions: blocks.filter(({ language }) => language === 'console').map(({ text }) => text),
-  }))
-  .filter(({ sessions }) => sessions.length > 0)
+const browserGuide = 'docs/guides/browsers.md'
+const withSessions = pages.filter(({ blocks }) =>
+  blocks.some(({ language }) => language === 'console'),
+)
 
-async function typePage({ sessions }: { sessions: readonly string[] }, test: TestContext) {
-  const startsBroker = sessions.some(text => /^\$ logloom (start|dev)\b/m.test(text))
+async function typePage({ blocks }: Page, test: TestContext): Promise<{ port: number }> {
+  const sessions = blocks.filter(({ language }) => language === 'console').map(({ text }) => text)
+  const startsBroker = sessions.some(text => /^\$ (npx )?logloom (start|dev)\b/m.test(text))
   const { shell, port } = await shellFor(test, startsBroker)
-  for (const session of sessions) await check(session, shell, port)
+  for (const { file, text } of blocks) if (file !== undefined) shell.save(file, portsOf(text, port))
+  const background: TypedCommand[] = []
+  for (const session of sessions) await check(session, shell, port, background)
+  return { port }
 }
 
 /** Longer than `health --wait 30` and the wait for background output, so that their errors are reported. */
 const pageMs = 180_000
 
-// Pages run concurrently because they mostly wait. The README runs alone because it generates load.
-it.concurrent.for(manual)('the sessions of $name', { timeout: pageMs }, typePage)
-it.for([readme ?? { sessions: [] }])('the sessions of README.md', { timeout: pageMs }, typePage)
+// Pages run concurrently because they mostly wait.
+it.concurrent.for(withSessions.filter(({ name }) => name !== browserGuide))(
+  'the sessions of $name',
+  { timeout: pageMs },
+  async (page, test) => void (await typePage(page, test)),
+)
 
-async function check(session: string, shell: Shell, port: number): Promise<void> {
-  const typed: { text: string; shown: readonly string[]; output: () => string }[] = []
+it.skipIf(!hasChromium)(
+  `the sessions of ${browserGuide}, and its page for two users (needs Chromium)`,
+  { timeout: pageMs },
+  async test => {
+    const { port } = await typePage(pages.find(({ name }) => name === browserGuide) as Page, test)
+    const browser = await openBrowser()
+    test.onTestFinished(() => browser.close())
+    const { page } = browser
+    const items = (): Promise<readonly string[]> => page.locator('li').allInnerTexts()
+    const url = portsOf('http://127.0.0.1:8000/?user=', port)
+    await page.goto(`${url}ann`)
+    await expect.poll(items).toEqual(['For you: Your order has shipped'])
+    await page.getByRole('textbox').fill('<b>hello</b>')
+    await page.keyboard.press('Enter')
+    await expect.poll(items).toContain('ann: <b>hello</b>')
+    await page.goto(`${url}bob`)
+    await expect.poll(items).toEqual(['ann: <b>hello</b>'])
+    expect(browser.errors).toEqual([])
+  },
+)
+
+interface TypedCommand {
+  readonly text: string
+  readonly shown: readonly string[]
+  readonly output: () => string
+}
+
+/** `background` collects the page's background commands, whose output can appear in its later sessions too. */
+async function check(
+  session: string,
+  shell: Shell,
+  port: number,
+  background: TypedCommand[],
+): Promise<void> {
+  const typed: TypedCommand[] = []
   for (const { text, output: shown } of commandsOf(session))
     typed.push({ text, shown, output: await shell.type(portsOf(text, port)) })
   expect(typed, session).not.toEqual([])
 
-  const background = typed.filter(({ text }) => text.endsWith('&'))
+  background.push(...typed.filter(({ text }) => text.endsWith('&')))
   const compare = (): void => {
     const backgroundLines = new Set(background.flatMap(({ output }) => linesOf(output())))
     for (const { text, shown, output } of typed) {
-      const own = shown.filter(line => !backgroundLines.has(line))
-      const all = text.endsWith('&') ? '' : linesOf(output()).join('\n')
+      const printed = text.endsWith('&') ? [] : linesOf(output())
+      const own = shown.filter(line => printed.includes(line) || !backgroundLines.has(line))
+      const all = printed.join('\n')
       const message = `the background commands printed: ${[...backgroundLines].join('\n')}`
       expect(`$ ${text}\n${all}`, message).toBe(`$ ${text}\n${expected(own, all)}`)
     }
   }
   // Background output can arrive later.
-  if (background.length > 0) await vi.waitFor(compare, { timeout: 120_000, interval: 50 })
+  if (background.length > 0) await vi.waitFor(compare, { timeout: 60_000, interval: 50 })
   else compare()
 }
 
-it('the commands of the first screen of README.md work in their order', async test => {
-  const { shell } = await shellFor(test, false)
-  const [setUp, start] = pages.find(({ name }) => name === 'README.md')?.blocks ?? []
-  expect(setUp?.text).toMatch(/^npm ci && npm start .*\nnpm ci && npm test /)
-  const commands = /^npx logloom health[^]*/m.exec(start?.text ?? '')?.[0] ?? ''
-  const output = await shell.type(`set -e\n${commands.replaceAll('npx ', '')}`)
-  expect(output()).toMatch(/STATUS +ok[^]*produced 1 record\b[^]*^hello$/m)
+it('README.md starts with its two commands', () => {
+  expect(pages[0]?.blocks[0]?.text).toMatch(/^npm ci && npm start .*\nnpm ci && npm test /)
 })
 
 describe('blocks of code', () => {

@@ -1,4 +1,5 @@
-// Generates the setting lists in docs/configuration.md from the broker's settings table. The prose is handwritten.
+// Generates the setting lists in docs/reference/configuration.md from the broker's settings table. The prose is
+// handwritten.
 
 import { wrapLines } from '../../bench/report/wrap-lines.ts'
 import { type Setting, settingsByCategory } from '../../broker/config/settings-table.ts'

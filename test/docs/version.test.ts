@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { packageVersion } from '../../broker/host/package-version.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
-it.each(['README.md', 'docs/operations.md'])(
+it.each(['README.md', 'docs/reference/operations.md'])(
   '%s installs the file that `npm pack` writes',
   page => {
     const names = readFileSync(join(rootDirectory, page), 'utf8').match(/logloom-[\d.]+\.tgz/g)

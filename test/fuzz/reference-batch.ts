@@ -1,5 +1,5 @@
-// A minimal reference decoder for record batches, written from docs/protocol.md 4.1 alone. It parses bodies as generic
-// msgpack.
+// A minimal reference decoder for record batches, written from docs/reference/protocol.md 4.1 alone. It parses bodies
+// as generic msgpack.
 
 import { crc32 } from 'node:zlib'
 import { type Plain, referenceDecode } from './reference-msgpack.ts'

@@ -42,11 +42,13 @@ describe('the dashboards and rules', () => {
     }
   })
 
-  it('use every metric of docs/metrics.md, and no others', () => {
+  it('use every metric of docs/reference/metrics.md, and no others', () => {
     const asked = [...dashboardNames.flatMap(panelQueries), ...ruleQueries(), ...alertConditions]
     const used = new Set(asked.flatMap(({ expr }) => metricsIn(expr)))
     const documented = new Set(
-      [...read('docs/metrics.md').matchAll(/^\| `(logloom_[a-z0-9_]+)`/gm)].map(match => match[1]),
+      [...read('docs/reference/metrics.md').matchAll(/^- `(logloom_[a-z0-9_]+)`/gm)].map(
+        match => match[1],
+      ),
     )
     expect([...used].filter(name => !documented.has(name))).toEqual([])
     expect([...documented].filter(name => !used.has(name as string))).toEqual([])
@@ -248,7 +250,7 @@ describe.skipIf(!hasPrometheus)('the rules (needs promtool)', () => {
   })
 
   it('each have a runbook section', () => {
-    const page = read('docs/metrics.md')
+    const page = read('docs/guides/alerts.md')
     for (const { by } of alertConditions) expect(page).toContain(`\n### ${by}\n`)
   })
 })

@@ -1,5 +1,6 @@
 // Tests the package as users get it: packs it, installs it in an empty directory without install scripts, imports it,
-// starts its broker and uses its CLI. SQL is tried first without DuckDB, and then after the command that its error names.
+// starts its broker and uses its CLI. SQL is tried first without DuckDB, and then after the command that its error
+// names.
 
 import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -7,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { deadLinks } from '../repo/links.ts'
 
 const execute = promisify(execFile)
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
@@ -55,6 +57,10 @@ export async function packageRun(directory: string): Promise<PackageReport> {
   )
   const tarball = join(directory, packed.filename.replaceAll('/', '-').replace('@', ''))
   await npm(home, ['install', tarball])
+  const pages = paths.filter(path => path.endsWith('.md') && !path.startsWith('node_modules/'))
+  faults.push(
+    ...deadLinks(join(home, 'node_modules/logloom'), pages).map(link => `dead link in ${link}`),
+  )
   faults.push(...sbomFaults(home), ...(await importFaults(home)))
   const used = await useBroker(home)
   return {

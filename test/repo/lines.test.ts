@@ -28,7 +28,7 @@ function longLines(file: string): readonly string[] {
 }
 
 it.each([
-  ['docs', pages, 'docs/errors.md'],
+  ['docs', pages, 'docs/reference/errors.md'],
   ['source', ['wire', 'loglets', 'client', 'broker'].flatMap(sourceFiles), 'broker/broker.ts'],
 ])(`lines of the %s have at most ${lengthMax} characters`, (_, files, example) => {
   expect(files).toContain(example)

@@ -1,10 +1,13 @@
 // Relative links between pages resolve, and the index of docs/ is complete.
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../wire/errors.ts'
-import { rootDirectory } from './sources.ts'
+import { anchorOf, deadLinks, isAlive, linksOf } from './links.ts'
+import { rootDirectory, sourceFiles } from './sources.ts'
+
+const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
 
 const docs = readdirSync(join(rootDirectory, 'docs'), { recursive: true, encoding: 'utf8' })
 const pages = [
@@ -12,6 +15,7 @@ const pages = [
   'CONTRIBUTING.md',
   'CHANGELOG.md',
   'UPGRADING.md',
+  'grafana/README.md',
   'examples/chat/README.md',
   'examples/docker/README.md',
   'examples/inventory/README.md',
@@ -20,60 +24,49 @@ const pages = [
   ...docs.filter(name => name.endsWith('.md')).map(name => `docs/${name}`),
 ]
 
-/** Relative links of a page, without their fragments. */
-function linksOf(page: string): readonly string[] {
-  return targetsOf(page)
-    .filter(target => !target.startsWith('#'))
-    .map(target => target.split('#')[0] ?? '')
-}
-
-function targetsOf(page: string): readonly string[] {
-  const text = readFileSync(join(rootDirectory, page), 'utf8')
-  const targets = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map(match => match[1] ?? '')
-  return targets.filter(target => !/^https?:/.test(target))
-}
-
-/** The anchors that GitHub generates for a page's headings. */
-function anchorsOf(page: string): readonly string[] {
-  const text = readFileSync(join(rootDirectory, page), 'utf8').replace(/^ *```.*?^ *```/gms, '')
-  return [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-      .replaceAll(' ', '-'),
-  )
-}
-
 describe('pages', () => {
-  it('link only to files that exist', () => {
-    const dead = pages.flatMap(page => {
-      const targets = linksOf(page).map(target => resolve(rootDirectory, dirname(page), target))
-      return targets.filter(target => !existsSync(target)).map(target => `${page}: ${target}`)
-    })
-    expect(dead).toEqual([])
+  it('link only to files and headings that exist', () => {
+    expect(deadLinks(rootDirectory, pages)).toEqual([])
   })
 
-  it('link only to headings that exist', () => {
-    const dead = pages.flatMap(page =>
-      targetsOf(page).filter(target => {
-        const [path = '', anchor] = target.split('#')
-        if (anchor === undefined || !/(^|\.md)$/.test(path)) return false
-        return !anchorsOf(path === '' ? page : join(dirname(page), path)).includes(anchor)
-      }),
+  it('of docs/ are all in its index, except for the decision records', () => {
+    const indexed = linksOf(rootDirectory, 'docs/README.md')
+    const own = pages.filter(page => /^docs\/(?!adr\/|README)/.test(page))
+    expect(own.filter(page => !indexed.includes(page))).toEqual([])
+  })
+
+  it('of the guides and the reference leave earlier releases to UPGRADING.md', () => {
+    // Authors of clients need to know which brokers lack a field.
+    const manual = pages.filter(page => /^docs\/(guides|reference)\/(?!protocol)/.test(page))
+    const release = /(?<![\w.-]|Version )0\.\d+\.\d+\b(?!\.\d)/
+    const mentions = manual.flatMap(page =>
+      read(page)
+        .split('\n')
+        .filter(line => release.test(line.replaceAll(/kafka-go [\d.]+/g, ''))),
     )
-    expect(dead).toEqual([])
+    expect(mentions).toEqual([])
   })
+})
 
-  it('of docs/ are all in its index', () => {
-    const indexed = linksOf('docs/README.md')
-    const own = docs.filter(name => /^[^/]+\.md$/.test(name) && name !== 'README.md')
-    expect(own.filter(name => !indexed.includes(name))).toEqual([])
-  })
+it('messages, comments, alerts and dashboards name only pages and sections that exist', () => {
+  const files = [
+    ...['wire', 'loglets', 'client', 'broker', 'grafana/source'].flatMap(sourceFiles),
+    'grafana/prometheus/rules.yml',
+  ]
+  const links = files.flatMap(file =>
+    [...read(file).matchAll(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?(?:, "([^"\n]+)")?/g)].map(
+      ([link, section]) =>
+        section === undefined ? link : `${link.split(',')[0]}#${anchorOf(section)}`,
+    ),
+  )
+  expect(links).toContain('docs/guides/alerts.md#logloombrokerdown')
+  expect(links).toContain('docs/reference/operations.md#switching-the-log')
+  expect(links.filter(link => !isAlive(rootDirectory, link))).toEqual([])
 })
 
 /** Pages on which every UPPER_CASE word is an error code or a known environment variable. */
 const handbook = ['operations', 'cluster', 'security', 'cli', 'protocol'].map(
-  name => `docs/${name}.md`,
+  name => `docs/reference/${name}.md`,
 )
 
 describe('error codes', () => {

@@ -41,7 +41,7 @@ export const brokerErrors = {
 /** `isVolatile` is for loglets that may lose acked entries. */
 export function brokerLogLines(isVolatile: boolean): LogLines {
   return {
-    'a background job failed': background,
+    'a maintenance task failed': background,
     'the log is unavailable': ['LOG_UNAVAILABLE'],
     'writes are rejected': ['STORAGE_FULL'],
     'the clock is far ahead': [],

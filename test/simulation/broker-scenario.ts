@@ -155,7 +155,7 @@ export class BrokerRun {
 
   private get logLines(): LogLines {
     return {
-      'a background job failed': [...this.storageErrors, ...this.clientErrors],
+      'a maintenance task failed': [...this.storageErrors, ...this.clientErrors],
       'the log is unavailable': ['LOG_UNAVAILABLE'],
       ...(this.isVolatile && { 'part of the log cannot be read': ['LOG_LOST'] }),
       ...(this.fullDisk && {

@@ -108,7 +108,7 @@ export class RollingUpgrade {
       this.level = Math.min(baseLevel, this.level + 1 + rng.int(4))
       await this.append(session, sequence++, { type: 'stamp', level: this.level })
     }
-    // Otherwise it could be the job leader until its session times out.
+    // Otherwise it could be the maintenance leader until its session times out.
     await this.append(session, sequence, { type: 'expire', session, next: sequence })
     while (this.level < featureLevel) {
       await driver.latency(600)

@@ -1,5 +1,5 @@
-// Rolling upgrades from earlier releases, as in docs/cluster.md, with clients of both releases. No acked record is
-// lost, duplicated or reordered, and the brokers' states agree. test/broker/state tests the feature levels.
+// Rolling upgrades from earlier releases, as in docs/reference/cluster.md, with clients of both releases. No acked
+// record is lost, duplicated or reordered, and the brokers' states agree. test/broker/state tests the feature levels.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -9,10 +9,10 @@ import { codeOf, sourceFiles } from '../repo/sources.ts'
 const root = fileURLToPath(new URL('../../', import.meta.url))
 /** A table row: the code, an optional `(retriable)`, the detail fields, and the cause and remedy. */
 const entry = /^\| `([A-Z_]+)`(?: \((.*?)\))? \|[^|]*\| \S.* \|$/gm
-const page = readFileSync(join(root, 'docs/errors.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
 const entries = [...page.matchAll(entry)].map(([, code = '', mark]) => ({ code, mark }))
 
-describe('docs/errors.md', () => {
+describe('docs/reference/errors.md', () => {
   it('has every code once, and no other', () => {
     expect(entries.map(({ code }) => code).sort()).toEqual(Object.keys(errorTable).sort())
     // Catches malformed rows, which `entry` would skip.

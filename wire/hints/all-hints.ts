@@ -1,4 +1,5 @@
-// Every error code with its default hint (docs/errors.md). `#hints` in package.json selects this file outside browsers.
+// Every error code with its default hint (docs/reference/errors.md). `#hints` in package.json selects this file outside
+// browsers.
 
 import { hints as clientHints } from './client-hints.ts'
 
@@ -24,7 +25,8 @@ export const hints = {
   NOT_VERIFIABLE:
     'a topic cannot become verifiable: create one with `logloom topic create --verifiable`, and copy the records',
   UNKNOWN_TILE: 'fetch a checkpoint first, and request only the tiles of a tree of its size',
-  PROOF_INVALID: 'keep the files as evidence; see docs/verifiable.md, "When an audit fails"',
+  PROOF_INVALID:
+    'keep the files as evidence; see docs/reference/verifiable.md, "When an audit fails"',
   POLICY_VIOLATION:
     'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
   READ_ONLY: 'send writes to a broker that was started without --read-only',
@@ -50,7 +52,7 @@ export const hints = {
     'reduce usage, or raise the quota with `logloom quota set` or the default quota… settings',
   SHUTTING_DOWN: 'reconnect; the broker is shutting down',
   INVALID_SPEC:
-    'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/operations.md, "Switching the log"',
+    'use NAME[,key=value] or striped:N:SPEC with a listed NAME; see docs/reference/operations.md, "Switching the log"',
   RECONFIGURE_CONFLICT: 'a concurrent reconfiguration won; check describeLog before retrying',
   TRIM_BLOCKED: 'the range holds live records of the listed topics; pass force to drop them',
   STATE_DIVERGED:
@@ -58,7 +60,7 @@ export const hints = {
     'and restart it to rebuild its state from another broker and the log',
   STATE_BEHIND: 'restart the broker: it copies the state from a node that has a newer checkpoint',
   SNAPSHOT_EXPIRED:
-    'create the snapshot again; docs/operations.md, "Backup and restore", lists what can interrupt one',
+    'create the snapshot again; docs/reference/operations.md, "Backup and restore", lists what can interrupt one',
   SNAPSHOT_CORRUPT: 'use another copy of the file; nothing was written to the cluster',
   RESTORE_INCOMPLETE: 'run the same restore again: it resumes where it stopped',
   PORT_IN_USE: 'choose another --port, or stop the process that holds it',

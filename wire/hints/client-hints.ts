@@ -3,8 +3,9 @@
 
 /** What the user can do about an error, by its code. */
 export const hints = {
-  BAD_FRAME: 'send one msgpack map per binary message, within the limits of docs/protocol.md 1.1',
-  UNKNOWN_OP: 'see docs/protocol.md for the operations of this version',
+  BAD_FRAME:
+    'send one msgpack map per binary message, within the limits of docs/reference/protocol.md 1.1',
+  UNKNOWN_OP: 'see docs/reference/protocol.md for the operations of this version',
   UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   INVALID_REQUEST: 'correct the field named in the message',
   NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
@@ -19,7 +20,7 @@ export const hints = {
   STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
   UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',
   JOB_FAILED: 'see `state`; a failed job can be retried with jobs.retry({ id })',
-  SQL_ERROR: 'correct the statement; see docs/sql.md',
+  SQL_ERROR: 'correct the statement; see docs/reference/sql.md',
   SQL_UNAVAILABLE:
     'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
   INVALID_RECORD:

@@ -30,7 +30,7 @@ export interface BrokerDescription {
     /** Request latency by API. */
     readonly durations: Readonly<Record<'produce' | 'fetch' | 'group' | 'admin', BucketCounts>>
   }
-  /** Latency of each stage of a produce request (docs/metrics.md). */
+  /** Latency of each stage of a produce request (docs/reference/metrics.md). */
   readonly stages: Readonly<
     Record<'queue' | 'append' | 'replicate' | 'sync' | 'apply' | 'reply', BucketCounts>
   >

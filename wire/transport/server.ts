@@ -1,5 +1,5 @@
 // The broker's WebSocket server, built on ws (Node only). It verifies each upgrade request and sets safe socket limits
-// (docs/limits.md); by default ws allows 100 MiB per message and any number of fragments.
+// (docs/reference/limits.md); by default ws allows 100 MiB per message and any number of fragments.
 
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'

@@ -1,4 +1,5 @@
-// Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/jobs.md, protocol.md 17).
+// Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/reference/jobs.md,
+// protocol.md 17).
 
 import { jobsConfigKey, pausedConfigKey } from '../../../wire/jobs.ts'
 import type { Broker } from '../../broker.ts'

@@ -1,4 +1,5 @@
-// Job metrics (docs/metrics.md). All brokers have the same state, so only the job leader reports the counts.
+// Job metrics (docs/reference/metrics.md). All brokers have the same state, so only the maintenance leader reports the
+// counts.
 
 import { listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
@@ -15,24 +16,33 @@ export function jobMetrics(
 ): void {
   const { store } = broker.machineOf(jobState)
   const reportedTopics = () => (broker.isOldest ? [...jobTopics(broker)] : [])
-  registry.gauge('logloom_jobs', 'Jobs by state', ['topic', 'state'], function* () {
-    const queues = reportedTopics().map(topic => ({
-      name: topic.name,
-      ...describeQueue(broker, topic),
-    }))
-    for (const state of listedStates)
-      for (const [labels, count] of cappedSeries(
-        'topic',
-        queues,
-        settings.metricsTopicsMax,
-        queue => queue[state],
-      ))
-        yield [{ ...labels, state }, count]
-  })
-  registry.gauge('logloom_jobs_paused', '1 while a job queue is paused', ['topic'], () =>
-    cappedSeries('topic', reportedTopics(), settings.metricsTopicsMax, ({ config }) =>
-      Number(config[pausedConfigKey] === 'true'),
-    ),
+  registry.gauge(
+    'logloom_jobs',
+    'Jobs that are scheduled, waiting, running or failed',
+    ['topic', 'state'],
+    function* () {
+      const queues = reportedTopics().map(topic => ({
+        name: topic.name,
+        ...describeQueue(broker, topic),
+      }))
+      for (const state of listedStates)
+        for (const [labels, count] of cappedSeries(
+          'topic',
+          queues,
+          settings.metricsTopicsMax,
+          queue => queue[state],
+        ))
+          yield [{ ...labels, state }, count]
+    },
+  )
+  registry.gauge(
+    'logloom_jobs_paused',
+    '1 while a job queue is paused; for _other, the number of paused queues',
+    ['topic'],
+    () =>
+      cappedSeries('topic', reportedTopics(), settings.metricsTopicsMax, ({ config }) =>
+        Number(config[pausedConfigKey] === 'true'),
+      ),
   )
   registry.scalarGauge(
     'logloom_jobs_usage_ratio',

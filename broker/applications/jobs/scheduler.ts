@@ -1,4 +1,4 @@
-// Appends scheduled jobs to their topics when they are due, on the job leader.
+// Appends scheduled jobs to their topics when they are due, on the maintenance leader.
 //
 // One command appends the records and deletes their schedules, and apply rejects it if one of those is gone. Each job
 // therefore arrives once, even if two brokers think that they are the leader. An idle scheduler reads no rows.

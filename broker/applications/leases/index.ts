@@ -15,7 +15,7 @@ export const leases: Application = {
     operations: leaseOperations(broker),
     jobs: [leaseExpiryJob(broker)],
     metrics: registry =>
-      registry.scalarGauge('logloom_leases', 'Live leases', () =>
+      registry.scalarGauge('logloom_leases', 'Live leases, including ZooKeeper sessions', () =>
         broker.isOldest ? broker.machineOf(leaseState).size : undefined,
       ),
   }),

@@ -1,11 +1,11 @@
 // Ends the leases that have not been renewed for their TTL.
 //
 // Every broker times each lease on its monotonic clock, from when it applied the last renewal, which is after the
-// holder sent it. Only the job leader proposes the end, and apply ignores that if a renewal came first.
+// holder sent it. Only the maintenance leader proposes the end, and apply ignores that if a renewal came first.
 //
 // A holder cannot renew while the log or this broker is stalled, while the log rejects writes, or while it fails over
-// from a lost job leader. After such an interruption a lease gets a whole TTL again, but only once per renewal: a
-// broker that is always slow must still end leases.
+// from a lost maintenance leader. After such an interruption a lease gets a whole TTL again, but only once per renewal:
+// a broker that is always slow must still end leases.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import {
@@ -43,7 +43,7 @@ export class LeaseTimer {
   private isLoaded = false
   /** Whether the last proposal failed, as it does on a full disk. */
   private hasFailed = false
-  /** When this broker was last seen running as the job leader. */
+  /** When this broker was last seen running as the maintenance leader. */
   private activeAt = Number.NEGATIVE_INFINITY
   /** When the last interruption ended. */
   private resumedAt = Number.NEGATIVE_INFINITY

@@ -75,7 +75,7 @@ export class EnginePool {
   }
 
   metrics(registry: MetricRegistry): void {
-    registry.gauge('logloom_sql_engines', 'SQL engine processes, by state', ['state'], () =>
+    registry.gauge('logloom_sql_engines', 'SQL engine processes: busy or idle', ['state'], () =>
       (['busy', 'idle'] as const).map(state => [{ state }, this[state].size]),
     )
     registry.scalarGauge(
@@ -85,7 +85,7 @@ export class EnginePool {
     )
     registry.counterBy(
       'logloom_sql_executions_total',
-      'Executions of SQL statements, by result',
+      'Executions of SQL statements: ok, error, timeout, or rejected if no engine was free',
       'result',
       () => this.results,
     )

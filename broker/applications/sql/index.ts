@@ -1,4 +1,5 @@
-// SQL in the broker (docs/sql.md, protocol.md 15). It has no state: statements use the operations of topics and tables.
+// SQL in the broker (docs/reference/sql.md, protocol.md 15). It has no state: statements use the operations of topics
+// and tables.
 
 import type { Application } from '../../gateway/application.ts'
 import { sqlRoute, sqlSchemas } from './http.ts'

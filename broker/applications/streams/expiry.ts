@@ -1,5 +1,5 @@
-// Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the job leader
-// proposes the expiry.
+// Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the maintenance
+// leader proposes the expiry.
 
 import type { Broker } from '../../broker.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
@@ -13,7 +13,10 @@ import { streamState } from './state/stream-machine.ts'
 
 /** How often {@link StreamExpiry.run} must be called. */
 export const expiryCheckMs = 250
-/** A new job leader lets clients reconnect first, so that a restart does not delete the streams that they are using. */
+/**
+ * A new maintenance leader lets clients reconnect first, so that a restart does not delete the streams that they are
+ * using.
+ */
 const reconnectMs = 3000
 
 export class StreamExpiry {
@@ -25,7 +28,7 @@ export class StreamExpiry {
   private readonly reportsAfter = new WeakMap<TopicState, number>()
   private readonly unreported = new Set<number>()
   private reporting: Promise<void> | undefined
-  /** The monotonic time from which this broker expires streams; undefined while it is not the job leader. */
+  /** The monotonic time from which this broker expires streams; undefined while it is not the maintenance leader. */
   private startsAt: number | undefined
 
   constructor(broker: Broker, logger: BrokerLogger | undefined) {

@@ -1,4 +1,4 @@
-// Streams: topics with one partition that can be closed and expire (docs/streams.md, protocol.md 18).
+// Streams: topics with one partition that can be closed and expire (docs/reference/streams.md, protocol.md 18).
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { isStreamTopic } from '../../../wire/streams.ts'
@@ -38,7 +38,7 @@ export const streams: Application = {
         )
         registry.scalarCounter(
           'logloom_streams_expired_total',
-          'Streams that this broker has expired as the job leader',
+          'Streams that this broker has expired as the maintenance leader',
           () => expiry.expired,
         )
       },

@@ -1,5 +1,6 @@
 // Deletes overdue rows. Apply cannot write records, so brokers propose the tombstones, each with a check of its row's
-// revision: the job leader in the background, and any broker for the rows that a request meets (unexpired-rows.ts).
+// revision: the maintenance leader in the background, and any broker for the rows that a request meets
+// (unexpired-rows.ts).
 
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'

@@ -1,4 +1,5 @@
-// Table metrics (docs/metrics.md). All brokers have the same rows, so only the job leader reports their size.
+// Table metrics (docs/reference/metrics.md). All brokers have the same rows, so only the maintenance leader reports
+// their size.
 
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
 import type { GatewayContext } from '../../service/context.ts'

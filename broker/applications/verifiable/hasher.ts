@@ -1,5 +1,5 @@
-// The job that extends the trees, on the job leader. It follows each partition up to its last stable offset, like a
-// consumer, and appends the new entries and hashes in one atomic publish.
+// The job that extends the trees, on the maintenance leader. It follows each partition up to its last stable offset,
+// like a consumer, and appends the new entries and hashes in one atomic publish.
 //
 // Guarantees: the publish expects the tree's size, so two brokers that both act as leader cannot fork a tree. A
 // partition that cannot be hashed does not delay the others.

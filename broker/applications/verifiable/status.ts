@@ -1,4 +1,4 @@
-// The health findings and metrics of verifiable topics (docs/metrics.md).
+// The health findings and metrics of verifiable topics (docs/reference/metrics.md).
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Broker } from '../../broker.ts'
@@ -70,7 +70,7 @@ export function verifiableMetrics(
     )
   registry.gauge(
     'logloom_verifiable_lag_records',
-    'Records of a verifiable topic that no checkpoint covers yet',
+    'Records of a verifiable topic that no signed checkpoint covers yet',
     ['topic'],
     () => {
       const sources = broker.isOldest

@@ -41,7 +41,7 @@ function report(command: string, context: GatewayContext, stats: Stats): readonl
   const machine = broker.machineOf(zookeeperState)
   const { totals } = machine.nodes
   const version = `${protocolRelease}-logloom-${context.version}`
-  // All brokers accept writes. Monitoring tools expect one leader, so the job leader reports that role.
+  // All brokers accept writes. Monitoring tools expect one leader, so the maintenance leader reports that role.
   const mode =
     context.brokers().length === 0 ? 'standalone' : broker.isOldest ? 'leader' : 'follower'
   const averageMs = (stats.latencyMsTotal / Math.max(1, stats.responses)).toFixed(4)

@@ -1,5 +1,5 @@
-// ZooKeeper's client protocol on `zookeeperPort` (docs/zookeeper.md). All brokers keep the state; the server is loaded
-// with the first client.
+// ZooKeeper's client protocol on `zookeeperPort` (docs/reference/zookeeper.md). All brokers keep the state; the server
+// is loaded with the first client.
 
 import { backendOf } from '../../../loglets/durability.ts'
 import type { Broker } from '../../broker.ts'
@@ -67,7 +67,7 @@ export const zookeeper: Application = {
   },
 }
 
-/** Runs on each broker with the port, because the job leader may have none. */
+/** Runs on each broker with the port, because the maintenance leader may have none. */
 function containerJob(broker: Broker, intervalMs: number): Job {
   const machine = broker.machineOf(zookeeperState)
   return {

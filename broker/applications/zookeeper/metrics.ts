@@ -1,4 +1,4 @@
-// The counters of the ZooKeeper port, and its metrics (docs/metrics.md).
+// The counters of the ZooKeeper port, and its metrics (docs/reference/metrics.md).
 
 import { count } from '../../load/count.ts'
 import type { MetricRegistry } from '../../load/metric-registry.ts'
@@ -40,12 +40,12 @@ export function zookeeperMetrics(
   const { totals } = machine.nodes
   const gauge = (name: string, help: string, value: () => number): void =>
     registry.scalarGauge(`logloom_zookeeper_${name}`, help, value)
-  gauge('nodes', 'Nodes in the tree', () => totals.nodes)
-  gauge('ephemeral_nodes', 'Ephemeral nodes in the tree', () => totals.ephemerals)
+  gauge('nodes', 'Znodes in the tree', () => totals.nodes)
+  gauge('ephemeral_nodes', 'Ephemeral znodes in the tree', () => totals.ephemerals)
   gauge('sessions', 'Live sessions in the cluster', () => machine.sessionCount)
   gauge(
     'usage_ratio',
-    'Size of all nodes as a fraction of zookeeperBytesMax',
+    'Size of all znodes as a fraction of zookeeperBytesMax',
     () => totals.bytes / settings.zookeeperBytesMax,
   )
   gauge('connections', 'Open connections on the ZooKeeper port', () => stats.connections.size)

@@ -1,4 +1,4 @@
-// CLI exit codes. Scripts rely on them (docs/cli.md).
+// CLI exit codes. Scripts rely on them (docs/reference/cli.md).
 
 import { LogloomError } from '../../../wire/errors.ts'
 

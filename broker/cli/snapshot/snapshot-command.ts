@@ -1,4 +1,5 @@
-// `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/operations.md, "Backup and restore").
+// `logloom snapshot …`: creates, lists and restores backups of a cluster (docs/reference/operations.md, "Backup and
+// restore").
 
 import type { Command } from 'commander'
 import { pluralize } from '../../../wire/text/plural.ts'

@@ -34,7 +34,7 @@ export function addStartCommand(program: Command): void {
     .addHelpText(
       'after',
       () => `
-${isAllShown ? 'See docs/configuration.md for details.' : 'Run `logloom start --help-all` to list all settings.'}
+${isAllShown ? 'See docs/reference/configuration.md.' : 'Run `logloom start --help-all` to list all settings.'}
 Settings can also come from the environment (LOGLOOM_PORT, LOGLOOM_NUM_PARTITIONS, …) or from
 ./logloom.json ({ "port": 5640, "logRetentionMs": "7d" }). Flags override the environment, which
 overrides the file.

@@ -1,4 +1,4 @@
-// Limits of peer connections (protocol.md 9, docs/limits.md).
+// Limits of peer connections (protocol.md 9, docs/reference/limits.md).
 
 /** One frame, after authentication. */
 export const peerFrameBytesMax = 24 << 20

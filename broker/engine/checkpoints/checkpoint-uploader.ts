@@ -1,8 +1,8 @@
 // Keeps two checkpoints on the log's storage backend, so that the log outlives all data directories (architecture.md
 // 5.2). It decides where and when they are stored; loglets/virtual-log/checkpoint-store.ts does the storing.
 //
-// The job leader uploads as the log grows, and any broker does for a trim. The checkpoints follow the open segment. If
-// that has no backend for them, they are dropped once enough brokers have a later one.
+// The maintenance leader uploads as the log grows, and any broker does for a trim. The checkpoints follow the open
+// segment. If that has no backend for them, they are dropped once enough brokers have a later one.
 
 import { acceptedLossEndOf, lastSegment } from '../../../loglets/chain.ts'
 import { keptCheckpoints, trimLimitOf } from '../../../loglets/checkpoint-record.ts'
@@ -59,7 +59,7 @@ export class CheckpointUploader {
   /** The last upload failed. The job retries it, and reports the error. */
   private isRetrying = false
   private isTrimPointKnown = false
-  /** Uploads since the last collection. The job leader may not have heard that they replaced a checkpoint. */
+  /** Uploads since the last collection. The maintenance leader may not have heard that they replaced a checkpoint. */
   private uncollectedUploads = 0
   /** The sessions' term when the chain was last read for the reservations of failed brokers. */
   private collectedTerm = -1

@@ -23,7 +23,7 @@ export interface BucketSpaceOptions {
 
 const spareBytesMin = 1 << 20
 const probeBackoff = { baseMs: 1000, maxMs: 10_000 }
-/** The job leader looks for released ballast at most this often, and only after records were deleted. */
+/** The maintenance leader looks for released ballast at most this often, and only after records were deleted. */
 const listIntervalMs = 10_000
 
 export class BucketSpace {

@@ -69,7 +69,10 @@ export class SpaceMonitor {
     this.gate.invalidate()
   }
 
-  /** A trim needs a checkpoint. A job leader that has no space for one ends its session, so that another takes over. */
+  /**
+   * A trim needs a checkpoint. A maintenance leader that has no space for one ends its session, so that another takes
+   * over.
+   */
   onTrimFailed(error: unknown): void {
     const { clock, logger, machine, proposer } = this.options
     if (isStoreFull(error)) this.onRefused()
@@ -78,8 +81,15 @@ export class SpaceMonitor {
     if (!isDiskFull(error) || own === undefined || live.size === 1) return
     if (clock.now() - this.resignedAt < resignIntervalMs) return
     this.resignedAt = clock.now()
-    logger?.info({}, 'resigning as job leader: the data directory has no space for a checkpoint')
-    this.propose('resign as job leader', { type: 'expire', session: own.id, next: own.next })
+    logger?.info(
+      {},
+      'resigning as maintenance leader: the data directory has no space for a checkpoint',
+    )
+    this.propose('resign as maintenance leader', {
+      type: 'expire',
+      session: own.id,
+      next: own.next,
+    })
   }
 
   findings(): readonly Finding[] {

@@ -1,4 +1,5 @@
-// The HTTP API (docs/http.md): routes and authenticates a request, then calls the protocol-independent service.
+// The HTTP API (docs/reference/http.md): routes and authenticates a request, then calls the protocol-independent
+// service.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'

@@ -34,7 +34,7 @@ const opType = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 /** Error messages for the resource types that cannot be altered. */
 const readOnlyReasons: Readonly<Record<number, string>> = {
   [resourceTypes.broker]:
-    'broker settings can only be changed at startup: see docs/configuration.md',
+    'broker settings can only be changed at startup: see docs/reference/configuration.md',
   [resourceTypes.brokerLogger]: 'the log level can only be changed at startup, with --log-level',
   [resourceTypes.clientMetrics]: 'client metrics (KIP-714) are not supported',
 }

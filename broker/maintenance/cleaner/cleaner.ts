@@ -1,6 +1,6 @@
 // The log cleaner (architecture.md 5.2 "Cleaning"). It periodically trims the dead prefix of the log, relocates live
-// batches that block trimming, and compacts topics. It runs only on the job leader, the broker with the oldest session.
-// Two concurrent cleaners would still be safe, because apply validates each relocation.
+// batches that block trimming, and compacts topics. It runs only on the maintenance leader, the broker with the oldest
+// session. Two concurrent cleaners would still be safe, because apply validates each relocation.
 
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'

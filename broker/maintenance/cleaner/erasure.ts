@@ -1,7 +1,7 @@
 // Bounds the time that deleted records stay on storage (`logEraseIntervalMs`). The log is trimmed only from the front
 // and freed in whole files, so a segment that reaches this age is sealed, emptied by relocation and deleted.
 //
-// The age comes from the chain, so a new job leader continues where the previous one stopped.
+// The age comes from the chain, so a new maintenance leader continues where the previous one stopped.
 
 import type { Segment } from '../../../loglets/chain.ts'
 import type { MoverOptions } from './mover.ts'

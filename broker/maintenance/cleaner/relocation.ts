@@ -220,7 +220,7 @@ export class Relocation {
       locations.map(({ entry }) => entry),
       { willBeStored: true },
     )
-    // Another job leader may have relocated and trimmed them, while this broker lags.
+    // Another maintenance leader may have relocated and trimmed them, while this broker lags.
     if (batches.some(isMissing)) await this.options.sync()
     return locations.flatMap((location, i) => {
       const batch = batches[i] as (typeof batches)[number]

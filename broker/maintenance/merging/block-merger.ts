@@ -4,7 +4,8 @@
 //   |-----merged-----|b|b|b|b|b|b|b|b|b|b| open      positions do not change
 //
 // A merge is a `modify` to the same spec, so it is verified, survives a crash at any step, and loses cleanly against a
-// concurrent move, trim or merge. The chain marks the result, so no segment is merged twice. It runs on the job leader.
+// concurrent move, trim or merge. The chain marks the result, so no segment is merged twice. It runs on the maintenance
+// leader.
 
 import { lastSegment, type Segment, segmentByIndex } from '../../../loglets/chain.ts'
 import { backendOf } from '../../../loglets/durability.ts'

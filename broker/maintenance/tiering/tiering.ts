@@ -1,7 +1,7 @@
 // Moves sealed log segments to tiered storage (`tierTo`), oldest first and one at a time, and seals the open segment
 // when it is due. Offsets and positions do not change, and readers find each segment through the chain.
 //
-// It runs on the job leader, once that broker has held the role for a few checks. If two brokers moved the same
+// It runs on the maintenance leader, once that broker has held the role for a few checks. If two brokers moved the same
 // segment, the chain would accept one copy and the other would be deleted. A failing target is retried with backoff,
 // while the log keeps growing on primary storage.
 
@@ -80,7 +80,7 @@ const tieredLiveFraction = 1 / 4
 const primaryLiveFraction = 1 / 2
 /** Interval between samples of the backlog size. */
 const sampleIntervalMs = 3_600_000
-/** Consecutive checks for which this broker must have been the job leader. */
+/** Consecutive checks for which this broker must have been the maintenance leader. */
 const leaderChecksMin = 3
 const backoff = { baseMs: 10_000, maxMs: 3_600_000 }
 
@@ -179,7 +179,7 @@ export class Tiering {
     this.trouble = { ...this.trouble, retryAt }
   }
 
-  /** Clears the status while another broker is the job leader. */
+  /** Clears the status while another broker is the maintenance leader. */
   private reset(): void {
     this.due = []
     this.dueSince = new Map()

@@ -207,7 +207,7 @@ export const overview = baseDashboard(
         }),
       )
       .withPanel(
-        eventGraph('Request errors', 'By error code; see docs/errors.md.', 'reqps', {
+        eventGraph('Request errors', 'By error code; see docs/reference/errors.md.', 'reqps', {
           '{{code}}': rateFromZero(ofBrokers('logloom_requests_total', 'code!="ok"'), 'code'),
         }),
       )
@@ -226,7 +226,7 @@ export const overview = baseDashboard(
   .withRow(
     collapsedRow('Latency in detail')
       .withPanel(
-        graph('Produce stages p99', 'Latency of each stage; see docs/metrics.md.', 's', {
+        graph('Produce stages p99', 'Latency of each stage; see docs/reference/metrics.md.', 's', {
           '{{stage}}': quantile(0.99, 'logloom_request_stage_duration_seconds', 'stage'),
         }),
       )
@@ -270,9 +270,14 @@ export const overview = baseDashboard(
         ),
       )
       .withPanel(
-        stackedGraph('Client memory by use', 'For the kinds, see docs/metrics.md.', 'bytes', {
-          '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
-        }),
+        stackedGraph(
+          'Client memory by use',
+          'For the kinds, see docs/reference/metrics.md.',
+          'bytes',
+          {
+            '{{kind}}': `sum by (kind) (${ofBrokers('logloom_held_bytes')})`,
+          },
+        ),
       )
       .withPanel(
         usageGraph('Subscriptions', 'Open subscriptions, as a percentage of their limit.', 0.9, {
@@ -314,10 +319,15 @@ export const overview = baseDashboard(
         }),
       )
       .withPanel(
-        eventGraph('Connection churn', 'For close codes, see docs/protocol.md 1.2.', 'ops', {
-          opened: rate(ofBrokers('logloom_ws_opened_total')),
-          'closed {{code}}': rateFromZero(ofBrokers('logloom_ws_closed_total'), 'code'),
-        }),
+        eventGraph(
+          'Connection churn',
+          'For close codes, see docs/reference/protocol.md 1.2.',
+          'ops',
+          {
+            opened: rate(ofBrokers('logloom_ws_opened_total')),
+            'closed {{code}}': rateFromZero(ofBrokers('logloom_ws_closed_total'), 'code'),
+          },
+        ),
       )
       .withPanel(
         graph('Send buffer bytes', 'Grows when clients read too slowly.', 'bytes', {

@@ -47,7 +47,7 @@ export const process = baseDashboard(
   )
   .withPanel(
     eventGraph(
-      'Background job failures',
+      'Maintenance task failures',
       'They are retried; `logloom health` shows the cause.',
       'ops',
       {

@@ -1,4 +1,4 @@
-// The help screens of the built CLI. reference.test.ts compares their content with docs/cli.md.
+// The help screens of the built CLI. reference.test.ts compares their content with docs/reference/cli.md.
 
 import { describe, expect, it } from 'vitest'
 import { run } from './cli-process.ts'

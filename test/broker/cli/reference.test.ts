@@ -1,4 +1,4 @@
-// Compares the command listing in docs/cli.md with the program. UPDATE_DOCS=1 regenerates the listing.
+// Compares the command listing in docs/reference/cli.md with the program. UPDATE_DOCS=1 regenerates the listing.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { buildProgram } from '../../../broker/cli/program.ts'
 import { rootDirectory } from './cli-process.ts'
 
-const path = join(rootDirectory, 'docs/cli.md')
+const path = join(rootDirectory, 'docs/reference/cli.md')
 const listing = /^```text\n[\s\S]*?^```$/m
 const help = new Help()
 
@@ -16,7 +16,7 @@ function entry(term: string, description: string): string {
   return help.boxWrap(`${term}: ${description}`, 114).replaceAll('\n', '\n      ')
 }
 
-/** The arguments and options of a command. Those of `start` are in docs/configuration.md. */
+/** The arguments and options of a command. Those of `start` are in docs/reference/configuration.md. */
 function parametersOf(command: Command): readonly string[] {
   if (command.name() === 'start') return []
   const args = command.registeredArguments.filter(({ description }) => description !== '')
@@ -37,7 +37,7 @@ function linesOf(command: Command): readonly string[] {
   return [entry(usage, command.description()), ...parametersOf(command)]
 }
 
-describe('docs/cli.md', () => {
+describe('docs/reference/cli.md', () => {
   it('lists all commands with their arguments and options', () => {
     const program = buildProgram('0', 'table')
     const blocks = [['logloom', ...parametersOf(program)], ...program.commands.map(linesOf)]

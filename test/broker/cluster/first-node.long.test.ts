@@ -49,7 +49,7 @@ async function runStandalone<T>(
   }
 }
 
-/** Starts the importing node first, as docs/cluster.md says, so that the others do not create a new log. */
+/** Starts the importing node first, as docs/reference/cluster.md says, so that the others do not create a new log. */
 async function startCluster(): Promise<void> {
   const warn = vi.fn()
   const logger = { info: () => {}, error: () => {}, warn }
@@ -206,11 +206,11 @@ describe('a standalone broker that becomes a cluster node', () => {
     expect(await contentOf(nodes.data('n1'))).toEqual(before)
   })
 
-  it('serves its local segments to the other nodes, and remains the job leader', async () => {
+  it('serves its local segments to the other nodes, and remains the maintenance leader', async () => {
     await runStandalone(client => send(client, 'a'), { loglet: 'striped:2:file' })
     await startCluster()
     const { broker } = nodes.running.get('n1') as RunningBroker
-    // The standalone broker's session has ended, so it is no longer the job leader.
+    // The standalone broker's session has ended, so it is no longer the maintenance leader.
     expect(broker.isOldest).toBe(true)
     const client = await nodes.connect('n3')
     expect(await readAll(client)).toEqual(['a'])

@@ -1,4 +1,4 @@
-// Brokers that keep everything in a bucket (docs/storage.md).
+// Brokers that keep everything in a bucket (docs/reference/storage.md).
 
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'

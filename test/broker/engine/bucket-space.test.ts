@@ -52,7 +52,7 @@ function setUp() {
   return { log, sizes, free, leader, other, areFull, gate }
 }
 
-it('tells the job leader that another broker was refused, and recovers both after a trim', async () => {
+it('tells the maintenance leader that another broker was refused, and recovers both after a trim', async () => {
   const { log, sizes, free, other, areFull } = setUp()
   expect(await areFull()).toEqual([false, false])
   other.onRefused()

@@ -296,7 +296,7 @@ it('stores a checkpoint under a new id if another broker removes its reserved lo
     expect(ids).not.toContain(removed)
   }))
 
-it('deletes the checkpoints that it has replaced, although the job leader is not notified', () =>
+it('deletes the checkpoints that it has replaced, although the maintenance leader is not notified', () =>
   SimBucket.run(async bucket => {
     await bucket.start()
     const follower = await bucket.start({ nodeId: 'n2' })

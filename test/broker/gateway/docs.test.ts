@@ -1,33 +1,26 @@
-// docs/metrics.md lists exactly the metrics that the broker exports.
+// docs/reference/metrics.md lists exactly the metrics that the broker exports. To add one, put its name in a list
+// there: UPDATE_DOCS=1 fills in its type, labels and help text.
 
-import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { wrapLines } from '../../../bench/report/wrap-lines.ts'
 import { applications } from '../../../broker/applications/index.ts'
 import type { Application, ApplicationService } from '../../../broker/gateway/application.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
 import { CanaryStats } from '../../../broker/metrics/canary.ts'
 import { LogStats } from '../../../broker/metrics/log-stats.ts'
-import { createMetrics } from '../../../broker/metrics/metrics.ts'
+import { createMetrics, type MetricDescription } from '../../../broker/metrics/metrics.ts'
 import { startBrokerWith } from '../../../broker/start/start-broker.ts'
 
-const root = new URL('../../../', import.meta.url)
-const read = (path: string): string => readFileSync(fileURLToPath(new URL(path, root)), 'utf8')
+const path = new URL('../../../docs/reference/metrics.md', import.meta.url)
+/** A list item with its continuation lines. */
+const item = /^- `(logloom_\w+)`(?: \(.*)?\n(?: {2}.*\n)*/gm
 
-/** `name type labels` for each Logloom metric on the page. A table without a labels column means no labels. */
-function metricsOn(page: string): readonly string[] {
-  const tables = page.matchAll(/^\| (.*) \|\n\|[-|]+\|\n((?:\|.*\n)+)/gm)
-  return [...tables].flatMap(([, head = '', body = '']) => {
-    const labelsAt = cellsOf(head).indexOf('labels')
-    return [...body.matchAll(/^\| (`logloom_.*) \|$/gm)].map(([, row = '']) => {
-      const cells = cellsOf(row)
-      expect(cells, row).toHaveLength(cellsOf(head).length)
-      return `${cells[0]} ${cells[1]} ${cells[labelsAt] ?? ''}`.replaceAll('`', '')
-    })
-  })
+function formatItem({ name, type, labels, help }: MetricDescription): string {
+  const kind =
+    labels.length === 0 ? type : `${type} by ${labels.map(each => `\`${each}\``).join(', ')}`
+  return `${wrapLines(`- \`${name}\` (${kind}): ${help}.`)}\n`
 }
-
-const cellsOf = (row: string): readonly string[] => row.split('|').map(cell => cell.trim())
 
 /** The applications declare their metrics only once a broker has started them. */
 async function startedServices(): Promise<readonly ApplicationService[]> {
@@ -47,8 +40,8 @@ async function startedServices(): Promise<readonly ApplicationService[]> {
   return services
 }
 
-describe('docs/metrics.md', () => {
-  it('lists every Logloom metric with its type and labels, and no others', async () => {
+describe('docs/reference/metrics.md', () => {
+  it('lists every Logloom metric with its type, labels and help text, and no others', async () => {
     const services = await startedServices()
     const metrics = createMetrics({
       applications: registry => services.forEach(service => service.metrics?.(registry)),
@@ -63,10 +56,14 @@ describe('docs/metrics.md', () => {
       log: new LogStats(),
       dataPath: '/',
     })
-    const exported = (await metrics.list())
-      .filter(({ name }) => name.startsWith('logloom_'))
-      .map(({ name, type, labels }) => `${name} ${type} ${labels.join(', ')}`)
-    const documented = [...metricsOn(read('docs/metrics.md'))]
-    expect(documented.sort()).toEqual(exported.sort())
+    const exported = (await metrics.list()).filter(({ name }) => name.startsWith('logloom_'))
+    const page = readFileSync(path, 'utf8')
+    const documented = [...page.matchAll(item)].map(([, name = '']) => name)
+    expect(documented.sort()).toEqual(exported.map(({ name }) => name).sort())
+    const generated = page.replaceAll(item, (_, name: string) =>
+      formatItem(exported.find(each => each.name === name) as MetricDescription),
+    )
+    if (process.env['UPDATE_DOCS']) writeFileSync(path, generated)
+    else expect(page).toBe(generated)
   })
 })

@@ -1,5 +1,5 @@
 // The HTTP API has the same records, permissions, limits and errors as the SDK. test/docs runs the samples of
-// docs/http.md.
+// docs/reference/http.md.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { streamRoutes } from '../../../broker/applications/streams/http/routes.ts'

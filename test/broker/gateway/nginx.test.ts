@@ -1,5 +1,5 @@
-// Runs the nginx configuration of docs/operations.md, with only ports and files changed, in front of a broker started
-// as documented.
+// Runs the nginx configuration of docs/reference/operations.md, with only ports and files changed, in front of a broker
+// started as documented.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import { TestCa } from '../security/certificates.ts'
 
-const page = readFileSync(new URL('../../../docs/operations.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/reference/operations.md', import.meta.url), 'utf8')
 const configuration = /```nginx\n([^]*?)```/.exec(page)?.[1] ?? ''
 const nginx = ['/usr/sbin/nginx', '/usr/bin/nginx', '/usr/local/bin/nginx'].find(existsSync)
 if (nginx === undefined && process.env['CI'] === 'true') throw new Error('nginx is missing')

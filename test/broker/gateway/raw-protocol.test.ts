@@ -1,4 +1,4 @@
-// The protocol as docs/protocol.md describes it, tested with a raw client.
+// The protocol as docs/reference/protocol.md describes it, tested with a raw client.
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -9,7 +9,7 @@ import { untilMetric } from './scrape.ts'
 const outputBytesHigh = 64 * 1024
 const kib = 1024
 const mib = 1024 * kib
-/** One push (docs/limits.md). */
+/** One push (docs/reference/limits.md). */
 const pushBytesMax = mib
 const frameOverhead = 64 * kib
 

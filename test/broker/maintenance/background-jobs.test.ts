@@ -1,4 +1,4 @@
-// A background job that fails is logged, counted and shown in health until it works again.
+// A maintenance task that fails is logged, counted and shown in health until it works again.
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,5 @@
-// The JSON forms of Protobuf in docs/schemas.md, from `.proto` text. test/kafka/schemas.ts covers descriptors.
+// The JSON forms of Protobuf in docs/reference/schemas.md, from `.proto` text. test/kafka/schemas.ts covers
+// descriptors.
 
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { describe, expect, it } from 'vitest'

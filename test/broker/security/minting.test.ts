@@ -1,4 +1,4 @@
-// mintedTokenLifetimeMaxMs limits the lifetime of minted tokens, or disables them (docs/configuration.md).
+// mintedTokenLifetimeMaxMs limits the lifetime of minted tokens, or disables them (docs/reference/configuration.md).
 
 import { afterEach, expect, it } from 'vitest'
 import { RawClient } from '../gateway/raw-client.ts'

@@ -1,7 +1,7 @@
 // Sends mutated frames through the gateway to an in-memory broker, so that each operation parses them.
 //
 // Invariants: no internal failure (INTERNAL, an exception, an unhandled rejection); each request gets one reply, and
-// error codes are listed in docs/errors.md; an invalid frame closes only its own connection.
+// error codes are listed in docs/reference/errors.md; an invalid frame closes only its own connection.
 
 import { applications } from '../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../broker/config/settings.ts'

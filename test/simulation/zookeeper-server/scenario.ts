@@ -21,7 +21,7 @@ import { counterPath, SimSession } from './session.ts'
 import { socketPair } from './socket-pair.ts'
 
 const ephemeral = { mode: createModes.ephemeral }
-/** A session timeout, another after a change of the job leader, and the backoff of the jobs. */
+/** A session timeout, another after a change of the maintenance leader, and the backoff of the jobs. */
 const expiryMsMax = 10_000
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */

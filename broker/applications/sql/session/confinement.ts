@@ -1,5 +1,5 @@
-// What the operating system enforces for a confined engine (docs/sql.md). DuckDB's own settings deny files and
-// extensions, but its `memory_limit` does not cover all allocations: one long list can take gigabytes.
+// What the operating system enforces for a confined engine (docs/reference/sql.md). DuckDB's own settings deny files
+// and extensions, but its `memory_limit` does not cover all allocations: one long list can take gigabytes.
 
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process'
 import type { LogloomError } from '../../../../wire/errors.ts'

@@ -1,5 +1,5 @@
-// The routes of the Durable Streams protocol (docs/streams.md), without forks and subscriptions. Each path names a
-// stream, so no other topic can be reached.
+// The routes of the Durable Streams protocol (docs/reference/streams.md), without forks and subscriptions. Each path
+// names a stream, so no other topic can be reached.
 
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import type { Route } from '../../../gateway/http/routes.ts'

@@ -1,4 +1,4 @@
-// The limits of the ZooKeeper port (docs/zookeeper.md).
+// The limits of the ZooKeeper port (docs/reference/zookeeper.md).
 
 import type { Failure } from './protocol.ts'
 

@@ -1,4 +1,5 @@
-// An engine whose statements read the user's CSV and JSON files through normalized copies (docs/sql.md, "Files").
+// An engine whose statements read the user's CSV and JSON files through normalized copies (docs/reference/sql.md,
+// "Files").
 //
 // The copies are made here rather than in the engine process, which is killed without a chance to delete them.
 

@@ -99,7 +99,7 @@ it('after a restart, a renewed lease keeps its lock and an abandoned one ends', 
   })
 })
 
-it('after the loss of the job leader, a renewed lease keeps its lock and an abandoned one ends', async () => {
+it('after the loss of the maintenance leader, a renewed lease keeps its lock and an abandoned one ends', async () => {
   const nodes = await ThreeNodes.prepare()
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => ({ drainMs: 100 }))

@@ -62,7 +62,7 @@ describe('timing starts again', () => {
     expect(await world.endOf('a')).toBe(20_200)
   })
 
-  it('when another broker becomes the job leader', async () => {
+  it('when another broker becomes the maintenance leader', async () => {
     const world = await withLease()
     world.isJobLeader = false
     await world.runUntil(30_000)

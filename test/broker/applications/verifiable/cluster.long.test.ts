@@ -1,4 +1,5 @@
-// All checkpoints that three nodes sign agree, while the job leader is killed, the log is switched and retention runs.
+// All checkpoints that three nodes sign agree, while the maintenance leader is killed, the log is switched and
+// retention runs.
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -214,7 +214,7 @@ describe('a sealed segment of small blocks', () => {
   })
 
   it.each<[string, Partial<BlockMergerOptions>]>([
-    ['on a broker that is not the job leader', { isJobLeader: () => false }],
+    ['on a broker that is not the maintenance leader', { isJobLeader: () => false }],
     ['if its records are about to expire', { isRetained: async () => false }],
     ['if tiering has copied it', { isTiered: () => true }],
     ['if its entries are large', { bytesOf: () => entries * 1e6 }],

@@ -1,5 +1,5 @@
-// How SQL reaches the log: through the operations of docs/protocol.md, as the caller. Permissions and quotas therefore
-// apply as to any client, and the same code runs in the broker and in the command line.
+// How SQL reaches the log: through the operations of docs/reference/protocol.md, as the caller. Permissions and quotas
+// therefore apply as to any client, and the same code runs in the broker and in the command line.
 
 import type { Frame } from '../../../../../wire/frames/frame.ts'
 
