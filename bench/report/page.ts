@@ -96,21 +96,19 @@ function summaryOf(items: readonly string[]): string {
     '## Summary',
     `Ratios are Logloom's figure divided by the other broker's: throughput, unless noted. *Synced* means that both sync
     to disk before the ack, and *unsynced* that neither does. With *default* settings, only Logloom does.`,
-    items.join('\n'),
+    ...items,
   )
 }
 
-/** A link to the scenario's section, which has the method, and its headlines below that. */
+/** A link to the scenario's section, which has the method, and a list of its headlines. */
 function summaryItem({ name, title }: Scenario, headlines: readonly Headline[]): readonly string[] {
   if (headlines.length === 0) return []
   const anchor = `${title} ${name}`
     .toLowerCase()
     .replaceAll(/[^\w -]/g, '')
     .replaceAll(' ', '-')
-  return [
-    `- [${title}](#${anchor})`,
-    ...headlines.map(({ label, value }) => `  - ${label}: ${value}`),
-  ]
+  const list = headlines.map(({ label, value }) => `- ${label}: ${value}`).join('\n')
+  return [`**[${title}](#${anchor})**`, list]
 }
 
 function sectionOf(scenario: Scenario, stored: StoredResult | undefined): Section {

@@ -156,7 +156,7 @@ describe('the comparisons with other brokers', () => {
     )
     expect(markdown).toContain('| NATS JetStream | synced | `a=b` | 12,300 | 12,300 |')
     expect(markdown).toContain(
-      '  - Versus NATS JetStream, produce, synced: 123× (100 B), 123× (1 KiB), ',
+      '\n- Versus NATS JetStream, produce, synced: 123× (100 B), 123× (1 KiB), ',
     )
     expect(markdown).toContain('- NATS JetStream, unsynced: not run, no very')
     expect(markdown).not.toContain('- Kafka')

@@ -49,9 +49,7 @@ describe('the SDK section', () => {
   })
 
   it('shows the worst ratio with the best, except for a fixed rate', () => {
-    expect(page).toContain(
-      'on Kafka, default | worst 0.5× (`keyed:12`), best 7.00× (`callers:64`) |',
-    )
+    expect(page).toContain('on Kafka, default: worst 0.5× (`keyed:12`), best 7.00× (`callers:64`)')
     expect(page).not.toMatch(/goal|MISSED/)
   })
 

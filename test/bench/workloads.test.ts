@@ -94,7 +94,7 @@ describe('the section on producer settings', () => {
   const page = pageOf({ versions: '', rows: [row] }, producerSettings)
 
   it('compares each setting with the same one on Kafka, within the line limit', () => {
-    expect(page).toContain('`buffer.memory=268435456` | 0.8× (0.8–0.8) |')
+    expect(page).toContain('`buffer.memory=268435456`: 0.8× (0.8–0.8)')
     expect(page).toContain('| Logloom | 400,000 (400,000–400,000) | 16,000 | 58% | 12.3 |')
     expect(page.split('\n').filter(line => line.length > 120)).toEqual([])
   })
