@@ -134,7 +134,10 @@ describe.skipIf(!hasPrometheus)(
       const sinceMs = Date.now()
       await scrapedAfter(sinceMs)
       const producer = client.producer()
-      const records = Array(recordsPerBatch).fill({ topic: 'known', value: 'x'.repeat(200) })
+      const records = Array.from({ length: recordsPerBatch }, () => ({
+        topic: 'known',
+        value: 'x'.repeat(200),
+      }))
       let slowestMs = 0
       for (let n = 0; n < batches; n++) {
         const startMs = performance.now()

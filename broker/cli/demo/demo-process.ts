@@ -53,15 +53,13 @@ export class DemoProcess<Request extends object, Result> {
   }
 }
 
-/** The child's side of {@link DemoProcess}. */
-export function serveRequests<Request, Result>(
-  handle: (request: Request) => Promise<Result>,
-): void {
+/** The child's side of {@link DemoProcess}. `handle` declares the type of its requests. */
+export function serveRequests(handle: (request: never) => Promise<unknown>): void {
   // Exit hooks could block on the state store's native thread, and the data is deleted anyway.
   process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
-  const respond = (response: Response<Result>): void => void process.send?.(response)
-  process.on('message', (request: Request) => {
-    handle(request).then(
+  const respond = (response: Response<unknown>): void => void process.send?.(response)
+  process.on('message', request => {
+    handle(request as never).then(
       result => respond({ result }),
       (error: unknown) => respond({ failure: failureOf(error) }),
     )

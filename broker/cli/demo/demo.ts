@@ -70,9 +70,10 @@ export async function demo(options: DemoOptions, format: Format): Promise<void> 
   }
 }
 
-async function walkThrough(context: StepContext, { repeat, linger }: DemoOptions): Promise<void> {
+async function walkThrough(context: StepContext, options: DemoOptions): Promise<void> {
+  const { linger } = options
   await runSteps(context)
-  while (repeat) {
+  while (options.repeat) {
     await summarize(context)
     await switchBack(context)
     await runSteps(context)

@@ -204,7 +204,9 @@ it('two lost directories out of three refer the operator to the manual', () => {
   const { status, problems } = healthOf(view(all, { voters, segments }))
   expect(status).toBe('unavailable')
   expect(problems).toEqual([
-    expect.stringMatching(/docs\/cluster\.md, "Two of three .*: n2, n3 have new data directories/),
+    expect.stringMatching(
+      /docs\/reference\/cluster\.md, "Two of three .*: n2, n3 have new data directories/,
+    ),
   ])
   // The replicas are lost with the directories, even if the metastore has other members.
   const { problems: copies } = healthOf(view(all, { segments }))
@@ -216,7 +218,9 @@ it('two lost directories out of three refer the operator to the manual', () => {
 it('without a quorum, it does not advise removing a node or starting it with an empty directory', () => {
   const { problems } = healthOf(view(['n1']))
   expect(problems.join()).not.toContain('cluster remove')
-  expect(problems.join()).toMatch(/do not start them with empty ones, but see docs\/cluster\.md/)
+  expect(problems.join()).toMatch(
+    /do not start them with empty ones, but see docs\/reference\/cluster\.md/,
+  )
 })
 
 it('a running node that is rejected is not reported as down, whether it is a member or joining', () => {
