@@ -12,7 +12,7 @@ import { connect } from '../../../client/index.ts'
 import { formatDuration } from '../../../wire/text/units.ts'
 import { exitCodes } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { type Format, writeResult } from '../base/output.ts'
+import { type Format, writeResult, writeText } from '../base/output.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
 import { DemoCluster, initialSpec, type ListenerOptions } from './demo-cluster.ts'
 import { DemoProcess } from './demo-process.ts'
@@ -37,6 +37,7 @@ export async function demo(options: DemoOptions, format: Format): Promise<void> 
   const stop = new AbortController()
   onInterrupt(() => stop.abort())
   const data = temporaryDirectory(format)
+  if (format !== 'json') await writeText('Starting three nodes…\n\n')
   const cluster = new DemoCluster()
   const loadMain = new URL('./load-main.js', import.meta.url)
   const load = new DemoProcess<LoadRequest, LoadReport>('load process', loadMain)
