@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../client/index.ts'
 import { formatDuration } from '../../../wire/text/units.ts'
+import { resolveSettings } from '../../config/settings.ts'
 import { exitCodes } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import { type Format, writeResult, writeText } from '../base/output.ts'
@@ -29,6 +30,7 @@ export interface DemoOptions extends ListenerOptions {
   readonly repeat?: true
 }
 
+const defaultPort = resolveSettings().port
 /** The file system type of Linux's tmpfs, from statfs(2). */
 const tmpfsMagic = 0x01021994
 
@@ -47,6 +49,9 @@ export async function demo(options: DemoOptions, format: Format): Promise<void> 
     const urls = (await cluster.start(data, options)).map(url =>
       url.replace(/0\.0\.0\.0|\[::\]/, 'localhost'),
     )
+    const { port } = new URL(urls[0] ?? '')
+    if (options.port === undefined && Number(port) !== defaultPort)
+      warn(`port ${defaultPort} is in use; pass --url ${urls[0]} to reach the demo`, format)
     const client = await connect(urls.slice(0, 1), { clientId: 'demo' })
     cleanups.push(() => client.close())
     await load.call({ start: urls })

@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type Producer } from '../../../client/index.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { failureOf, formatFailureOf } from '../base/failure.ts'
 import { printStderr } from '../base/output.ts'
 import { readBack, type StoredOrder } from './read-back.ts'
@@ -16,7 +17,7 @@ export interface LoadReport {
   readonly lost: number
   readonly duplicated: number
   readonly reordered: number
-  /** Failed sends, and a failure of the consumer. */
+  /** Failed sends, stalled producers, and a failure of the consumer. */
   readonly errors: number
   /** The number of records that were read from the log again for this report. */
   readonly readBack: number
@@ -35,8 +36,8 @@ const address = '221B Baker Street, London NW1 6XE, United Kingdom'
 /** Several times the records in flight. Reading more would dominate the console's graph. */
 const recentAcksMax = 10_000
 const errorBackoffMs = 1000
-/** How long the consumer may take to catch up before its missing records count as lost. */
-const catchUpTimeoutMs = 10_000
+/** After this time, the records that the consumer lacks count as lost, and a producer without an ack as failed. */
+const progressTimeoutMs = 30_000
 
 export class OrderLoad {
   private readonly verifier = new Verifier()
@@ -47,6 +48,7 @@ export class OrderLoad {
   private remembered: readonly StoredOrder[] = []
   /** Ids that a consumer may have received, but that were missing when they were read again. */
   private readonly vanished = new Set<number>()
+  private readonly failedClients = new Set<string>()
   private auditClient: Client | undefined
   private ackGapMsMax = 0
   private errors = 0
@@ -71,31 +73,35 @@ export class OrderLoad {
     }
   }
 
-  /** Waits for the consumer to receive the records acked so far, and reports the totals since the start. */
+  /**
+   * Waits until the consumer has the records acked so far and each producer has had another ack. Then reports the
+   * totals since the start.
+   */
   async verify(extra?: ExtraCheck): Promise<LoadReport> {
     const { verifier } = this
     const { acked } = verifier
     if (extra === 'remember') this.remembered = [...this.recentAcks]
-    const recent = extra === 'readBack' ? this.remembered : []
     const expected = new Set(verifier.outstanding())
     const missing = (): readonly number[] => verifier.outstanding().filter(id => expected.has(id))
-    const deadline = performance.now() + catchUpTimeoutMs
-    while (missing().length > 0 && performance.now() < deadline) await sleep(50)
+    const startMs = performance.now()
+    const isStalled = (): boolean => Math.min(...this.lastAckMs) < startMs
+    while ((missing().length > 0 || isStalled()) && performance.now() < startMs + progressTimeoutMs)
+      await sleep(50)
+    if (isStalled())
+      this.onError('checkout', new LogloomError('TIMEOUT', `no ack for ${progressTimeoutMs} ms`))
     // Include a gap that has not ended yet.
     const gapMs = Math.max(this.ackGapMsMax, performance.now() - Math.min(...this.lastAckMs))
-    for (const id of await readBack(this.auditClient as Client, topic, recent))
-      this.vanished.add(id)
     this.ackGapMsMax = 0
-    const lost = new Set([...missing(), ...this.vanished]).size
-    const { duplicated, reordered } = verifier
-    const { errors } = this
+    const orders = extra === 'readBack' ? this.remembered : []
+    const stored = await readBack(this.auditClient as Client, topic, orders)
+    for (const id of stored.missing) this.vanished.add(id)
     return {
       acked,
-      lost,
-      duplicated,
-      reordered,
-      errors,
-      readBack: recent.length,
+      lost: new Set([...missing(), ...this.vanished]).size,
+      duplicated: verifier.duplicated,
+      reordered: verifier.reordered,
+      errors: this.errors,
+      readBack: stored.checked,
       ackGapMsMax: Math.round(gapMs),
     }
   }
@@ -127,8 +133,10 @@ export class OrderLoad {
     this.verifier.onAck(order.id)
   }
 
-  /** Prints only the first error, because thousands of sends fail together. */
+  /** Prints only the first error of each kind of client, because thousands of sends fail together. */
   private onError(client: string, error: unknown): void {
-    if (this.errors++ === 0) printStderr(formatFailureOf(failureOf(error), client))
+    this.errors++
+    if (!this.failedClients.has(client)) printStderr(formatFailureOf(failureOf(error), client))
+    this.failedClients.add(client)
   }
 }

@@ -9,15 +9,20 @@ export interface StoredOrder {
   readonly offset: number
 }
 
-/** @returns the ids of the orders that are not at their acked offsets */
+/** Skips the orders that retention has deleted. `missing` has the ids of those that are not at their acked offsets. */
 export async function readBack(
   client: Client,
   topic: string,
   orders: readonly StoredOrder[],
-): Promise<readonly number[]> {
+): Promise<{ readonly checked: number; readonly missing: readonly number[] }> {
+  const partitions =
+    orders.length === 0 ? [] : (await client.admin().describeTopic(topic)).partitions
+  const retained = orders.filter(
+    order => order.offset >= (partitions[order.partition]?.startOffset ?? 0),
+  )
   const missing: number[] = []
-  for (const partition of new Set(orders.map(order => order.partition))) {
-    const expected = orders
+  for (const partition of new Set(retained.map(order => order.partition))) {
+    const expected = retained
       .filter(order => order.partition === partition)
       .sort((a, b) => a.offset - b.offset)
     const range = { from: expected[0]?.offset ?? 0, until: (expected.at(-1)?.offset ?? 0) + 1 }
@@ -27,5 +32,5 @@ export async function readBack(
       stored.set(offset, value?.id)
     for (const { id, offset } of expected) if (stored.get(offset) !== id) missing.push(id)
   }
-  return missing
+  return { checked: retained.length, missing }
 }

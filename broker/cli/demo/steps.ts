@@ -31,6 +31,7 @@ const victim = 'n3'
 const warmUpMsMax = 3000
 /** The longer the node is down, the longer its repair takes on saturated disks. */
 const downtimeMsMax = 3000
+const healthPollMs = 500
 
 /** Measures the baseline, which must be on `initialSpec`, and runs all steps. */
 export async function runSteps(context: StepContext): Promise<void> {
@@ -43,8 +44,10 @@ export async function runSteps(context: StepContext): Promise<void> {
   await restartNode(context)
 }
 
-/** Prepares another round. */
-export async function switchBack({ admin, format }: StepContext): Promise<void> {
+/** Prepares another round. It waits for the repair, which would lower the baseline and so inflate the gain. */
+export async function switchBack({ admin, format, signal }: StepContext): Promise<void> {
+  while ((await admin.health({ signal })).status !== 'ok')
+    await sleep(healthPollMs, undefined, { signal })
   const tradeoff = 'Each node writes to one disk again, for the baseline of the next round.'
   await writeResult(
     format,
@@ -66,11 +69,12 @@ async function switchLog({ format, admin, phaseMs, findings, signal }: StepConte
   const { comparison, pauseMs, outcome, openSpec } = await trySpec(admin, stripedSpec, trial)
   signal.throwIfAborted()
   if (outcome === 'superseded' || comparison === undefined) {
+    delete findings.switched
     const text = `Another client switched the log to ${openSpec}. The demo continues there.\n`
     return writeResult(format, { event: 'superseded', spec: openSpec }, text)
   }
   const { from, to, before, after } = comparison
-  const verdict = verdictOf(before.recordsPerSecond, after.recordsPerSecond)
+  const verdict = verdictOf(from, before.recordsPerSecond, after.recordsPerSecond)
   findings.switched = { from, to, before, after }
   await writeResult(
     format,
@@ -81,10 +85,13 @@ async function switchLog({ format, admin, phaseMs, findings, signal }: StepConte
 
 async function killNode(context: StepContext): Promise<void> {
   const { format, cluster, phaseMs, verifyLoad, findings, signal } = context
+  // Clients do not return to it after their failover.
+  const clients =
+    findings.killed === undefined ? ' A producer and the consumer are connected to it.' : ''
   await writeResult(
     format,
     { event: 'killing', node: victim },
-    `\nStep 2 of 2: kill -9 ${victim}\nIt orders writes, stores replicas, and serves a producer and the consumer.\n\n`,
+    `\nStep 2 of 2: kill -9 ${victim}\nIt orders writes and stores replicas.${clients}\n\n`,
   )
   // This report ends the interval of the earlier gaps between acks.
   await verifyLoad()

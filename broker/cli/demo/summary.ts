@@ -1,7 +1,7 @@
 // The demo's verdicts and its summary. They state what was measured, whether or not it is the expected result.
 
 import type { SwitchComparison } from '../../../client/index.ts'
-import { diskMegabytesPerSecond, disksPerNode } from './demo-cluster.ts'
+import { diskMegabytesPerSecond, disksPerNode, initialSpec } from './demo-cluster.ts'
 import type { LoadReport } from './order-load.ts'
 
 /** The results of the steps that have finished. */
@@ -17,13 +17,14 @@ export const emulation =
 /** Smaller ratios are within the noise of a short measurement. */
 const significantRatio = 1.1
 
-/** Compares the records per second before and after the switch. */
-export function verdictOf(before: number, after: number): string {
+/** Compares the records per second before and after a switch from the spec `from`. */
+export function verdictOf(from: string, before: number, after: number): string {
   if (before === 0 || after === 0)
     return 'No result: no records were acked on one side of the switch.'
   const change = `${(after / before).toFixed(2)}× the throughput`
+  const durability = from === initialSpec ? ', with the same durability' : ''
   return after / before >= significantRatio
-    ? `Gain: ${change}, with the same durability.`
+    ? `Gain: ${change}${durability}.`
     : `No gain on this machine: ${change}. The CPU may be the bottleneck, or busy with other programs.`
 }
 
@@ -39,7 +40,7 @@ export function formatSummary({ switched, killed }: Findings, load: LoadReport):
     const rates = `from ${formatCount(before)} to ${formatCount(after)} records/s`
     lines.push(
       `Switch    ${switched.from} to ${switched.to}: ${rates}.`,
-      `          ${verdictOf(before, after)}`,
+      `          ${verdictOf(switched.from, before, after)}`,
     )
   }
   if (killed !== undefined)

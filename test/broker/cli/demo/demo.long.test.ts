@@ -1,6 +1,6 @@
 // `logloom demo` as a process. Speed is not asserted, because it depends on the machine.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { get } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { linesOf, rootDirectory, run, start, temporaryDirectory } from '../cli-p
 describe('logloom demo', () => {
   it('switches the log and kills a node without errors, and deletes its data', async () => {
     const { code, stdout } = await run(
-      ['demo', '--for', '1s', '--linger', '0', '--port', '0', '--format', 'json'],
+      ['demo', '--for', '1s', '--linger', '1s', '--port', '0', '--format', 'json'],
       // Settings that are meant for a real broker must not reach the demo's.
       { env: { LOGLOOM_LOGLET: 'nonsense', TMPDIR: temporaryDirectory() } },
     )
@@ -22,6 +22,8 @@ describe('logloom demo', () => {
       { event: 'killing', node: 'n3' },
       { event: 'killed', lost: 0, readBack: expect.toSatisfy((count: number) => count > 0) },
       { event: 'restarted', node: 'n3' },
+      { event: 'verified' },
+      { event: 'lingering' },
       { event: 'verified' },
     ])
     expect(events.at(-1)).toEqual({
@@ -66,7 +68,8 @@ describe('logloom demo', () => {
       env: { TMPDIR: temporaryDirectory() },
     })
     await demo.until(stdout => stdout.endsWith('\n'))
-    const { urls } = JSON.parse(demo.stdout()) as { urls: readonly string[] }
+    const { urls, data } = JSON.parse(demo.stdout()) as { urls: readonly string[]; data: string }
+    onTestFinished(() => rmSync(data, { recursive: true, force: true }))
     const statuses = async (): Promise<readonly string[]> => {
       const requests = urls.map(url => fetch(`${url.replace('ws', 'http')}/health`))
       return (await Promise.allSettled(requests)).map(({ status }) => status)

@@ -42,7 +42,12 @@ it.each([
   [1000, 500, 'No gain on this machine: 0.50×'],
   [0, 500, 'No result'],
 ])('a switch from %d to %d records/s is reported as "%s"', (from, to, verdict) => {
-  expect(verdictOf(from, to)).toContain(verdict)
+  expect(verdictOf('native', from, to)).toContain(verdict)
+})
+
+it('claims the same durability only for a switch from its own baseline', () => {
+  expect(verdictOf('native', 1, 2)).toContain('same durability')
+  expect(verdictOf('native,sync=1000ms', 1, 2)).not.toContain('durability')
 })
 
 it('the summary reports a loss, and omits the steps that did not run', () => {
@@ -60,11 +65,16 @@ it('the summary reports a loss, and omits the steps that did not run', () => {
   expect(summary).not.toMatch(/Switch|Failure/)
 })
 
-it('reading back finds an acked record that was replaced, and one beyond the end', async () => {
+it('reading back finds an acked record that was replaced, and one beyond the end, but skips deleted ones', async () => {
   const broker = await startBroker({ loglet: 'memory', port: 0 })
   const client = await connect(broker.url)
   onTestFinished(() => client.close().then(() => broker.close()))
   await client.producer().sendBatch([10, 99, 12].map(id => ({ topic: 'orders', value: { id } })))
   const acked = [10, 11, 12, 13].map((id, offset) => ({ id, partition: 0, offset }))
-  expect(await readBack(client, 'orders', acked.toReversed())).toEqual([11, 13])
+  expect(await readBack(client, 'orders', acked.toReversed())).toEqual({
+    checked: 4,
+    missing: [11, 13],
+  })
+  await client.admin().deleteRecords('orders', 0, 2)
+  expect(await readBack(client, 'orders', acked)).toEqual({ checked: 2, missing: [13] })
 })
