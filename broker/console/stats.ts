@@ -60,6 +60,10 @@ export class Stats {
   /** Call this when the connection is lost, because a poll fails only after its timeout. */
   onDisconnected(): void {
     this.isHealthCurrent = false
+    this.notify()
+  }
+
+  private notify(): void {
     for (const listener of this.listeners) listener()
   }
 
@@ -67,10 +71,13 @@ export class Stats {
     for (;;) {
       let hasResponded = false
       try {
+        const previous = this.isHealthCurrent ? this.health?.status : undefined
         this.health = await this.admin.health()
         hasResponded = true
         this.isHealthCurrent = true
         onChecked()
+        // The other requests respond late while the log is unavailable.
+        if (this.health.status !== previous) this.notify()
         if (this.may('describe')) await this.pollCluster()
         this.error = undefined
       } catch (error) {
@@ -78,7 +85,7 @@ export class Stats {
         this.isHealthCurrent &&= hasResponded
         onChecked()
       }
-      for (const listener of this.listeners) listener()
+      this.notify()
       await new Promise(resolve => setTimeout(resolve, pollIntervalMs))
     }
   }
