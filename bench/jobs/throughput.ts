@@ -144,7 +144,6 @@ async function measure(
 }
 
 function section({ versions, rows }: Result, p: Params): Section {
-  const own = rows.filter(({ side }) => side === 'logloom')
   return {
     body: blocks(
       `${versions}, with default options. Logloom syncs before it acknowledges; default Redis only takes periodic
@@ -163,15 +162,17 @@ function section({ versions, rows }: Result, p: Params): Section {
         ]),
       ),
     ),
-    headlines: phases.map(phase => ({
-      label: `Jobs versus BullMQ on default Redis: ${phase}, jobs/s`,
-      value: own
-        .filter(row => row.phase === phase)
-        .map(
-          ({ ratio, callers }) =>
-            `${number(ratio.median)}× (${callers === 1 ? '1 caller' : `${callers} callers`})`,
-        )
-        .join(', '),
-    })),
+    headlines: phases.flatMap(phase =>
+      (['logloom', 'ids'] as const).map(side => ({
+        label: `Jobs versus BullMQ on default Redis: ${phase}, ${side === 'ids' ? 'with' : 'without'} ids`,
+        value: rows
+          .filter(row => row.phase === phase && row.side === side)
+          .map(
+            ({ ratio, callers }) =>
+              `${number(ratio.median)}× (${callers === 1 ? '1 caller' : `${callers} callers`})`,
+          )
+          .join(', '),
+      })),
+    ),
   }
 }

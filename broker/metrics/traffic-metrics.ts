@@ -120,7 +120,7 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
   )
   families.scalarGauge(
     'logloom_unstored_row_bytes',
-    'Estimated memory of row changes that are not in the state store yet',
+    'Row changes that are not in the state store yet; writes are throttled from 64 MiB',
     () => broker()?.unstoredRowBytes,
   )
 }

@@ -89,6 +89,8 @@ const withSessions = pages.filter(({ blocks }) =>
 
 async function typePage({ blocks }: Page, test: TestContext): Promise<{ port: number }> {
   const sessions = blocks.filter(({ language }) => language === 'console').map(({ text }) => text)
+  const needsKcat = sessions.some(text => text.includes('kcat '))
+  test.skip(needsKcat && spawnSync('kcat', ['-V']).status !== 0, 'needs kcat')
   const startsBroker = sessions.some(text => /^\$ (npx )?logloom (start|dev)\b/m.test(text))
   const { shell, port } = await shellFor(test, startsBroker)
   for (const { file, text } of blocks) if (file !== undefined) shell.save(file, portsOf(text, port))

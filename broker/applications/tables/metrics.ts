@@ -34,8 +34,12 @@ export function tableMetrics(
   )
   registry.scalarCounter(
     'logloom_table_expired_rows_total',
-    'Rows deleted because their TTL or lease had ended',
+    'Rows that this broker has deleted because their TTL or lease had ended',
     () => expiredRows.get(broker) ?? 0,
   )
-  registry.scalarGauge('logloom_table_watchers', 'Open watches', () => watchers.count)
+  registry.scalarGauge(
+    'logloom_table_watchers',
+    'Open watches on this broker',
+    () => watchers.count,
+  )
 }

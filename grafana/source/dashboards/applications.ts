@@ -162,13 +162,13 @@ export const applications = baseDashboard(
         ),
       )
       .withPanel(
-        graph('ZooKeeper nodes', 'Each broker stores a copy.', 'short', {
+        graph('Znodes', 'Each broker stores a copy.', 'short', {
           all: `max(${ofBrokers('logloom_zookeeper_nodes')})`,
           ephemeral: `max(${ofBrokers('logloom_zookeeper_ephemeral_nodes')})`,
         }),
       )
       .withPanel(
-        usageGraph('ZooKeeper capacity', 'All nodes as a fraction of zookeeperBytesMax.', 0.9, {
+        usageGraph('ZooKeeper capacity', 'All znodes as a fraction of zookeeperBytesMax.', 0.9, {
           '{{instance}}': ofBrokers('logloom_zookeeper_usage_ratio'),
         }),
       ),
