@@ -7,7 +7,7 @@ import { alternate, type BenchContext } from '../context.ts'
 import { tailPartitions } from '../load/common-loads.ts'
 import { type LoadGenerator, startGenerator } from '../load/generator.ts'
 import { epochMs, type LoadResult } from '../load/load.ts'
-import { blocks, count, spread, table, timesSpread } from '../report/text.ts'
+import { blocks, count, number, spread, table, timesSpread } from '../report/text.ts'
 import { timelineSvg } from '../report/timeline.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { ratioOf, type Spread, spreadOf } from '../stats.ts'
@@ -204,7 +204,7 @@ function section({ rows, timeline }: Result, p: Params): Section {
         ['workload', 'MB/s before', 'MB/s after', 'gain', 'pause ms', 'failed records'],
         rows.map(row => [
           row.workload,
-          spread(row.before),
+          number(row.before.median),
           spread(row.after),
           timesSpread(row.gain),
           spread(row.pauseMs),
