@@ -208,7 +208,7 @@ function isClientBound(rounds: readonly Throughput[]): boolean {
   return client >= 0.5 && client > broker
 }
 
-/** Only for the stepped load, because the ratio of the unbounded one is not reproducible. */
+/** The unbounded load's ratio varies widely between rounds, so each headline has its range. */
 function syncedHeadlines({ name, rounds }: SyncedLoad): readonly Headline[] {
   const versus = (label: string, kafka: typeof rounds.flush): Headline => ({
     label: `Keyed records, ${name === 'stepped' ? 'waiting after each 100' : 'without waiting'}, ${label}`,
