@@ -9,10 +9,12 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { build } from 'esbuild'
 import { describe, expect, it, type TestContext, vi } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
 import { startBroker } from '../../broker/index.ts'
 import { hasChromium, openBrowser } from '../browser/chromium.ts'
+import { rootDirectory } from '../repo/sources.ts'
 import { type Page, pages } from './pages.ts'
 import { Shell } from './shell.ts'
 
@@ -110,10 +112,11 @@ it.concurrent.for(withSessions.filter(({ name }) => name !== browserGuide))(
 )
 
 it.skipIf(!hasChromium)(
-  `the sessions of ${browserGuide}, and its page for two users (needs Chromium)`,
+  `the sessions of ${browserGuide}, its page for two users, and its React sample (needs Chromium)`,
   { timeout: pageMs },
   async test => {
-    const { port } = await typePage(pages.find(({ name }) => name === browserGuide) as Page, test)
+    const guide = pages.find(({ name }) => name === browserGuide) as Page
+    const { port } = await typePage(guide, test)
     const browser = await openBrowser()
     test.onTestFinished(() => browser.close())
     const { page } = browser
@@ -126,9 +129,32 @@ it.skipIf(!hasChromium)(
     await expect.poll(items).toContain('ann: <b>hello</b>')
     await page.goto(`${url}bob`)
     await expect.poll(items).toEqual(['ann: <b>hello</b>'])
+    await page.addScriptTag({ type: 'module', content: await bundleReactSample(guide, port) })
+    const paragraphs = (): Promise<readonly string[]> => page.locator('p').allInnerTexts()
+    await expect.poll(paragraphs).toEqual(['ann: <b>hello</b>'])
+    await page.getByRole('textbox').fill('hi')
+    await page.keyboard.press('Enter')
+    await expect.poll(paragraphs).toEqual(['ann: <b>hello</b>', 'bob: hi'])
     expect(browser.errors).toEqual([])
   },
 )
+
+/** A script that renders the guide's `App` for Bob, with tokens from the guide's server. */
+async function bundleReactSample({ blocks }: Page, port: number): Promise<string> {
+  const sample = blocks.find(({ language }) => language === 'tsx')?.text ?? ''
+  const contents = `${portsOf(sample, port)}
+    import { createRoot } from 'react-dom/client'
+    const token = () => fetch('/token?user=bob', { method: 'POST' }).then(response => response.text())
+    createRoot(document.body.appendChild(document.createElement('div'))).render(<App user="bob" token={token} />)`
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: rootDirectory, loader: 'tsx' },
+    bundle: true,
+    format: 'esm',
+    jsx: 'automatic',
+    write: false,
+  })
+  return outputFiles[0]?.text ?? ''
+}
 
 interface TypedCommand {
   readonly text: string

@@ -37,6 +37,32 @@ describe('logloom demo', () => {
     expect([code, existsSync(events[0]?.data ?? '.')]).toEqual([0, false])
   })
 
+  it('switches back and kills the node again with --repeat', async () => {
+    const demo = start(['demo', '--for', '1s', '--repeat', '--port', '0', '--format', 'json'], {
+      env: { TMPDIR: temporaryDirectory() },
+    })
+    await demo.until(stdout => stdout.match(/"verified"/g)?.length === 2)
+    demo.child.kill('SIGINT')
+    const { code, stdout } = await demo.exited
+    const round = [
+      { event: 'switching', spec: 'striped:4:native' },
+      { event: 'measured', from: 'native', to: 'striped:4:native' },
+      { event: 'killing' },
+      { event: 'killed' },
+      { event: 'restarted' },
+      { event: 'verified', lost: 0, duplicated: 0, reordered: 0, errors: 0 },
+    ]
+    const expected = [
+      { event: 'ready' },
+      ...round,
+      { event: 'switching', spec: 'native' },
+      ...round,
+    ]
+    const events = linesOf(stdout).map(line => JSON.parse(line) as unknown)
+    expect(events.slice(0, expected.length)).toMatchObject(expected)
+    expect(code).toBe(0)
+  })
+
   it('serves Prometheus with the command of the Compose file, and cleans up after Ctrl-C', async () => {
     const read = (path: string): string =>
       readFileSync(join(rootDirectory, 'grafana', path), 'utf8')
