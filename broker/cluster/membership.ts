@@ -5,6 +5,7 @@
 
 import { majority } from '../../loglets/majority.ts'
 import { type ClusterMetaStore, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
+import { OutcomeUnknownError } from '../../loglets/metastore/paxos/paxos-metastore.ts'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -105,6 +106,8 @@ export async function reconcileMembers(
       if (!current.some(member => member.includes('@'))) continue
       logger.info({ members: changed }, 'the metastore members have changed')
     } catch (error) {
+      // The change raced with writes of the chain, as in a new cluster. The next check retries it if necessary.
+      if (error instanceof OutcomeUnknownError) continue
       if (!signal.aborted && !isStuck)
         logger.warn(
           { error: (error as Error).message },

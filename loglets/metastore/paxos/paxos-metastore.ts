@@ -44,7 +44,8 @@ export interface PaxosMetaStoreOptions {
   readonly notes?: NoteStore
 }
 
-class OutcomeUnknownError extends MetaStoreUnavailableError {}
+/** A quorum responded, but later changes hide whether this one was decided. */
+export class OutcomeUnknownError extends MetaStoreUnavailableError {}
 
 const callTimeoutMs = 1000
 const attemptsMax = 12
