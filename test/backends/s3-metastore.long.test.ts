@@ -47,7 +47,7 @@ describe.skipIf('skip' in minio)('the S3 metastore on MinIO', () => {
     const options = newPrefix()
     const [store, client] = [open(options), new S3Client(options)]
     onTestFinished(() => client.close())
-    expect(await probeConditionalWrites(client, nodeRandom)).toEqual({ checksAbsentKeys: false })
+    expect((await probeConditionalWrites(client, nodeRandom)).checksAbsentKeys).toBe(false)
     await store.write(text('one'), 0)
     await client.send({ method: 'DELETE', key: metaStoreKey, permission: 's3:DeleteObject' })
     expect(await store.write(text('two'), 1)).toMatchObject({ ok: false, version: 0 })
