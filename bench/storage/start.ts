@@ -1,6 +1,7 @@
 // Time to the first ack of a broker that has only the bucket, depending on the size of the log.
 
 import { connect } from '../../client/index.ts'
+import { pageBlocks } from '../../loglets/block/index-page.ts'
 import { startMinio } from '../backends/minio.ts'
 import type { Server } from '../brokers.ts'
 import { flushPageCache } from '../context.ts'
@@ -117,7 +118,9 @@ function section({ rows }: Result, p: Params): Section {
     body: blocks(
       `A broker with \`--storage\` writes batches of 64 KiB at full load and gets SIGKILL. Its replacement starts
       with an empty directory, and ${p.delayMs} ms is added to each request to MinIO. The time includes Node's own
-      startup. Each size is measured ${p.restarts} times, at least ${bytesText(p.stepBytes)} apart.`,
+      startup. Each size is measured ${p.restarts} times, at least ${bytesText(p.stepBytes)} apart. Most requests read
+      the headers of the up to ${pageBlocks} blocks that have no index page yet: once to check that the bucket is
+      complete, and once to open the log.`,
       table(
         ['log', 'seconds to first ack', 'requests', 'MB downloaded'],
         rows.map(({ length, starts }) => [
