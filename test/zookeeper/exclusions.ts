@@ -25,6 +25,9 @@ export const exclusions: Readonly<Record<string, readonly string[]>> = {
   'assumes which of two threads runs first, and hangs otherwise, on ZooKeeper too': [
     'test_lock.KazooLockTests#test_rw_lock',
   ],
+  'races with its own listener, which releases the test before it counts the election': [
+    'recipes.leader.TestLeaderLatch#testNoServerAtStart',
+  ],
   'is disabled by Curator': [
     'recipes.locks.TestInterProcessSemaphoreMutex#testReentrant',
     'recipes.locks.TestInterProcessSemaphoreMutex#testReentrant2Threads',
