@@ -28,6 +28,9 @@ export const exclusions: Readonly<Record<string, readonly string[]>> = {
   'races with its own listener, which releases the test before it counts the election': [
     'recipes.leader.TestLeaderLatch#testNoServerAtStart',
   ],
+  "counts change events after a reconnect, in a race with the event from Curator's own re-read": [
+    'recipes.shared.TestSharedCount#testDisconnectReconnectEventDoesNotFireValueWatcher',
+  ],
   'is disabled by Curator': [
     'recipes.locks.TestInterProcessSemaphoreMutex#testReentrant',
     'recipes.locks.TestInterProcessSemaphoreMutex#testReentrant2Threads',
