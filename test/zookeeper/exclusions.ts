@@ -25,7 +25,8 @@ export const exclusions: Readonly<Record<string, readonly string[]>> = {
   'assumes which of two threads runs first, and hangs otherwise, on ZooKeeper too': [
     'test_lock.KazooLockTests#test_rw_lock',
   ],
-  'races with its own listener, which releases the test before it counts the election': [
+  'races with its own listener, which releases the test before it has counted all callbacks': [
+    'recipes.leader.TestLeaderLatch#testCallbackNotifyLeader',
     'recipes.leader.TestLeaderLatch#testNoServerAtStart',
   ],
   "counts change events after a reconnect, in a race with the event from Curator's own re-read": [

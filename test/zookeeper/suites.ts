@@ -14,7 +14,7 @@ export interface Entry {
 
 export const suites: Readonly<Record<string, Entry>> = {
   kazoo: { suite: kazoo, tests: 227 },
-  curator: { suite: curatorRecipes, tests: 260 },
+  curator: { suite: curatorRecipes, tests: 259 },
   'curator-framework': { suite: curatorFramework, tests: 137 },
   zkcli: { suite: zkcli, tests: 2 },
   kafka: { suite: kafka, tests: 1 },
