@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { scenarios } from '../simulation/run.ts'
-import { clients, longFiles, type Program, type TestList } from './stage.ts'
+import { clients, longFiles, type Program, type Stage, type TestList } from './stage.ts'
 
 const freshSeeds = 2000
 
@@ -24,6 +24,11 @@ function seedFromCommit(): number {
     execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).slice(0, 7),
     16,
   )
+}
+
+/** A query takes about 80 ms of CPU time. */
+function sqlQueries(...seeds: readonly number[]): Stage {
+  return { programs: seeds.map(seed => ['sql/differential/run', '12500', String(seed)]) }
 }
 
 const fixedParts: TestList = {
@@ -58,12 +63,10 @@ const fixedParts: TestList = {
         postgres/queries pushdown read/consistency server tpch`,
     }),
   },
-  'sql-queries': {
-    programs: [
-      ['sql/differential/run', '50000', '1'],
-      ['sql/differential/run', '50000', '2'],
-    ],
-  },
+  'sql-queries-1': sqlQueries(1, 2),
+  'sql-queries-2': sqlQueries(3, 4),
+  'sql-queries-3': sqlQueries(5, 6),
+  'sql-queries-4': sqlQueries(7, 8),
   'sql-statements': {
     longer: {
       env: {

@@ -7,7 +7,10 @@ import { suites } from '../zookeeper/suites.ts'
 import { fullList } from './full-list.ts'
 import { runList } from './run-list.ts'
 
-const stages = [...Object.values(runList), ...Object.values(fullList(1))]
+// The later parts of a numbered series differ from the first only in their seeds.
+const stages = [...Object.entries(runList), ...Object.entries(fullList(1))].flatMap(
+  ([name, stage]) => (/-[2-9]$/.test(name) ? [] : [stage]),
+)
 const sources = sourceFiles('test')
 const tests = sources.filter(file => file.endsWith('.test.ts'))
 
