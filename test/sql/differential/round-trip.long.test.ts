@@ -45,6 +45,8 @@ const doubles = [
   '"-Infinity"',
 ]
 
+const jsonItems = [...texts, '{"a":[1,null]}', '1.10', '0.12345678901234567890', '[]']
+
 /** As SQL stores them. */
 const valuesByType: Record<string, string[]> = {
   text: texts,
@@ -70,6 +72,9 @@ const valuesByType: Record<string, string[]> = {
   'blob[]': listOf(['"AP8="']),
   'struct(s text, n bigint)': texts.map(text => `{"s":${text},"n":"9007199254740993"}`),
   'map(text, integer)': ['{}', ...texts.map(text => `{${text}:1}`)],
+  'json[]': listOf(jsonItems),
+  'json[][]': listOf(listOf(jsonItems)),
+  'struct(l json[])': listOf(jsonItems).map(list => `{"l":${list}}`),
 }
 
 const engine = new EngineProcess({ isConfined: false, threads: 1 })
@@ -131,6 +136,17 @@ it.each(seeds)('keeps the values of declared columns, with seed %d', async seed 
     await run(`create table ${copy} (${definition}); insert into ${copy} from '${path}'`)
     expect((await run(`from ${copy} order by id`)).rows, format).toEqual(rows)
   }
+})
+
+it('keeps the spelling of numbers in JSON columns', async () => {
+  const definition = 'id integer, j json, l json[]'
+  await run(`create table numbers (${definition}); create table numbers_copy (${definition});
+    insert into numbers values (1, '5', '[1.10, null]'), (2, '1.5', ['0.12345678901234567890'::json])`)
+  await run(`insert into numbers_copy from '${await exported('from numbers', 'csv')}'`)
+  expect((await run('from numbers_copy order by id')).rows).toEqual([
+    ['1', '5', '[1.10,null]'],
+    ['2', '1.5', '[0.12345678901234567890]'],
+  ])
 })
 
 it.each(seeds)('keeps the fields of events, with seed %d', async seed => {

@@ -41,6 +41,18 @@ const patterns: Partial<Record<DuckDBTypeId, string>> = {
   [DuckDBTypeId.BIT]: '[01]+',
 }
 
+/**
+ * The SQL that casts the text of a {@link Conversion}. DuckDB parses the text of a `JSON[]` as JSON, at any depth, and
+ * rewrites its numbers. A `VARCHAR[]` has the usual syntax, and its items keep their text.
+ */
+export function castText(sql: string, type: string): string {
+  const via = type.replace(
+    /("[^"]*"|'[^']*')|\bJSON\[\]/g,
+    (_, quoted?: string) => quoted ?? 'VARCHAR[]',
+  )
+  return via === type ? `${sql}::${type}` : `${sql}::${via}::${type}`
+}
+
 export function conversionTo(type: DuckDBType): Conversion {
   if (type.alias === 'JSON' || type.typeId === DuckDBTypeId.VARIANT) return json => json
   if (cellKindOf(typeName(type)) === 'integer') return integerConversion(type)

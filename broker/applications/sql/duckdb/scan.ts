@@ -6,6 +6,7 @@
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { quoteName } from '../session/lexer.ts'
 import type { JobResult, ScanFilter } from '../session/messages.ts'
+import { castText } from './conversions.ts'
 import { connection } from './duckdb.ts'
 import { DuckDBTableFunction, INTEGER } from './duckdb-api.ts'
 import type { Column, TypedRelation } from './relations.ts'
@@ -26,7 +27,7 @@ export function selectRecords(
 ): string {
   const list = columns.map(({ name, type }) => {
     const text = quoteName(name) + (type === 'VARIANT' ? '::JSON' : '')
-    return `${text}::${type} as ${quoteName(name)}`
+    return `${castText(text, type)} as ${quoteName(name)}`
   })
   return `select ${list.join()} from logloom_scan(${sources.push({ relation, filter, columns, chunks }) - 1})`
 }

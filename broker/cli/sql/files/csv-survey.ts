@@ -141,7 +141,9 @@ export function typedColumns(
         `line ${header.line} of ${path} has two columns named ${JSON.stringify(name)}`,
         headerHint,
       )
-    const isText = /^(VARCHAR|BLOB)$/.test(targetTypes(name, typed.length) ?? '')
+    const target = targetTypes(name, typed.length)
+    // An export has the text of each JSON value. A common type would turn 5 into 5.0.
+    const isText = target === 'VARCHAR' || target === 'BLOB' || (isExport && target === 'JSON')
     if (!isText && column.first !== undefined && column.hasShortYears)
       throw fileError(
         `${at(column.first)}, a date with a two-digit year`,

@@ -6,6 +6,7 @@
 import type { DuckDBType } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { quoteName } from '../../session/lexer.ts'
+import { castText } from '../conversions.ts'
 import { connection, sideConnection, withPrepared } from '../duckdb.ts'
 import {
   ANY,
@@ -143,8 +144,10 @@ export class Assignments {
       const text = converter.convert(literal.json, literal.type, target)
       // Only DuckDB can read its own syntax for nested values.
       if (text === null) return kindOf(target) !== 'json'
-      if (to === undefined) replace(node, () => constant(text))
-      return to === undefined
+      // The implicit cast of a constant is no `castText`.
+      if (to !== undefined || typeName(type).includes('JSON[]')) return false
+      replace(node, () => constant(text))
+      return true
     }
     const items = argumentsOf(node)
     if (node['function_name'] === 'list_value' && target.typeId === DuckDBTypeId.LIST)
@@ -191,7 +194,7 @@ export class Assignments {
     if (!this.converters.includes(converter)) this.converters.push(converter)
     const name = typeName(type)
     const converted = (source: string): string =>
-      `logloom_convert(${this.converters.indexOf(converter)}, ${source})::${name}`
+      castText(`logloom_convert(${this.converters.indexOf(converter)}, ${source})`, name)
     const cast = `${value}::${name}`
     const text = `${value}::varchar`
     const inDuckDbSyntax =
