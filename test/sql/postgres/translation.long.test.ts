@@ -98,6 +98,8 @@ it('gives a string the type of the other operand, also without a table', async (
   expect(await cells(text)).toEqual([hi, false, false])
   const withNull = String.raw`select (array['a'::bytea || null, '\x6869'])[2], array(select 1) || null`
   expect(await cells(withNull)).toEqual([hi, [1]])
+  expect(await cells("select (array['a'::bytea || null, 'hi'])[2], 'x'")).toEqual([hi, 'x'])
+  expect(await cells("select (array['a'::bytea || $1, 'hi'])[2]", [null])).toEqual([hi])
   expect(await cells("select case when false then 1.5 else '19.99' end")).toEqual(['19.99'])
 })
 

@@ -48,9 +48,15 @@ export async function translateStrings(
   const hasBytes =
     translation.columns.some(({ type }) => type.includes('BLOB')) ||
     nodes.some(node => bytesName.test(String(node['type_name'] ?? node['function_name'])))
-  const isAmbiguous = (text: string): boolean =>
-    isTypeDependent(text) || (hasBytes && byteaEscape.test(text))
   const isString = (node: Node): boolean => /^(CONSTANT|PARAMETER)$/.test(node.class ?? '')
+  // DuckDB makes `bytes || null` a null without a type, so a string beside it would stay text.
+  const mayLoseType = nodes.some(
+    node =>
+      functionNameOf(node) === '||' &&
+      argumentsOf(node).some(each => isString(each) && translation.textOf(each) === undefined),
+  )
+  const isAmbiguous = (text: string): boolean =>
+    isTypeDependent(text) || (hasBytes && (mayLoseType || byteaEscape.test(text)))
   // DuckDB finds no single operator for `time + '1 day'`, and makes text of bytes that are concatenated with a string.
   const operands = new Set(
     nodes.flatMap(node => {
