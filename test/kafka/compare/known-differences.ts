@@ -204,6 +204,15 @@ export const knownDifferences: readonly KnownDifference[] = [
       ['Fetch: a topic that is deleted', '*.errorCode', 0, any, sometimes],
     ],
   },
+  {
+    // Kafka's `Partition.readRecords` reads these offsets before the records, and does not block appends in between.
+    reason:
+      'The high watermark and last stable offset of a fetch cover its records. During a write, Kafka’s can be older.',
+    rows: [
+      ['Fetch: records that arrive during a long poll', '*.highWatermark', 0, 2, sometimes],
+      ['Fetch: records that arrive during a long poll', '*.lastStableOffset', 0, 2, sometimes],
+    ],
+  },
 
   // Share groups
   {
