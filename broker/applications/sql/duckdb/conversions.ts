@@ -6,7 +6,7 @@ import { cellKindOf } from '../../../../wire/sql.ts'
 import { elementsOf, entriesOf } from '../../../../wire/text/json-text.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 import { forms, skipDigits } from './json-fields.ts'
-import { floatText, typeName } from './results.ts'
+import { floatText, replaceInType, typeName } from './results.ts'
 
 /** From the source text of a JSON value other than null, to text that DuckDB casts exactly, or to undefined. */
 export type Conversion = (json: string) => string | undefined
@@ -42,14 +42,14 @@ const patterns: Partial<Record<DuckDBTypeId, string>> = {
 }
 
 /**
- * The SQL that casts the text of a {@link Conversion}. DuckDB parses the text of a `JSON[]` as JSON, at any depth, and
- * rewrites its numbers. A `VARCHAR[]` has the usual syntax, and its items keep their text.
+ * The type to which the text of a {@link Conversion} is cast first. DuckDB parses the text of a `JSON[]` as JSON, at
+ * any depth, and rewrites its numbers. A `VARCHAR[]` has the usual syntax, and its items keep their text.
  */
+export const parsedType = (type: string): string => replaceInType(type, /\bJSON\[\]/, 'VARCHAR[]')
+
+/** The SQL that casts the text of a {@link Conversion}. */
 export function castText(sql: string, type: string): string {
-  const via = type.replace(
-    /("[^"]*"|'[^']*')|\bJSON\[\]/g,
-    (_, quoted?: string) => quoted ?? 'VARCHAR[]',
-  )
+  const via = parsedType(type)
   return via === type ? `${sql}::${type}` : `${sql}::${via}::${type}`
 }
 

@@ -14,7 +14,7 @@ import { hasSentOutput } from './parent.ts'
 import { narrowCatalogJob } from './postgres/translate.ts'
 import { type Prepared, prepare } from './prepare.ts'
 import { readAll } from './read-all.ts'
-import { streamResult } from './results.ts'
+import { replaceInType, streamResult } from './results.ts'
 import { endScans, scanFailure, selectRecords } from './scan.ts'
 import { NewerSchemaError } from './schema-versions.ts'
 import { MisfitError, Widening } from './types/widening.ts'
@@ -170,10 +170,7 @@ async function exportResult({ text, values }: Job, path: string): Promise<Outcom
   // DuckDB would store a 128-bit integer, such as a sum, as a double.
   const widened = (await readAll(`from (${text}\n) limit 0`, values)).columns.flatMap(
     ({ name, type }) => {
-      const exact = type.replace(
-        /("[^"]*"|'[^']*')|\bU?HUGEINT(?=$|[,)[])/g,
-        (_, quoted?: string) => quoted ?? 'DECIMAL(38)',
-      )
+      const exact = replaceInType(type, /\bU?HUGEINT(?=$|[,)[])/, 'DECIMAL(38)')
       return exact === type ? [] : `${quoteName(name)}::${exact} as ${quoteName(name)}`
     },
   )

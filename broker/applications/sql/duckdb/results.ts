@@ -134,6 +134,14 @@ function timestampText(micros: number): string {
   return `${lastSecond.text}.${String(digits).slice(1)}`
 }
 
+/** Replaces the matches of `pattern` in a {@link typeName}, except in quoted field names and enum values. */
+export function replaceInType(type: string, pattern: RegExp, replacement: string): string {
+  return type.replace(
+    new RegExp(`("[^"]*"|'[^']*')|${pattern.source}`, 'g'),
+    (_, quoted?: string) => quoted ?? replacement,
+  )
+}
+
 /** As DuckDB writes it in SQL. */
 export function typeName(type: DuckDBType): string {
   if (type.alias !== undefined) return type.alias

@@ -6,7 +6,7 @@
 import type { DuckDBType } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { quoteName } from '../../session/lexer.ts'
-import { castText } from '../conversions.ts'
+import { castText, parsedType } from '../conversions.ts'
 import { connection, sideConnection, withPrepared } from '../duckdb.ts'
 import {
   ANY,
@@ -145,7 +145,8 @@ export class Assignments {
       // Only DuckDB can read its own syntax for nested values.
       if (text === null) return kindOf(target) !== 'json'
       // The implicit cast of a constant is no `castText`.
-      if (to !== undefined || typeName(type).includes('JSON[]')) return false
+      const name = typeName(type)
+      if (to !== undefined || parsedType(name) !== name) return false
       replace(node, () => constant(text))
       return true
     }
