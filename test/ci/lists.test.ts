@@ -7,10 +7,8 @@ import { suites } from '../zookeeper/suites.ts'
 import { fullList } from './full-list.ts'
 import { runList } from './run-list.ts'
 
-// The later parts of a numbered series differ from the first only in their seeds.
-const stages = [...Object.entries(runList), ...Object.entries(fullList(1))].flatMap(
-  ([name, stage]) => (/-[2-9]$/.test(name) ? [] : [stage]),
-)
+const namedStages = [...Object.entries(runList), ...Object.entries(fullList(1))]
+const stages = namedStages.map(([, stage]) => stage)
 const sources = sourceFiles('test')
 const tests = sources.filter(file => file.endsWith('.test.ts'))
 
@@ -54,9 +52,10 @@ it('lists each program in one stage, or calls it from a test file', () => {
       return module
     }),
   )
-  const listed = stages.flatMap(({ programs = [] }) => [
-    ...new Set(programs.map(([module]) => module)),
-  ])
+  // The later parts of a numbered series differ from the first only in their seeds.
+  const listed = namedStages
+    .filter(([name]) => !/-[2-9]$/.test(name))
+    .flatMap(([, { programs = [] }]) => [...new Set(programs.map(([module]) => module))])
   const found = sources
     .filter(
       file => !tests.includes(file) && /process\.argv|parseArgs\(|suiteMain\(/.test(codeOf(file)),
