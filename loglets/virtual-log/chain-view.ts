@@ -64,6 +64,9 @@ export class ChainView {
   private readonly listeners = new Set<(chain: Chain) => void>()
   private readonly adoption = new SerialQueue()
   private readonly openSealed = new SealedLogletCache()
+  /** Resolves once the writes of the chain so far have settled. */
+  private writesSettled = Promise.resolve()
+  private isWritable = true
 
   constructor(options: ChainViewOptions) {
     this.options = options
@@ -227,6 +230,12 @@ export class ChainView {
     await Promise.allSettled([...all, ...this.leaving.values()])
   }
 
+  /** Call it after `close`. Rejects later writes of the chain, and resolves once those in flight have settled. */
+  endWrites(): Promise<void> {
+    this.isWritable = false
+    return this.writesSettled
+  }
+
   private async adopted(chain: Chain): Promise<Chain> {
     await this.adopt(chain)
     return this.chain
@@ -235,8 +244,11 @@ export class ChainView {
   /** Returns the conflicting chain, or undefined if `next` was installed. */
   private async write(next: Chain): Promise<Chain | undefined> {
     const { metaStore, onEvent } = this.options
+    if (!this.isWritable) throw this.closing.signal.reason
     try {
-      const result = await metaStore.write(encodeChain(next), next.version - 1)
+      const writing = metaStore.write(encodeChain(next), next.version - 1)
+      this.writesSettled = Promise.allSettled([this.writesSettled, writing]).then(() => {})
+      const result = await writing
       onEvent({ type: 'cas', outcome: result.ok ? 'installed' : 'mismatch' })
       if (result.ok) return undefined
       if (result.value === undefined)

@@ -532,6 +532,10 @@ export class VirtualLog {
     await this.follower.idle()
     await this.view.close()
     await Promise.allSettled(this.tasks)
+    // A checkpoint's upload is not a task, because its backend may be unreachable. A shared MetaStore orders a late
+    // write against those of the next process. A local one relies on the directory's lock, which is released next.
+    const ended = this.view.endWrites()
+    if (this.isAlone) await ended
   }
 
   /** Registers a task that `close` waits for. */

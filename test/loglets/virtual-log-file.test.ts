@@ -255,3 +255,43 @@ describe('a VirtualLog on files', () => {
     expect(await readdir(join(dir, 'metastore/notes'))).toEqual([])
   })
 })
+
+// After the close, the broker releases the directory's lock, which is all that excludes another writer of the chain.
+describe('closing a standalone log', () => {
+  const checkpoint = {
+    applied: lsn(0),
+    logBytes: 0,
+    spec: 'file',
+    manifest: text('manifest'),
+    files: [],
+    readFile: async () => text(''),
+    isIncremental: false,
+  }
+
+  it('waits for the write of the chain that a checkpoint has begun', async () => {
+    const metaStore = new FileMetaStore({ disk: nodeDisk(dir), dir: 'metastore' })
+    const log = await start({ metaStore, isAlone: true, initialSpec: 'memory' })
+    const write = metaStore.write.bind(metaStore)
+    const events: string[] = []
+    const closed = new Promise<void>(resolve => {
+      metaStore.write = async (...args) => {
+        resolve(log.close().then(() => void events.push('closed')))
+        const result = await write(...args)
+        events.push('written')
+        return result
+      }
+    })
+    await expect(log.checkpoints.store(checkpoint)).rejects.toThrow('the log is closed')
+    await closed
+    expect(events).toEqual(['written', 'closed'])
+  })
+
+  it('rejects later writes of the chain', async () => {
+    const metaStore = new FileMetaStore({ disk: nodeDisk(dir), dir: 'metastore' })
+    const log = await start({ metaStore, isAlone: true })
+    await log.close()
+    const before = await metaStore.read()
+    await expect(log.checkpoints.store(checkpoint)).rejects.toThrow('the log is closed')
+    expect(await metaStore.read()).toEqual(before)
+  })
+})
