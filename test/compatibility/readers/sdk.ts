@@ -25,6 +25,9 @@ const withGaps = ({ seen }: Read): Pick<Options, 'onGap'> => ({ onGap: gap => se
 const member = ({ topic }: Read) =>
   ({ topics: topic, as: 'bytes', autoOffsetReset: 'earliest' }) as const
 
+/** Without `maxRecords`, a worker releases the records that wait behind a slow handler, which changes their order. */
+const worker = (read: Read) => ({ group: read.topic, ...member(read), maxRecords: 100 })
+
 async function runUntilStopped(
   read: Read,
   running: Promise<void>,
@@ -162,7 +165,7 @@ export const sdkReaders: readonly Reader[] = [
     reports: { lost: 'warning', trimmed: 'warning' },
     prepare: prepareQueue,
     read(read) {
-      const queue = read.broker.client.queue({ group: read.topic, ...member(read) })
+      const queue = read.broker.client.queue(worker(read))
       return runUntilStopped(
         read,
         queue.run(record => read.seen.records.push(record)),
@@ -191,13 +194,7 @@ export const sdkReaders: readonly Reader[] = [
       readDeadLetters(read, (deadLetter, fail) => {
         // Each record fails on purpose, which would be a warning.
         const onError = (): void => {}
-        const options = {
-          group: read.topic,
-          ...member(read),
-          deadLetter,
-          deliveryCountLimit: 1,
-          onError,
-        }
+        const options = { ...worker(read), deadLetter, deliveryCountLimit: 1, onError }
         const queue = read.broker.client.queue(options)
         return runUntilStopped(read, queue.run(fail), queue)
       }),
