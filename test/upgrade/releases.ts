@@ -18,18 +18,25 @@ const commits = {
   '0.8.1': '46418e04d06d3923adcdd6637b0378fdd3c1c175',
   '0.9.0': 'fc8862d792fd16bc1b0856821a90e3931724b2af',
   '0.9.1': '3a363f54b551efd5c4ce96c41b2f916fc52dd448',
-  // Not a numbered release, but users may run it, and it is the only one at this feature level.
+  // Releases without a version of their own: they print 0.9.1.
   'level 21': 'aed1e8aab80ff394d871ea0ae70ce1169b39ba36',
+  'level 23': '4771a2c0629221589155531f44356e01cce107d0',
 } as const
 
-export const lastRelease = '0.9.1'
+export type ReleaseName = keyof typeof commits
+
+export const lastRelease = 'level 23'
+
+export function releaseCommit(version: ReleaseName): string {
+  return commits[version]
+}
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
 
 /** Runs `work` with a release. The first call in a checkout builds it. */
 export async function withRelease<T>(
-  version: keyof typeof commits,
+  version: ReleaseName,
   work: (release: Release) => Promise<T>,
 ): Promise<T> {
   // Inside `node_modules`, the release finds its packages and vitest loads it without transforming it.

@@ -30,13 +30,13 @@ import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
 
 export async function checkRollingUpgrade(
-  version: '0.2.0' | '0.6.0' | '0.7.0' | '0.8.1' | 'level 21' | typeof lastRelease,
+  version: '0.2.0' | '0.6.0' | '0.7.0' | '0.8.1' | '0.9.1' | 'level 21' | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        zookeeper: version === lastRelease || version === 'level 21' ? true : 'upgraded',
+        zookeeper: ['0.9.1', 'level 21', lastRelease].includes(version) ? true : 'upgraded',
       })
       const client = await thisClient.connect(cluster.urls)
       const clients = new Clients(cluster.urls)
@@ -47,7 +47,7 @@ export async function checkRollingUpgrade(
           '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
           '0.7.0': [declaredColumns],
           '0.8.1': [verifiableTopics(directory), zookeeperSessions(cluster)],
-          [lastRelease]: [
+          '0.9.1': [
             streams,
             ungated(zookeeperSessions(cluster)),
             kafkaNodeIds(data),
@@ -55,6 +55,7 @@ export async function checkRollingUpgrade(
             jobs,
           ],
           'level 21': [jobs, streams],
+          [lastRelease]: [ungated(zookeeperSessions(cluster))],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -11,7 +11,7 @@ import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { cliPath } from '../broker/cli/cli-process.ts'
 import { chat, rejected } from '../broker/security/end-users.ts'
-import { lastRelease, withRelease } from './releases.ts'
+import { withRelease } from './releases.ts'
 
 const unsupported = { code: 'UNSUPPORTED_VERSION' }
 const plain = { grants: [chat()] }
@@ -30,7 +30,7 @@ const ping = (url: string, token: string): Promise<unknown> =>
   as(url, token, client => client.admin().ping())
 
 export function checkSubjectUpgrade(): Promise<void> {
-  return withRelease(lastRelease, before =>
+  return withRelease('0.9.1', before =>
     withDirectory(async directory => {
       const [file, root] = [
         join(directory, 'admin.token'),
@@ -90,7 +90,7 @@ async function expectOpen(
 
 /** An old broker can get such a token after a rollback from a snapshot, since it keeps its signing key. */
 export function checkOldBrokerRejectsTokens(): Promise<void> {
-  return withRelease(lastRelease, before =>
+  return withRelease('0.9.1', before =>
     withDirectory(async data => {
       const secret = randomBytes(32)
       await writeFile(join(data, 'token.key'), secret.toString('base64url'), { mode: 0o600 })
