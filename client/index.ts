@@ -105,6 +105,7 @@ export type { Ack, OutgoingRecord, SealMet, Ticket } from './base/records.ts'
 export type { OffsetSpec } from './base/start-position.ts'
 export {
   type PlainValue,
+  type SchemaOptions,
   type Topic,
   type TopicCodec,
   type TopicOrName,

@@ -6,6 +6,7 @@
 import { checkTopicName, LogloomError } from '../../wire/index.ts'
 import { applySchema, serializeWithSchema } from '../schema/schema-codec.ts'
 import type { StandardSchema } from '../schema/standard-schema.ts'
+import { checkOptions, type KnownOptions } from './check-options.ts'
 import { invalidRequest } from './failures.ts'
 import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
@@ -28,6 +29,23 @@ export interface Topic<T, Input = T>
   readonly name: string
 }
 
+/** The options of a topic with a schema whose output type is `T`. Its writers and readers need the same ones. */
+export interface SchemaOptions<T> {
+  /**
+   * What to store if the schema rejects or changes its own output, as one that hashes or converts a field does.
+   * - A schema for the output: the output is stored, and readers validate it with this schema.
+   * - `input`: the written value is stored, including what the schema hashes or removes, and readers transform it.
+   *
+   * Default: the output is stored, and a write fails if a second validation would reject or change it.
+   */
+  readonly store?: StandardSchema<T> | 'input'
+}
+
+const schemaOptions: KnownOptions<SchemaOptions<unknown>> = {
+  call: 'topic',
+  names: { store: true },
+}
+
 /** A topic name, or a typed topic of which only the name is used. */
 export type TopicOrName = string | Topic<unknown, never>
 
@@ -47,6 +65,7 @@ export type PlainValue = string | Uint8Array | object | number | boolean
 export function topic<T, Input>(
   name: string,
   schema: StandardSchema<T, Input>,
+  options?: SchemaOptions<NoInfer<T>>,
 ): Topic<T, T | (unknown extends Input ? never : Input)>
 /**
  * Defines a typed topic, which the SDK accepts in place of a name. It does not create the topic on the broker.
@@ -56,20 +75,47 @@ export function topic<T, Input>(
 export function topic<T = unknown>(
   name: string,
   codec?: TopicCodec<T> | StandardSchema<T>,
+  options?: SchemaOptions<NoInfer<T>>,
 ): Topic<T>
-export function topic<T>(name: string, codec?: TopicCodec<T> | StandardSchema<T>): Topic<T> {
+export function topic<T>(
+  name: string,
+  codec?: TopicCodec<T> | StandardSchema<T>,
+  options: SchemaOptions<T> = {},
+): Topic<T> {
   checkTopicName(topicName(name))
+  checkOptions(schemaOptions, options)
+  if (codec !== undefined && '~standard' in codec) return topicWithSchema(name, codec, options)
+  if (options.store !== undefined) {
+    throw invalidRequest(`the option store of ${name} needs a schema as the second argument`, {
+      field: 'store',
+    })
+  }
   if (codec === undefined)
     return { name, serialize: stringifyStrict, deserialize: bytes => parseJson(bytes) as T }
-  if ('~standard' in codec) {
-    const deserialize = (bytes: Uint8Array): T => applySchema(name, codec, parseJson(bytes))
-    schemaDeserializers.add(deserialize)
-    return { name, serialize: value => serializeWithSchema(name, codec, value), deserialize }
-  }
   const { serialize, deserialize } = codec
   if (typeof serialize !== 'function' || typeof deserialize !== 'function')
     throw invalidRequest(`the codec of ${name} needs two functions: serialize and deserialize`)
   return { name, serialize, deserialize }
+}
+
+function topicWithSchema<T>(
+  name: string,
+  writer: StandardSchema<T>,
+  { store }: SchemaOptions<T>,
+): Topic<T> {
+  const storesInput = store === 'input'
+  const reader = storesInput ? writer : (store ?? writer)
+  if (reader['~standard'] === undefined) {
+    const given = typeof store === 'string' ? JSON.stringify(store) : typeName(store)
+    throw invalidRequest(`topic: store must be a schema for the output or "input", not ${given}`, {
+      field: 'store',
+      hint: 'to store the output, pass a schema without the transforms: schema.extend({ password: z.string() })',
+    })
+  }
+  const schemas = { topic: name, writer, reader, storesInput }
+  const deserialize = (bytes: Uint8Array): T => applySchema(name, reader, parseJson(bytes))
+  schemaDeserializers.add(deserialize)
+  return { name, serialize: value => serializeWithSchema(schemas, value), deserialize }
 }
 
 /** The name of a topic given as a string or a typed topic. @throws INVALID_TOPIC_NAME if it is neither */

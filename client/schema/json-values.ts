@@ -1,7 +1,7 @@
 // Converts values to trees of JSON types, and those to text.
 
 import { classTag } from '../base/values.ts'
-import { childAt, type Fields, isPlainObject } from './paths.ts'
+import { type Fields, isPlainObject } from './paths.ts'
 
 /** Deeper values may have cycles, and are left to the slower code that detects those. */
 const copyDepthMax = 64
@@ -52,23 +52,21 @@ export function equalsExactJson(json: unknown, value: unknown): boolean {
 
 /**
  * Converts a value as `JSON.stringify` would, and a bigint to a string. A part that has no JSON form, such as NaN or a
- * Map, is taken from the same path in `fallback`, or else is undefined. A cyclic reference is omitted.
+ * Map, is undefined. So is a cyclic reference.
  */
-export function toJson(value: unknown, fallback?: unknown, ancestors: unknown[] = []): unknown {
+export function toJson(value: unknown, ancestors: unknown[] = []): unknown {
   const converted = hasToJson(value) ? value.toJSON('') : value
   if (typeof converted === 'bigint') return String(converted)
   if (typeof converted === 'string' || typeof converted === 'boolean') return converted
   if (converted === null || converted === undefined || Number.isFinite(converted)) return converted
-  if (ancestors.includes(value)) return undefined
-  if (!hasVisibleContents(converted)) return toJson(fallback)
+  if (typeof converted !== 'object' || ancestors.includes(value)) return undefined
+  if (/^(Number|String|Boolean)$/.test(classTag(converted))) return toJson(converted.valueOf())
+  if (!hasVisibleContents(converted)) return undefined
   ancestors.push(value)
-  const convert = (child: unknown, key: string | number): unknown =>
-    toJson(child, childAt(fallback, key), ancestors)
+  const convert = (child: unknown): unknown => toJson(child, ancestors)
   const json = Array.isArray(converted)
     ? Array.from(converted, convert)
-    : Object.fromEntries(
-        Object.entries(converted).map(([key, child]) => [key, convert(child, key)]),
-      )
+    : Object.fromEntries(Object.entries(converted).map(([key, child]) => [key, convert(child)]))
   ancestors.pop()
   return json
 }
@@ -93,7 +91,7 @@ function hasToJson(value: unknown): value is { toJSON(key: string): unknown } {
   return typeof (value as { readonly toJSON?: unknown } | null | undefined)?.toJSON === 'function'
 }
 
-function hasVisibleContents(value: unknown): value is object {
+function hasVisibleContents(value: object): boolean {
   if (Array.isArray(value) || isPlainObject(value)) return true
-  return classTag(value) === 'Object' && Object.keys(value as object).length > 0
+  return !ArrayBuffer.isView(value) && Object.keys(value).length > 0
 }

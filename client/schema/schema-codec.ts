@@ -1,16 +1,25 @@
-// The codec of a topic with a Standard Schema. Values are stored as JSON, and validated on both write and read.
+// The codec of a topic with a Standard Schema. The schema's output is stored as JSON, unless the topic asks for the
+// input. Readers validate each record, and nothing in a record changes how.
 //
 // A value reads back equal to the result of its validation, or `serialize` throws and names the field. This assumes
-// that readers use the same schema.
+// that readers define the topic in the same way.
 
-import { copyExactJson, equalsExactJson } from './json-values.ts'
+import { findDifferences } from './differences.ts'
+import { copyExactJson, equalsExactJson, toJson } from './json-values.ts'
+import { readBack, type StoredForm, type Validated } from './read-back.ts'
 import { type StandardSchema, schemaError, tryValidate, validate } from './standard-schema.ts'
-import { findExtraKeys, findStoredForm, type StoredForm, type Validated } from './stored-form.ts'
+import { storeInput } from './stored-input.ts'
 
-/** For each schema, the shapes of stored values that have read back equal after the clock had advanced. */
+export interface TopicSchemas {
+  readonly topic: string
+  readonly writer: StandardSchema<unknown>
+  /** The writer's schema, unless the topic has another one for its output. */
+  readonly reader: StandardSchema<unknown>
+  readonly storesInput: boolean
+}
+
+/** For each reader's schema, the sets of changed fields that have read back equal after the clock had advanced. */
 const clockCheckedShapes = new WeakMap<object, Set<string>>()
-/** The shape of a stored value that has the same keys as the output. */
-const outputShape = '/'
 /** Bounds the memory and the waits if the keys are data. Further shapes are verified without a wait. */
 const shapesMax = 64
 /** Ends the wait if a test has frozen the clock. */
@@ -28,60 +37,70 @@ export function applySchema<T>(topic: string, schema: StandardSchema<T>, value: 
 }
 
 /** Validates a value and returns the JSON to store. @throws INVALID_REQUEST with `field` and `issues` in its details */
-export function serializeWithSchema(
-  topic: string,
-  schema: StandardSchema<unknown>,
-  value: unknown,
-): string {
+export function serializeWithSchema(schemas: TopicSchemas, value: unknown): string {
+  const { topic, writer, reader, storesInput } = schemas
   // Copy first, because a transform may modify its argument.
   const copy = copyExactJson(value)
-  const output = applySchema(topic, schema, value)
+  const input = copy ?? (storesInput ? toJson(value) : value)
+  const output = applySchema(topic, writer, value)
   // A reader will validate the same input, so a schema that has changed nothing needs no second validation.
-  if (copy !== undefined && equalsExactJson(copy, output)) return JSON.stringify(output)
-  const validated = {
-    input: copy ?? value,
-    output,
-    validate: (candidate: unknown) => tryValidate(topic, schema, candidate),
-  }
-  if (clockCheckedShapes.get(schema)?.has(outputShape) && isOutputIdempotent(validated))
+  if (reader === writer && copy !== undefined && equalsExactJson(copy, output)) {
     return JSON.stringify(output)
-  const { text, issues } = findClockIndependentForm(schema, validated)
-  if (issues.length === 0) return text
-  throw schemaError(
-    `a value for ${topic} would not read back equal after it is stored as JSON`,
-    issues,
-    'make the schema accept the JSON form of the field, as z.coerce.date() does, and generate IDs and times ' +
-      'in defaults, not in transforms; or pass { serialize, deserialize } instead of a schema',
-  )
+  }
+  // A field that the schema sets to the current time on each read would be equal within the same millisecond.
+  const shapes = clockCheckedShapes.get(reader) ?? new Set<string>()
+  const shape = shapes.size < shapesMax && `${storesInput}:${listChangedFields(input, output)}`
+  const isNewShape = shape !== false && !shapes.has(shape)
+  if (isNewShape) waitForNextMillisecond()
+
+  const validated = { output, validate: (json: unknown) => tryValidate(topic, reader, json) }
+  const { text, issues } = storesInput ? storeInput(validated, input) : storeOutput(validated)
+  if (issues.length > 0) {
+    const [stored, hint] = explainFailure(schemas)
+    throw schemaError(`a value for ${topic} would not read back equal ${stored}`, issues, hint)
+  }
+  if (isNewShape) clockCheckedShapes.set(reader, shapes.add(shape))
+  return text
 }
 
-/** A fast check for the usual result of defaults and stripped keys: JSON that a second validation leaves unchanged. */
-function isOutputIdempotent({ output, validate }: Validated): boolean {
+function storeOutput(value: Validated): StoredForm {
+  const { output } = value
+  // A fast path for the usual result of defaults and stripped keys: JSON that a second validation leaves unchanged.
   const copy = copyExactJson(output)
-  const read = copy === undefined ? undefined : validate(copy)
-  return read !== undefined && read.issues === undefined && equalsExactJson(output, read.value)
+  const read = copy === undefined ? undefined : value.validate(copy)
+  const isEqual = read !== undefined && !read.issues && equalsExactJson(output, read.value)
+  return isEqual ? { text: JSON.stringify(output), issues: [] } : readBack(value, toJson(output))
 }
 
-/**
- * A field that the schema sets to the current time on every read passes a verification in the same millisecond. So the
- * first value of each shape is verified again in the next one.
- */
-function findClockIndependentForm(schema: object, value: Validated): StoredForm {
-  const form = findStoredForm(value)
-  if (form.issues.length > 0) return form
-  const shapes = clockCheckedShapes.get(schema) ?? new Set<string>()
-  clockCheckedShapes.set(schema, shapes)
-  if (shapes.size >= shapesMax || shapes.has(describeShape(form, value))) return form
-  waitForNextMillisecond()
-  const later = findStoredForm(value)
-  if (later.issues.length === 0) shapes.add(describeShape(later, value))
-  return later
+function explainFailure({ writer, reader, storesInput }: TopicSchemas): [string, hint: string] {
+  const jsonForm = 'accept the JSON form of each field, as z.coerce.date() does'
+  if (reader !== writer) {
+    return [
+      'through the schema in the option store',
+      `that schema must keep each value, and ${jsonForm}`,
+    ]
+  }
+  const output =
+    'topic(name, schema, { store: outputSchema }) stores the output, which readers validate with outputSchema'
+  if (storesInput) {
+    return [
+      "with the option store: 'input'",
+      `the schema must be deterministic, and ${jsonForm}; ${output}`,
+    ]
+  }
+  return [
+    "from the schema's output; set the topic's option store to an output schema or 'input'",
+    `${output}; { store: 'input' } stores the written value, including what the schema hashes or removes. ` +
+      `A schema must ${jsonForm}`,
+  ]
 }
 
-/** The keys in which the stored value and the output differ. */
-function describeShape({ json }: StoredForm, { output }: Validated): string {
-  const [missing, extra] = [findExtraKeys(output, json), findExtraKeys(json, output)]
-  return `${[...missing.keys()].join()}/${[...extra.keys()].join()}`
+/** Ignores array indexes. */
+function listChangedFields(input: unknown, output: unknown): string {
+  const fields = findDifferences(input, output).map(path =>
+    path.filter(key => typeof key === 'string').join('.'),
+  )
+  return [...new Set(fields)].join()
 }
 
 /** Blocks, because serialization is synchronous. It reads `Date`, as schemas do, instead of the client's clock. */

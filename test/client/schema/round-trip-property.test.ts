@@ -9,22 +9,25 @@ import { z } from 'zod'
 import { LogloomError, type StandardSchema, topic } from '../../../client/index.ts'
 import { testSeed } from '../../seed.ts'
 
+const modes = ['output', 'input'] as const
+type Mode = (typeof modes)[number]
+
 interface Sample {
   readonly zod: z.ZodType
   readonly valibot: v.GenericSchema
   /** Undefined for a missing key. */
   readonly value: unknown
-  /** False if the write may fail. */
-  readonly isStorable: boolean
+  /** The write may fail if the topic stores anything else. */
+  readonly storable: readonly Mode[]
 }
 
 function leaf(
   zod: z.ZodType,
   valibot: v.GenericSchema,
   values: fc.Arbitrary<unknown>,
-  isStorable = true,
+  storable: readonly Mode[] = modes,
 ): fc.Arbitrary<Sample> {
-  return values.map(value => ({ zod, valibot, value, isStorable }))
+  return values.map(value => ({ zod, valibot, value, storable }))
 }
 
 const numbers = fc.oneof(fc.integer(), fc.constantFrom(0, -0, 0.1, 1e21))
@@ -32,19 +35,24 @@ const dates = fc.date({ noInvalidDate: true })
 const missing = fc.constant(undefined)
 const uuid = (): string => randomUUID()
 
-const fromNumber = (convert: (n: number) => unknown, isStorable = true) =>
-  leaf(z.number().transform(convert), v.pipe(v.number(), v.transform(convert)), numbers, isStorable)
-const fromString = (convert: (text: string) => unknown) =>
-  leaf(z.string().transform(convert), v.pipe(v.string(), v.transform(convert)), fc.string())
+const fromNumber = (convert: (n: number) => unknown, storable: readonly Mode[] = ['input']) =>
+  leaf(z.number().transform(convert), v.pipe(v.number(), v.transform(convert)), numbers, storable)
+const fromString = (convert: (text: string) => unknown, storable: readonly Mode[] = ['input']) =>
+  leaf(
+    z.string().transform(convert),
+    v.pipe(v.string(), v.transform(convert)),
+    fc.string(),
+    storable,
+  )
 
 const leaves = fc.oneof(
   leaf(z.number(), v.number(), numbers),
   leaf(z.string().nullable(), v.nullable(v.string()), fc.option(fc.string({ unit: 'binary' }))),
   fromNumber(n => n * 100),
-  fromNumber(Math.abs),
+  fromNumber(Math.abs, modes),
   fromNumber(n => new Date(n % 1e12)),
   fromNumber(n => new Map([[n, { n }]])),
-  fromString(text => text.trim()),
+  fromString(text => text.trim(), modes),
   fromString(text => `${text}!`),
   fromString(text => text.split(' ')),
   fromString(text => new Set(text)),
@@ -53,15 +61,10 @@ const leaves = fc.oneof(
   leaf(z.coerce.bigint(), v.pipe(v.unknown(), v.toBigint()), fc.bigInt()),
   leaf(z.string().default(uuid), v.optional(v.string(), uuid), missing),
   leaf(z.number().default(Date.now), v.optional(v.number(), Date.now), missing),
-  leaf(z.string().catch(uuid), v.fallback(v.string(), uuid), numbers),
-  fromNumber(uuid, false),
-  leaf(z.date(), v.date(), dates, false),
-  leaf(
-    z.any(),
-    v.any(),
-    fc.oneof(dates, fc.bigInt(), fc.double(), fc.uint8Array(), fc.jsonValue()),
-    false,
-  ),
+  leaf(z.string().catch(uuid), v.fallback(v.string(), uuid), numbers, ['output']),
+  fromNumber(uuid, []),
+  leaf(z.date(), v.date(), dates, []),
+  leaf(z.any(), v.any(), fc.oneof(fc.bigInt(), fc.double(), fc.uint8Array(), fc.jsonValue()), []),
 )
 
 function objectOf(fields: Readonly<Record<string, Sample>>): Sample {
@@ -73,7 +76,7 @@ function objectOf(fields: Readonly<Record<string, Sample>>): Sample {
     zod: z.object(pick('zod')),
     valibot: v.object(pick('valibot')),
     value: { ...Object.fromEntries(given), strippedSecret: 1 },
-    isStorable: entries.every(([, { isStorable }]) => isStorable),
+    storable: modes.filter(mode => entries.every(([, { storable }]) => storable.includes(mode))),
   }
 }
 
@@ -97,29 +100,38 @@ const { object } = fc.letrec<{ object: Sample; any: Sample }>(tie => ({
   ),
 }))
 
-it.each(['zod', 'valibot'] as const)(
-  '%s: a value reads back equal, or the write names a field',
-  vendor => {
-    const property = fc.property(object, sample => {
-      const results: unknown[] = []
-      const validate = (value: unknown): unknown => {
-        results.push(sample[vendor]['~standard'].validate(value))
-        return results.at(-1)
-      }
-      const schema: StandardSchema<unknown> = { '~standard': { version: 1, vendor, validate } }
-      const typed = topic('t', schema)
-      let text: string
-      try {
-        text = typed.serialize(sample.value) as string
-      } catch (error) {
-        if (sample.isStorable || !(error instanceof LogloomError)) throw error
-        expect(error.details['field']).toMatch(/^value\.[abc]/)
-        return
-      }
-      const { value } = results[0] as { readonly value: unknown }
-      deepStrictEqual(typed.deserialize(Buffer.from(text)), value)
-      expect(text).not.toContain('strippedSecret')
-    })
-    fc.assert(property, { seed: testSeed, numRuns: 1000 })
-  },
-)
+const stringify = (value: unknown): string =>
+  JSON.stringify(value, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part))
+
+it.each(
+  modes.flatMap(
+    mode =>
+      [
+        ['zod', mode],
+        ['valibot', mode],
+      ] as const,
+  ),
+)('%s, storing the %s: a value reads back equal, or the write names a field', (vendor, mode) => {
+  const property = fc.property(object, sample => {
+    const results: unknown[] = []
+    const validate = (value: unknown): unknown => {
+      results.push(sample[vendor]['~standard'].validate(value))
+      return results.at(-1)
+    }
+    const schema: StandardSchema<unknown> = { '~standard': { version: 1, vendor, validate } }
+    const typed = topic('t', schema, mode === 'input' ? { store: mode } : {})
+    let text: string
+    try {
+      text = typed.serialize(sample.value) as string
+    } catch (error) {
+      if (sample.storable.includes(mode) || !(error instanceof LogloomError)) throw error
+      expect(error.details['field']).toMatch(/^value\.[abc]/)
+      expect(error.message).toContain('option store')
+      return
+    }
+    const { value } = results[0] as { readonly value: unknown }
+    deepStrictEqual(typed.deserialize(Buffer.from(text)), value)
+    if (mode === 'output') expect(stringify(JSON.parse(text))).toBe(stringify(value))
+  })
+  fc.assert(property, { seed: testSeed, numRuns: 1000 })
+})

@@ -48,6 +48,13 @@ it('writes take the input type or the output type', () => {
   }).toBeFunction()
 })
 
+it('the schema in the option store must return the output type', () => {
+  const store = schema.extend({ size: z.number() })
+  expectTypeOf(topic('orders', schema, { store })).toEqualTypeOf<typeof orders>()
+  // @ts-expect-error
+  topic('orders', schema, { store: schema.extend({ size: z.string() }) })
+})
+
 it('reads return the output type', () => {
   expectTypeOf(async (client: Client) => {
     for await (const { value } of client.read(orders))

@@ -13,7 +13,7 @@ type Write = (
   to: Topic<unknown, z.input<typeof schema>>,
   value: z.input<typeof schema>,
 ) => Promise<unknown>
-const orders = topic('orders', schema)
+const orders = topic('orders', schema, { store: schema.extend({ cents: z.number() }) })
 
 const recordWrites: Readonly<Record<string, Write>> = {
   send: (client, to, value) => client.producer().send(to, { value }),
@@ -36,14 +36,18 @@ it.each(Object.entries({ ...recordWrites, ...rowWrites }))(
     const client = await connect()
     if (name in rowWrites) await client.admin().createTable('orders')
     await write(client, orders, { cents: 5 })
-    await expect(write(client, orders, { cents: 5, note: new Date() })).rejects.toMatchObject({
+    await expect(write(client, orders, { cents: 5, note: new Map() })).rejects.toMatchObject({
       code: 'INVALID_REQUEST',
       details: { field: 'value.note' },
     })
+    await expect(write(client, topic('orders', schema), { cents: 5 })).rejects.toThrow(
+      'option store',
+    )
     const values: unknown[] = []
-    for await (const { value } of client.read(orders, { from: 'beginning', until: 'end' }))
-      values.push(value)
-    expect(values).toEqual([{ cents: 500 }])
+    const range = { from: 'beginning', until: 'end' } as const
+    for await (const { value } of client.read(orders, range)) values.push(value)
+    for await (const { value } of client.read('orders', range)) values.push(value)
+    expect(values).toEqual([{ cents: 500 }, '{"cents":500}'])
   },
 )
 
