@@ -1,7 +1,8 @@
 // Offsets, LSNs and resume tokens.
 //
-// A resume token holds the next offset of every partition that a reader covers, and then each topic's ID if it is
-// known, in base 36: `lr1~orders:0=2s,1=a:1f;audit:0=7`.
+// A resume token holds the next offset of every partition that a reader covers, in base 36. A last group has the known
+// topic IDs by the index of their topic: `lr1~orders:0=2s,1=a;audit:0=7;~id:0=1f`. To SDKs before 0.10.0, that group is
+// a topic which they do not read. Some of them wrote the ID after its topic instead: `lr1~orders:0=2s,1=a:1f`.
 
 import type { LogloomError } from '../../wire/index.ts'
 import type {
@@ -25,6 +26,7 @@ export interface Position extends TopicPartition {
 }
 
 const prefix = 'lr1~'
+const idGroup = ';~id:'
 
 /** True if the string looks like a resume token. */
 export function isResumeToken(text: string): boolean {
@@ -35,43 +37,50 @@ export function isResumeToken(text: string): boolean {
 export function formatResumeToken(positions: Iterable<Position>): string {
   let token = prefix
   let topic: string | undefined
-  let idSuffix = ''
+  let index = -1
+  const ids: string[] = []
   for (const position of positions) {
     if (position.topic === topic) token += ','
     else {
-      if (topic !== undefined) token += `${idSuffix};`
-      idSuffix = ''
+      if (++index > 0) token += ';'
       topic = position.topic
       token += `${topic}:`
     }
-    token += `${position.partition.toString(36)}=${position.next.toString(36)}`
-    if (position.topicId !== undefined) idSuffix = `:${position.topicId.toString(36)}`
+    token += formatPair(position.partition, position.next)
+    if (position.topicId !== undefined) ids[index] ??= formatPair(index, position.topicId)
   }
-  return token + idSuffix
+  return ids.length === 0 ? token : token + idGroup + ids.filter(Boolean).join()
 }
 
 /** Decodes a resume token. @throws INVALID_REQUEST if it is malformed */
 export function parseResumeToken(token: string): readonly Position[] {
-  const positions: Position[] = []
-  if (!isResumeToken(token)) throw badToken(token)
-  const body = token.slice(prefix.length)
-  if (body === '') return positions
-  for (const group of body.split(';')) {
+  if (token === prefix) return []
+  const [body, idList, extra] = token.slice(prefix.length).split(idGroup)
+  if (!isResumeToken(token) || !body || extra !== undefined) throw badToken(token)
+  const ids = new Map(idList === undefined ? [] : parsePairs(idList, token))
+  return body.split(';').flatMap((group, index) => {
     const [topic, list, id, rest] = group.split(':')
     if (!topic || !list || rest !== undefined) throw badToken(token)
-    const known = id === undefined ? {} : { topicId: parseNumber(id, token) }
-    for (const pair of list.split(',')) {
-      const [partition = '', next = '', extra] = pair.split('=')
-      if (extra !== undefined) throw badToken(token)
-      positions.push({
-        topic,
-        partition: parseNumber(partition, token),
-        next: parseNumber(next, token),
-        ...known,
-      })
-    }
-  }
-  return positions
+    const topicId = id === undefined ? ids.get(index) : parseNumber(id, token)
+    const known = topicId === undefined ? {} : { topicId }
+    return parsePairs(list, token).map(([partition, next]) => ({
+      topic,
+      partition,
+      next,
+      ...known,
+    }))
+  })
+}
+
+const formatPair = (key: number, value: number): string =>
+  `${key.toString(36)}=${value.toString(36)}`
+
+function parsePairs(list: string, token: string): [key: number, value: number][] {
+  return list.split(',').map(pair => {
+    const [key = '', value = '', extra] = pair.split('=')
+    if (extra !== undefined) throw badToken(token)
+    return [parseNumber(key, token), parseNumber(value, token)]
+  })
 }
 
 function parseNumber(digits: string, token: string): number {

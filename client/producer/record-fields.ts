@@ -59,8 +59,8 @@ export function checkRecord(record: unknown, allowPartition = false): void {
           warnOnce('record', name, () => partitionWarning)
         continue
       }
-      // A delivered record that is forwarded may have any other fields.
-      if (!('offset' in record))
+      // A forwarded record, row or job may have any other fields.
+      if (!('offset' in record || 'revision' in record || 'attempt' in record))
         rejectUnsupported(unsupportedRecordFields, 'a record has no field', record, name)
       warnOnce('record', name, () => {
         const suggestion = nearestName(name, Object.keys(recordFields), { header: 'headers' })

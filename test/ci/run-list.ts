@@ -48,7 +48,8 @@ export const runList: TestList = {
   upgrade: {
     workers: 1,
     files: longFiles({
-      upgrade: 'rolling-upgrade stored-buckets stored-layouts stored-loglets stored-recovery',
+      upgrade:
+        'resume-tokens rolling-upgrade stored-buckets stored-layouts stored-loglets stored-recovery',
     }),
   },
   compatibility: {

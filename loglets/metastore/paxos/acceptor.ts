@@ -14,6 +14,7 @@
 
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import type { Message, Net } from '../../ports/net.ts'
+import { nodeClock } from '../../ports/node-clock.ts'
 import type { Clock, Disk } from '../../ports/ports.ts'
 import { type CancelTimer, runAfter } from '../../ports/timers.ts'
 import { makeDir, readFile, replaceFile } from '../atomic-file.ts'
@@ -45,7 +46,8 @@ export const paxosVerbs = {
 export interface AcceptorOptions {
   readonly net: Net
   readonly disk: Disk
-  readonly clock: Clock
+  /** Default: the system's. */
+  readonly clock?: Clock
   /** Created if it does not exist. */
   readonly dir: string
   /** The id of the data directory; see {@link PaxosRecord}. */
@@ -184,7 +186,9 @@ export class Acceptor {
     if (!this.delaysDecisions || record.birth !== birth || record.members.join() !== members.join())
       return this.store(learned)
     const store = (): void => void this.storeDecision()
-    this.cancelDelay ??= runAfter(this.options.clock, decisionDelayMs, store, { unref: true })
+    this.cancelDelay ??= runAfter(this.options.clock ?? nodeClock, decisionDelayMs, store, {
+      unref: true,
+    })
     this.state = learned
     return learned
   }

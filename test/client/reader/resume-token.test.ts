@@ -48,9 +48,19 @@ it('encodes the ID of each topic that has one', () => {
     { topic: 'a', partition: 1, next: 2, topicId: 36 },
     { topic: 'b', partition: 0, next: 3 },
   ]
-  expect(formatResumeToken(positions)).toBe('lr1~a:0=1,1=2:10;b:0=3')
+  expect(formatResumeToken(positions)).toBe('lr1~a:0=1,1=2;b:0=3;~id:0=10')
+  expect(parseResumeToken('lr1~a:0=1,1=2:10;b:0=3')).toEqual(positions)
+  expect(parseResumeToken(formatResumeToken(positions.toReversed()))).toEqual(
+    positions.toReversed(),
+  )
   expect(parseResumeToken(formatResumeToken(positions))).toEqual(positions)
-  for (const bad of ['lr1~a:0=1:', 'lr1~a:0=1:-1', 'lr1~a:0=1:2:3']) {
+  for (const bad of [
+    'lr1~a:0=1:',
+    'lr1~a:0=1:-1',
+    'lr1~a:0=1:2:3',
+    'lr1~a:0=1;~id:',
+    'lr1~;~id:0=1',
+  ]) {
     expect(() => parseResumeToken(bad)).toThrow('not a resume token')
   }
 })
