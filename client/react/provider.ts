@@ -3,7 +3,14 @@
 // The context's value changes only with the client, the URL or an option. Connecting does not change it, because that
 // would make React discard the server's HTML of Suspense boundaries that have not hydrated yet.
 
-import { createElement, type ReactElement, type ReactNode, useEffect, useMemo } from 'react'
+import {
+  createElement,
+  type ReactElement,
+  type ReactNode,
+  useEffect,
+  useMemo,
+  useState,
+} from 'react'
 import { invalidRequest } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
 import { type Client, connect } from '../client.ts'
@@ -64,7 +71,14 @@ function useProvider(
   // These keep the connection open, and give a component that mounts later its client and status in the first render.
   useEffect(() => store.subscribe(clientSource, () => {}), [store])
   useEffect(() => store.subscribe(statusSource, () => {}), [store])
-  return createElement(StoreContext.Provider, { value: store }, children)
+  // A component in a hidden <Activity> is not subscribed, so its effects would run again with the closed client. A new
+  // context value renders it first. The callback has no cleanup, because the provider may be hidden too.
+  const [closeCount, setCloseCount] = useState(0)
+  useEffect(() => {
+    store.onClose = () => setCloseCount(count => count + 1)
+  }, [store])
+  const value = useMemo(() => ({ store }), [store, closeCount])
+  return createElement(StoreContext.Provider, { value }, children)
 }
 
 /** Equal for props that can keep the connection. Of functions, `tracing` and `clock`, only the presence counts. */

@@ -12,6 +12,8 @@ export class Store {
   readonly givenClient: BaseClient | undefined
   /** True if the client may have only the members of a `ReadClient`. */
   readonly isReadOnly: boolean
+  /** Called when the store has closed its own client. */
+  onClose: (() => void) | undefined
   readonly #connect: () => Promise<BaseClient>
   readonly #subscriptions = new Map<string, Subscription<LoadState>>()
   #connecting: Promise<BaseClient> | undefined
@@ -78,6 +80,7 @@ export class Store {
     })
     this.#connecting = undefined
     this.#client = undefined
+    this.onClose?.()
   }
 }
 

@@ -15,11 +15,15 @@ export interface Retry {
   readonly retry: () => void
 }
 
-export const StoreContext: Context<Store | undefined> = createContext<Store | undefined>(undefined)
+interface Provided {
+  readonly store?: Store
+}
+
+export const StoreContext: Context<Provided> = createContext<Provided>({})
 
 /** @throws INVALID_REQUEST if there is no provider */
 export function useStore(hook: string): Store {
-  const store = useContext(StoreContext)
+  const { store } = useContext(StoreContext)
   if (store !== undefined) return store
   throw invalidRequest(`${hook} needs a provider: render this component inside <LogloomProvider>`)
 }

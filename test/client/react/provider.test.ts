@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createElement, type ReactNode, Suspense } from 'react'
+import { Activity, createElement, type ReactNode, Suspense, useEffect } from 'react'
 import { hydrateRoot } from 'react-dom/client'
 import { renderToString } from 'react-dom/server'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -42,6 +42,44 @@ describe('a provider with a URL', () => {
     await world.expectSubscriptions([])
     expect(client.results.at(-1)?.currentStatus.type).toBe('closed')
   })
+
+  it.each(['around', 'inside'])(
+    'gives no closed client to effects after an <Activity> %s it was hidden',
+    async position => {
+      const seen: string[] = []
+      let isActive = false
+      const page = probe(() => {
+        const client = useClient()
+        useEffect(() => {
+          if (client === undefined) return undefined
+          seen.push(client.currentStatus.type)
+          isActive = true
+          return () => void (isActive = false)
+        }, [client])
+        return client
+      })
+      const status = probe(useStatus)
+      const [props, child] = [{ url: world.broker.url, options }, page.element()]
+      const whole = provider(props, child)
+      const app = (mode: 'visible' | 'hidden') =>
+        position === 'around'
+          ? createElement(Activity, { mode, children: whole })
+          : provider(props, status.element(), createElement(Activity, { mode, children: child }))
+      const root = mount(app('visible'))
+      await until(() => isActive)
+      const first = page.results.at(-1)
+      root.render(app('hidden'))
+      await until(() => !isActive)
+      if (position === 'inside') {
+        await first?.close()
+        status.results.at(-1)?.retry()
+      }
+      await until(() => first?.currentStatus.type === 'closed')
+      root.render(app('visible'))
+      await until(() => isActive && page.results.at(-1) !== first)
+      expect(seen).not.toContain('closed')
+    },
+  )
 
   it('keeps its client with inline options, and resumes with the latest token function', async () => {
     const proxy = await BreakableProxy.start(world.broker.port)
