@@ -592,7 +592,7 @@ export class Broker {
     return topic === undefined || isInvisibleStream(topic) ? undefined : topic
   }
 
-  get streams(): Pick<StreamIndex, 'byName' | 'countOf' | 'at'> {
+  get streams(): Omit<StreamIndex, 'add' | 'remove'> {
     return this.machine.topics.streams
   }
 

@@ -1,6 +1,5 @@
 // The WebSocket operations on streams (protocol.md 18). Clients read a stream with `subscribe`.
 
-import { mapSliced } from '../../../wire/async/time-slice.ts'
 import {
   optArray,
   optBin,
@@ -22,6 +21,7 @@ import { currentStream, streamClosed } from '../../service/stream-directory.ts'
 import { isClosedStream } from '../../state/topics/stream-topics.ts'
 import { checkValues, defaultContentType } from './content.ts'
 import type { StreamExpiry } from './expiry.ts'
+import { findStreamIds } from './list.ts'
 import { mayAppend, mayCreate } from './permissions.ts'
 import {
   type Append,
@@ -160,12 +160,11 @@ const listOperation: FrameOperation<{ readonly prefix: string; readonly after: n
   },
   handle: async ({ broker }, { prefix, after }, { access }) => {
     await broker.fresh()
-    const found = await mapSliced([...broker.streams.byName.values()], topic => {
-      const isMatch = topic.id > after && topic.name.startsWith(prefix)
-      return isMatch && access?.mayDescribe('topic', topic.name) !== false ? topic.id : 0
-    })
-    const ids = Uint32Array.from(found.filter(id => id > 0)).sort()
-    const page = [...ids.subarray(0, streamLimits.streamsPerPageMax)]
+    const { streamsPerPageMax } = streamLimits
+    const mayDescribe = (name: string): boolean => access?.mayDescribe('topic', name) !== false
+    const query = { prefix, after, limit: streamsPerPageMax + 1, mayDescribe }
+    const ids = await findStreamIds(broker.streams, broker.clock, query)
+    const page = ids.slice(0, streamsPerPageMax)
     const streams = page.flatMap(id => broker.topicById(id) ?? []).map(describeStream)
     return { streams, ...(ids.length > page.length && { after: page.at(-1) }) }
   },

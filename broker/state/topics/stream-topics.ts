@@ -5,6 +5,7 @@
 
 import { isStreamTopic, type StreamState } from '../../../wire/streams.ts'
 import { addTo, removeFrom } from '../set-map.ts'
+import { type Entry, SortedMap } from '../sorted-map.ts'
 import type { TopicState } from './topics.ts'
 
 export const streamKeys = {
@@ -39,19 +40,35 @@ export function isInvisibleStream(topic: TopicState): boolean {
 export class StreamIndex {
   /** Deleted streams are not included. */
   readonly byName = new Map<string, TopicState>()
+  private readonly sortedByName = new SortedMap<TopicState>()
+  private readonly sortedById = new SortedMap<TopicState>()
   private readonly deleted = new Map<string, Set<TopicState>>()
   private readonly counts = new Map<string | undefined, number>()
 
   add(topic: TopicState): void {
     if (streamStateOf(topic) === 'deleted') return addTo(this.deleted, topic.name, topic)
     this.byName.set(topic.name, topic)
+    this.sortedByName.set(topic.name, topic)
+    this.sortedById.set(idKey(topic.id), topic)
     this.count(topic, 1)
   }
 
   remove(topic: TopicState): void {
     if (streamStateOf(topic) === 'deleted') return removeFrom(this.deleted, topic.name, topic)
     this.byName.delete(topic.name)
+    this.sortedByName.deleteRange(topic.name, `${topic.name}\0`)
+    this.sortedById.deleteRange(idKey(topic.id), idKey(topic.id + 1))
     this.count(topic, -1)
+  }
+
+  /** The first streams with names in `[from, to)`, by name. */
+  scanNames(from: string, to: string, limit: number): readonly TopicState[] {
+    return takeValues(this.sortedByName.scan(from, to), limit)
+  }
+
+  /** The first streams with an id of at least `from`, by id. */
+  scanIds(from: number, limit: number): readonly TopicState[] {
+    return takeValues(this.sortedById.scan(idKey(from), idKey(Number.MAX_SAFE_INTEGER)), limit)
   }
 
   /** The number of streams that a principal has created. Undefined stands for those without an owner. */
@@ -72,4 +89,13 @@ export class StreamIndex {
     if (count === 0) this.counts.delete(owner)
     else this.counts.set(owner, count)
   }
+}
+
+/** Sorts like the id. A safe integer has at most 11 digits in base 36. */
+const idKey = (id: number): string => id.toString(36).padStart(11, '0')
+
+function takeValues(entries: Iterable<Entry<TopicState>>, limit: number): readonly TopicState[] {
+  const topics: TopicState[] = []
+  for (const [, topic] of entries) if (topics.push(topic) === limit) break
+  return topics
 }
