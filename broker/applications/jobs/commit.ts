@@ -33,6 +33,7 @@ import {
 import type { JobAction } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
+import type { TimeZoneCheck } from './time-zone-data.ts'
 
 interface JobCommitRequest extends TableCommitRequest {
   readonly jobs: readonly RequestedAction[]
@@ -43,7 +44,9 @@ type Of<T extends RequestedAction['type']> = Extract<RequestedAction, { readonly
 /** Covers the keys, field names and overhead of a job's rows. */
 const jobOverheadBytes = 200
 
-export const commitJobsOperation: FrameOperation<JobCommitRequest, Caller> = {
+export const commitJobsOperation = (
+  timeZones: TimeZoneCheck,
+): FrameOperation<JobCommitRequest, Caller> => ({
   api: 'produce',
   parse: frame => {
     const jobs = rows(frame, 'jobs', parseAction)
@@ -54,13 +57,14 @@ export const commitJobsOperation: FrameOperation<JobCommitRequest, Caller> = {
     mayCommitRows(access, request)
     for (const action of request.jobs) requirePermission(access, action)
   },
-  handle: commitJobs,
-}
+  handle: (context, request, caller) => commitJobs(context, request, caller, timeZones),
+})
 
 async function commitJobs(
   context: GatewayContext,
   request: JobCommitRequest,
   caller: Caller,
+  timeZones: TimeZoneCheck,
 ): Promise<Frame> {
   context.broker.levels.require('jobs', jobsLevel)
   const response = await commitWith(context, request, caller, () =>
@@ -69,6 +73,9 @@ async function commitJobs(
   // A duplicate has the result of the first command with its sequence, which may be of any kind.
   const { jobs } = response
   if (!Array.isArray(jobs) || jobs.length !== request.jobs.length) throw sequenceReused()
+  for (const action of request.jobs) {
+    if (action.type === 'repeat') timeZones.check(action.repeat, context.broker.time)
+  }
   return response
 }
 

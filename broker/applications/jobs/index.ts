@@ -24,7 +24,7 @@ export const jobs: Application = {
     return {
       operations: {
         openJobs: openJobsOperation,
-        commitJobs: commitJobsOperation,
+        commitJobs: commitJobsOperation(scheduler.timeZones),
         getJobs: getJobsOperation(context),
         describeJobs: describeJobsOperation,
         listJobs: listJobsOperation,
@@ -48,6 +48,7 @@ export const jobs: Application = {
           run: signal => scheduler.expire(signal),
         },
       ],
+      findings: () => scheduler.timeZones.findings,
       metrics: registry => jobMetrics(registry, context, scheduler),
     }
   },

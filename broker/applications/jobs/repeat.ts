@@ -1,11 +1,14 @@
 // Computes when a repeating job runs next. It runs outside apply, because time zone data differs between nodes.
 
-import { Cron } from 'croner'
+import { Cron, CronDate, CronPattern } from 'croner'
 import { LogloomError } from '../../../wire/errors.ts'
 import { optStr, optUint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type JobRepeat, jobLimits } from '../../../wire/jobs.ts'
 
+/** As in Vixie cron, `30 2,14 * * *` also runs once on the day that the clocks change. */
+const fixedTimeRule = 'no-wildcard'
+const dayMs = 86_400_000
 const cronLengthMax = 200
 const cronHint =
   "use minute, hour, day, month and weekday, such as '0 9 * * 1'; seconds may come first"
@@ -16,13 +19,29 @@ export function nextRun(repeat: JobRepeat, after: number, startAt = after): numb
     const { everyMs } = repeat
     return startAt + (Math.floor((after - startAt) / everyMs) + 1) * everyMs
   }
+  const { cron, timeZone = 'UTC' } = repeat
   // Without a function, it starts no timer.
-  const cron = new Cron(repeat.cron, {
-    timezone: repeat.timeZone ?? 'UTC',
-    // As in Vixie cron, `30 2,14 * * *` also runs once on the day that the clocks change.
-    fixedTimeRule: 'no-wildcard',
-  })
-  return cron.nextRun(new Date(after))?.getTime()
+  const next = new Cron(cron, { timezone: timeZone, fixedTimeRule }).nextRun(new Date(after))
+  const skipped = timeZone === 'UTC' ? undefined : findSkippedRun(cron, timeZone, after)
+  return skipped ?? next?.getTime()
+}
+
+/**
+ * Croner skips a fixed time in a gap that ends at midnight, as in America/Nuuk.
+ * @returns the end of that gap, if the next local time of the expression is in one
+ */
+function findSkippedRun(cron: string, timeZone: string, after: number): number | undefined {
+  if (!new CronPattern(cron, undefined, { fixedTimeRule }).isFixedTime) return undefined
+  const toLocal = (time: number): number => {
+    const { year, month, day, hour, minute, second } = new CronDate(new Date(time), timeZone)
+    return Date.UTC(year, month, day, hour, minute, second)
+  }
+  const local = new Cron(cron, { utcOffset: 0 }).nextRun(new Date(toLocal(after)))?.getTime()
+  if (local === undefined) return undefined
+  const midnight = (Math.floor(local / dayMs) + 1) * dayMs
+  const laterOffsetMs = toLocal(midnight + dayMs) - (midnight + dayMs)
+  const change = midnight - laterOffsetMs
+  return toLocal(change - 1000) < local && toLocal(change) === midnight ? change : undefined
 }
 
 /** @throws INVALID_REQUEST */

@@ -33,6 +33,7 @@ import {
   sections,
   timeOfKey,
 } from './state/rows.ts'
+import { TimeZoneCheck } from './time-zone-data.ts'
 
 /**
  * Why a scheduled run did not happen. `missed`: a repeating job was so late that its next run was due too. `denied`:
@@ -59,6 +60,7 @@ export class Scheduler {
   /** Seconds from each job's due time until its record was appended. */
   readonly lateness = new Histogram()
   readonly skipped = new Map<SkipReason, number>(skipReasons.map(reason => [reason, 0]))
+  readonly timeZones: TimeZoneCheck
   private readonly context: GatewayContext
   private readonly store: JobStore
   /** The wall-clock time until which `run` sleeps, and the controller that ends that early. */
@@ -68,6 +70,7 @@ export class Scheduler {
   constructor(context: GatewayContext) {
     const { broker } = context
     const machine = broker.machineOf(jobState)
+    this.timeZones = new TimeZoneCheck(context.logger)
     this.context = context
     this.store = machine.store
     this.store.listeners.add((_, key) => {
@@ -230,6 +233,7 @@ export class Scheduler {
       : load.accounts.of(principalOf(owner)).debtMs('produce', broker.clock.now())
     if (throttleMs > 0)
       return { job: { ...slot, isSkipped: true, nextAt: now + Math.ceil(throttleMs) }, schedule }
+    this.timeZones.check(repeat, now)
     let nextAt = nextRun(repeat, slot.dueAt, startAt)
     const hasMissed = nextAt !== undefined && nextAt <= now
     if (hasMissed) nextAt = nextRun(repeat, now, startAt)
