@@ -39,6 +39,7 @@ import { startWithRestarts } from './restart.ts'
 import { retryReadErrors, toLogloomError } from './startup-errors.ts'
 import { stopBroker } from './stop-broker.ts'
 import { storeNodeIds } from './store-node-ids.ts'
+import { warnOfUnknownOptions } from './unknown-options.ts'
 
 export interface StartBrokerOptions extends Partial<Settings> {
   readonly logger?: BrokerLogger
@@ -50,6 +51,14 @@ export interface StartBrokerOptions extends Partial<Settings> {
   readonly onRemoved?: () => void
   /** Receives `reloadCertificates` as soon as the certificates are loaded: a node may wait long for its cluster. */
   readonly onCertificates?: (reload: () => void) => void
+}
+
+const otherOptions: Record<Exclude<keyof StartBrokerOptions, keyof Settings>, true> = {
+  logger: true,
+  engines: true,
+  onFatal: true,
+  onRemoved: true,
+  onCertificates: true,
 }
 
 export interface RunningBroker {
@@ -79,7 +88,7 @@ const silent: BrokerLogger = { info: () => {}, warn: () => {}, error: () => {} }
 
 /**
  * Starts a broker and resolves once it accepts clients. With `loglet: 'memory'` and no `data`, nothing is written to
- * disk.
+ * disk. An unknown option causes a process warning.
  * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST,
  *   SQL_UNAVAILABLE
  */
@@ -100,6 +109,7 @@ export function startBrokerWith(
       invalidConfig(`the broker cannot run in Bun ${bun}: it needs Node`, 'runtime', hint),
     )
   }
+  warnOfUnknownOptions(options, Object.keys(otherOptions))
   const lastRun: LastRun = {}
   return startWithRestarts(
     (changed, onFatal) =>

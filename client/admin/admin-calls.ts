@@ -2,8 +2,7 @@
 
 import type { Frame } from '../../wire/index.ts'
 import type { Responses } from '../../wire/responses/responses.ts'
-import { nearestName, warnOnce } from '../../wire/text/did-you-mean.ts'
-import { unknownOption } from '../base/check-options.ts'
+import { nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
 import { clampedOption } from '../base/validate-number.ts'
 
 /** Options accepted by every admin call. */

@@ -3,7 +3,7 @@
 //
 // Each table of options is declared next to its type, and the compiler verifies that it names every key.
 
-import { type Aliases, nearestName, warnOnce } from '../../wire/text/did-you-mean.ts'
+import { type Aliases, nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
 import { invalidRequest } from './failures.ts'
 import { typeName } from './values.ts'
 
@@ -111,9 +111,4 @@ function checkChoice(
   throw invalidRequest(`${call}: ${name} must be ${shown}, not ${JSON.stringify(value)}`, {
     field: name,
   })
-}
-
-export function unknownOption(call: string, name: string, suggestion: string | undefined): string {
-  const didYouMean = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
-  return `${call} has no option ${name}, so it is ignored${didYouMean}`
 }

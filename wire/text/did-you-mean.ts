@@ -43,6 +43,12 @@ export function warnOnce(call: string, name: string, message: () => string): voi
   warn(message(), 'LOGLOOM_MISTAKE')
 }
 
+/** The warning for an option that `call` ignores. */
+export function unknownOption(call: string, name: string, suggestion: string | undefined): string {
+  const didYouMean = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
+  return `${call} has no option ${name}, so it is ignored${didYouMean}`
+}
+
 const normalize = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '')
 
 /** Edit distance with insertions, deletions, substitutions and swaps. May return `limit` if it is at least that. */

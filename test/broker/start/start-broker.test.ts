@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { scrape } from '../../metrics-page.ts'
 import { type Frame, RawClient, rawBatch, valuesOf } from '../gateway/raw-client.ts'
@@ -204,4 +204,19 @@ describe('startup', () => {
     })
     expect(await startError({ loglet: 'memory,size=x' })).toMatchObject({ code: 'INVALID_SPEC' })
   })
+})
+
+it('warns of unknown options, with the nearest name', async () => {
+  const messages: string[] = []
+  const collect = ({ message }: Error): void => void messages.push(message)
+  process.on('warning', collect)
+  onTestFinished(() => void process.off('warning', collect))
+  const unknown = { authentification: 'required', dataDir: 'x', onfatal: () => {}, qqq: 1 }
+  await start({ loglet: 'memory', onRemoved: () => {}, ...unknown })
+  expect(messages.filter(message => message.startsWith('startBroker'))).toEqual([
+    'startBroker has no option authentification, so it is ignored; did you mean authentication?',
+    'startBroker has no option dataDir, so it is ignored; did you mean data?',
+    'startBroker has no option onfatal, so it is ignored; did you mean onFatal?',
+    'startBroker has no option qqq, so it is ignored',
+  ])
 })
