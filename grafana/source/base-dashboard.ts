@@ -20,6 +20,8 @@ export function baseDashboard(uid: string, title: string, description: string): 
   // `label_values` sees only the time range, so the job would vanish during a longer outage.
   const job = variable('job', `query_result(count by (job) (${recentBrokers()}))`)
   const links = new DashboardLinkBuilder('Logloom').type(DashboardLinkType.Dashboards).tags(tags)
+  // The SDK's default placement moves the links into the controls menu, where some Grafana versions omit them.
+  const { placement: _, ...link } = links.asDropdown(true).includeVars(true).keepTime(true).build()
   return new DashboardBuilder(`Logloom / ${title}`)
     .uid(uid)
     .description(description)
@@ -27,7 +29,7 @@ export function baseDashboard(uid: string, title: string, description: string): 
     .tooltip(DashboardCursorSync.Crosshair)
     .refresh('10s')
     .time({ from: 'now-30m', to: 'now' })
-    .link(links.asDropdown(true).includeVars(true).keepTime(true))
+    .link({ build: () => link })
     .annotation(switchMarks())
     .withVariable(
       new DatasourceVariableBuilder('datasource').label('Data source').type('prometheus'),

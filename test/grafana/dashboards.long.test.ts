@@ -42,6 +42,17 @@ describe('the dashboards and rules', () => {
     }
   })
 
+  it('keep their links out of the controls menu', () => {
+    for (const [path, content] of files()) {
+      if (!path.startsWith('dashboards/')) continue
+      const { links } = JSON.parse(content) as { readonly links: readonly object[] }
+      expect(
+        links.map(link => 'placement' in link),
+        path,
+      ).toEqual([false])
+    }
+  })
+
   it('use every metric of docs/reference/metrics.md, and no others', () => {
     const asked = [...dashboardNames.flatMap(panelQueries), ...ruleQueries(), ...alertConditions]
     const used = new Set(asked.flatMap(({ expr }) => metricsIn(expr)))
