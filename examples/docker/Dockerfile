@@ -3,7 +3,7 @@
 FROM node:22-slim AS build
 WORKDIR /src
 COPY . .
-RUN npm ci --ignore-scripts && npm pack && tar -xzf logloom-*.tgz
+RUN npm ci --ignore-scripts && mkdir /packed && npm pack --pack-destination /packed && tar -xzf /packed/*.tgz
 # Install the runtime dependencies at their locked versions.
 RUN cp package-lock.json package/ && cd package && npm ci --omit=dev --ignore-scripts
 # DuckDB is only needed for SQL: --build-arg SQL=true

@@ -42,7 +42,7 @@ spec:
   replicas: 3
   # A node is ready only with a quorum, so an ordered start would deadlock.
   podManagementPolicy: Parallel
-  # Allows time for re-replication before a rolling update stops the next node.
+  # Allows time for repair before a rolling update stops the next node. Ignored with Parallel before Kubernetes 1.34.
   minReadySeconds: 30
   selector:
     matchLabels: { app: logloom }
@@ -103,6 +103,8 @@ spec:
             failureThreshold: 720
           readinessProbe:
             httpGet: { path: /ready, port: client, scheme: HTTPS }
+            # Paces a rolling update where minReadySeconds is ignored. From Kubernetes 1.34 on, you can remove it.
+            initialDelaySeconds: 30
             periodSeconds: 5
             timeoutSeconds: 5
           # Not /health: it fails on a full disk, which a restart does not fix.

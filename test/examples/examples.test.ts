@@ -29,3 +29,8 @@ it('examples/docker sets valid variables and has a health check', () => {
   expect(variables.filter(name => !known.includes(name ?? ''))).toEqual([])
   expect(text).toMatch(/CMD logloom health --serving .*LOGLOOM_URL.*LOGLOOM_PORT/)
 })
+
+it('examples/docker unpacks no tarball that was already in the clone', () => {
+  const text = readFileSync(join(rootDirectory, 'examples/docker/Dockerfile'), 'utf8')
+  expect(text).toMatch(/mkdir (\S+) && npm pack --pack-destination \1 && tar -xzf \1\//)
+})
