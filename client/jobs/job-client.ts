@@ -161,6 +161,6 @@ export class JobClient {
 
 export function explainOldBroker(cause: unknown): never {
   if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
-  const hint = 'upgrade the broker to a release after 0.9.1'
+  const hint = 'upgrade the broker to 0.10.0 or newer'
   throw new LogloomError('UNKNOWN_OP', 'this broker does not support jobs', {}, { cause, hint })
 }

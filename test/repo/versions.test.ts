@@ -1,0 +1,67 @@
+// A version names one feature level and one set of stored formats, so that operators can tell builds apart.
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { featureLevel } from '../../broker/host/release-level.ts'
+import { codeOf, rootDirectory, sourceFiles } from './sources.ts'
+
+interface Formats {
+  readonly featureLevel: number
+  /** The newest folder `test/fixtures/format-N`. */
+  readonly dataFormat: number
+  /** How many constants for the format of a file, an entry or a row have each number. */
+  readonly constants: Readonly<Record<number, number>>
+}
+
+/** Never change a row: each commit on main is a release. Raise the version, and add one. */
+const versions: Readonly<Record<string, Formats>> = {
+  '0.10.0': { featureLevel: 23, dataFormat: 12, constants: { 1: 19, 2: 4, 3: 2 } },
+}
+
+const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
+const headings = read('CHANGELOG.md').match(/^##+ .*/gm)
+const { version } = JSON.parse(read('package.json')) as { readonly version: string }
+
+it('a new feature level or format has a new version', () => {
+  const fixtures = readdirSync(join(rootDirectory, 'test/fixtures'))
+  const dataFormat = Math.max(
+    ...fixtures.map(name => Number(/^format-(\d+)$/.exec(name)?.[1] ?? 0)),
+  )
+  const remedy = 'raise the version in package.json, and add a row for it'
+  expect({ featureLevel, dataFormat, constants: countFormatConstants() }, remedy).toEqual(
+    versions[version],
+  )
+})
+
+it('the upgrade notes name the first version of each feature level', () => {
+  const rows = [...read('UPGRADING.md').matchAll(/^\| (\d+) \| ([^|]*) \|/gm)]
+  for (const [, , release] of rows) expect(headings).toContain(`## [${release}]`)
+  const first = Object.keys(versions).find(each => versions[each]?.featureLevel === featureLevel)
+  expect(rows.at(-1)?.slice(1)).toEqual([String(featureLevel), first])
+})
+
+it('the release notes start with this version, and with what to do before an upgrade', () => {
+  expect(headings?.slice(0, 2)).toEqual([`## [${version}]`, '### Before you upgrade'])
+})
+
+it('the lockfile and the install commands have this version', () => {
+  expect(JSON.parse(read('package-lock.json'))).toMatchObject({ version })
+  for (const page of ['README.md', 'docs/reference/operations.md']) {
+    expect(new Set(read(page).match(/[\d.]+(?=\.tgz)/g)), page).toEqual(new Set([version]))
+  }
+})
+
+function countFormatConstants(): Formats['constants'] {
+  const otherProtocols = /^broker\/(kafka|applications\/sql\/postgres)\//
+  const files = ['loglets', 'broker']
+    .flatMap(sourceFiles)
+    .filter(file => !otherProtocols.test(file))
+  const counts: Record<number, number> = {}
+  for (const file of files) {
+    for (const [, digits] of codeOf(file).matchAll(/const \w*(?:format|version) = (\d+)$/gim)) {
+      counts[Number(digits)] = (counts[Number(digits)] ?? 0) + 1
+    }
+  }
+  return counts
+}
