@@ -5,6 +5,7 @@ import { programs as kafkaPrograms } from '../kafka/programs.ts'
 import { codeOf, importsOf, sourceFiles } from '../repo/sources.ts'
 import { suites } from '../zookeeper/suites.ts'
 import { fullList } from './full-list.ts'
+import { divideTestFiles } from './quick-list.ts'
 import { runList } from './run-list.ts'
 
 const namedStages = [...Object.entries(runList), ...Object.entries(fullList(1))]
@@ -35,7 +36,7 @@ const tools = [
 ]
 
 it('lists each test file once', () => {
-  const quick = tests.filter(file => !file.endsWith('.long.test.ts'))
+  const { quick } = divideTestFiles()
   const listed = stages.flatMap(({ files = [], script }) =>
     script === 'test' ? [...quick, ...files] : files,
   )
@@ -84,6 +85,6 @@ it.each([
 })
 
 it('retries no test', () => {
-  const files = [...tests, 'vitest.config.ts', 'vitest.all.config.ts']
+  const files = [...tests, 'vitest.config.ts', 'vitest.quick.config.ts', 'vitest.all.config.ts']
   expect(files.filter(file => /\bretry: \d/.test(codeOf(file)))).toEqual([])
 })

@@ -1,11 +1,14 @@
 // The stages of `.ci/run`: the same tests and seeds for each commit. Move a test here from full-list.ts once it has
 // caught a bug.
 
+import { divideTestFiles } from './quick-list.ts'
 import { clients, longFiles, type TestList } from './stage.ts'
 
 export const runList: TestList = {
   check: { script: 'check' },
   quick: { script: 'test' },
+  // Three workers, because many of these wait for timers and disks.
+  components: { workers: 3, files: divideTestFiles().components },
   simulation: {
     files: longFiles({
       mutations: 'mutations',

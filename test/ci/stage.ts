@@ -2,11 +2,11 @@
 
 /** Its steps run in the order of these fields. */
 export interface Stage {
-  /** An npm script. `test` runs all test files except the long ones. */
+  /** An npm script. `test` runs the files of quick-list.ts. */
   readonly script?: 'check' | 'test'
-  /** Quick tests, by the start of their path, to repeat on newer major versions of Node. */
+  /** Tests that are not long, by the start of their path, to repeat on newer major versions of Node. */
   readonly onNode?: { readonly majors: readonly number[]; readonly paths: readonly string[] }
-  /** Long test files. */
+  /** Test files. */
   readonly files?: readonly string[]
   /** Long test files that another stage has too, with the variables that make them generate more cases. */
   readonly longer?: {
@@ -26,10 +26,15 @@ export type Program = readonly [module: string, ...args: string[]]
 /** Where `.ci/setup` has installed the tools. */
 export const toolsDirectory = process.env['LOGLOOM_TEST_TOOLS'] ?? ''
 
-/** The paths of long test files, from their names by folder. */
+/** Like {@link testFiles}, for long tests. */
 export function longFiles(namesByFolder: Readonly<Record<string, string>>): readonly string[] {
+  return testFiles(namesByFolder).map(file => file.replace(/\.test\.ts$/, '.long$&'))
+}
+
+/** The paths of test files, from their names by folder. */
+export function testFiles(namesByFolder: Readonly<Record<string, string>>): readonly string[] {
   return Object.entries(namesByFolder).flatMap(([folder, names]) =>
-    names.split(/\s+/).map(name => `test/${folder}/${name}.long.test.ts`),
+    names.split(/\s+/).map(name => `test/${folder}/${name}.test.ts`),
   )
 }
 

@@ -4,7 +4,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-export const rootDirectory = fileURLToPath(new URL('../../', import.meta.url))
+/** The repository, whether this file runs from the sources or from `dist/`. */
+export const rootDirectory = fileURLToPath(new URL('../../', import.meta.url)).replace(
+  /\/dist\/$/,
+  '/',
+)
 
 export interface Import {
   /** The importing file, relative to the root. */
