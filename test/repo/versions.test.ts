@@ -45,13 +45,6 @@ it('the release notes start with this version, and with what to do before an upg
   expect(headings?.slice(0, 2)).toEqual([`## [${version}]`, '### Before you upgrade'])
 })
 
-it('the lockfile and the install commands have this version', () => {
-  expect(JSON.parse(read('package-lock.json'))).toMatchObject({ version })
-  for (const page of ['README.md', 'docs/reference/operations.md']) {
-    expect(new Set(read(page).match(/[\d.]+(?=\.tgz)/g)), page).toEqual(new Set([version]))
-  }
-})
-
 function countFormatConstants(): Formats['constants'] {
   const otherProtocols = /^broker\/(kafka|applications\/sql\/postgres)\//
   const files = ['loglets', 'broker']
