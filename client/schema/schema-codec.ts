@@ -4,8 +4,8 @@
 // A value reads back equal to the result of its validation, or `serialize` throws and names the field. This assumes
 // that readers define the topic in the same way.
 
-import { findDifferences } from './differences.ts'
 import { copyExactJson, equalsExactJson, toJson } from './json-values.ts'
+import { childAt, isPlainObject } from './paths.ts'
 import { readBack, type StoredForm, type Validated } from './read-back.ts'
 import { type StandardSchema, schemaError, tryValidate, validate } from './standard-schema.ts'
 import { storeInput } from './stored-input.ts'
@@ -22,6 +22,8 @@ export interface TopicSchemas {
 const clockCheckedShapes = new WeakMap<object, Set<string>>()
 /** Bounds the memory and the waits if the keys are data. Further shapes are verified without a wait. */
 const shapesMax = 64
+/** The output may have cycles. */
+const shapeDepthMax = 6
 /** Ends the wait if a test has frozen the clock. */
 const clockReadsMax = 200_000
 
@@ -49,7 +51,7 @@ export function serializeWithSchema(schemas: TopicSchemas, value: unknown): stri
   }
   // A field that the schema sets to the current time on each read would be equal within the same millisecond.
   const shapes = clockCheckedShapes.get(reader) ?? new Set<string>()
-  const shape = shapes.size < shapesMax && `${storesInput}:${listChangedFields(input, output)}`
+  const shape = shapes.size < shapesMax && [storesInput, ...listChangedKeys(input, output)].join()
   const isNewShape = shape !== false && !shapes.has(shape)
   if (isNewShape) waitForNextMillisecond()
 
@@ -95,12 +97,25 @@ function explainFailure({ writer, reader, storesInput }: TopicSchemas): [string,
   ]
 }
 
-/** Ignores array indexes. */
-function listChangedFields(input: unknown, output: unknown): string {
-  const fields = findDifferences(input, output).map(path =>
-    path.filter(key => typeof key === 'string').join('.'),
-  )
-  return [...new Set(fields)].join()
+/** The keys of the values that the schema has set. It runs for most writes, so it builds no paths. */
+function listChangedKeys(
+  input: unknown,
+  output: unknown,
+  keys = new Set<string>(),
+  depth = 0,
+): ReadonlySet<string> {
+  if (input === output || depth > shapeDepthMax) return keys
+  if (Array.isArray(output)) {
+    for (let i = 0; i < output.length; i++)
+      listChangedKeys(childAt(input, i), output[i], keys, depth + 1)
+  } else if (isPlainObject(output)) {
+    for (const key in output) {
+      const given = childAt(input, key)
+      if (given === output[key]) continue
+      listChangedKeys(given, output[key], keys.add(key), depth + 1)
+    }
+  }
+  return keys
 }
 
 /** Blocks, because serialization is synchronous. It reads `Date`, as schemas do, instead of the client's clock. */

@@ -353,3 +353,10 @@ it('reads the output that 0.9.1 stored', () => {
   expect(typed.deserialize(Buffer.from(stored))).toEqual({ id: 'a', at: new Date(0), name: 'b' })
   expect(typed.serialize({ id: 'a', at: 0, name: ' b ' })).toBe(stored)
 })
+
+it('rejects the time from a transform in a field that earlier values lacked', () => {
+  const at = z.number().transform(() => Date.now())
+  const typed = topic('t', z.object({ id, at: at.optional() }))
+  typed.serialize({})
+  for (let i = 0; i < 20; i++) expect(() => typed.serialize({ at: 1 })).toThrow('value.at')
+})
