@@ -19,7 +19,7 @@ const brokerTests = testFiles({
 
 /** They start no broker, but each takes more than about a second. */
 const slowTests = testFiles({
-  'broker/applications': 'zookeeper/machine zookeeper/write-request',
+  'broker/applications': 'streams/list zookeeper/machine zookeeper/write-request',
   'broker/batches': 'crc32c decompress',
   'broker/cluster': 'placement-monitor repair/slow-disks rpc/bounds rpc/peer-net rpc/streams',
   'broker/engine': 'append-window checkpoint persister read-plan tail-cache time-search',
@@ -42,8 +42,8 @@ const slowTests = testFiles({
   reliability: 'attacks',
   sql: 'json-fields',
   upgrade: 'group-log',
-  wire: `browser async/in-flight-map async/weighted-semaphore batches/batch-items bytes/crc32 frames/frame
-    frames/pack-sliced text/json-check transport/frame-gate transport/gate-and-ws transport/socket`,
+  wire: `browser async/in-flight-map async/weighted-semaphore batches/batch batches/batch-items bytes/crc32
+    frames/frame frames/pack-sliced text/json-check transport/frame-gate transport/gate-and-ws transport/socket`,
 })
 
 export interface TestFiles {

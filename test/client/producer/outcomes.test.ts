@@ -1,7 +1,7 @@
 // Every call made before a close, abort or deadline has settled by then, with an accurate outcome.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { systemClock } from '../../../client/base/clock.ts'
 import { type Client, connect, type ResetOffsetsOptions } from '../../../client/index.ts'
 import { decodeBatchSync, encodeBatch, LogloomError } from '../../../wire/index.ts'
 import { until } from '../../until.ts'
@@ -192,12 +192,18 @@ describe('a producer', () => {
   it('does not fail records because earlier ones timed out', async () => {
     broker.log.create('t')
     const speak = silence('describeTopic')
+    // Timers are real, but the clock never reaches the later record's deadline.
+    let nowMs = 0
+    await client.close()
+    client = await connect(broker.url, { clock: { ...systemClock, nowMs: () => nowMs } })
     const producer = client.producer({ deliveryTimeoutMs: 400 })
     const early = producer.send('t', { value: 'early' })
     early.catch(() => {})
-    await sleep(200)
+    await until(() => broker.count('describeTopic') > 0)
+    nowMs = 200
     const late = producer.send('t', { value: 'late' })
     const isRetried = broker.count('describeTopic')
+    nowMs = 400
     await expect(early).rejects.toMatchObject({ code: 'TIMEOUT' })
     await until(() => broker.count('describeTopic') > isRetried)
     speak()

@@ -128,6 +128,9 @@ export function netContract(
     })
 
     test('rejects a call at its timeout', async ({ a, b }) => {
+      // A call that times out before there is a connection is UNREACHABLE.
+      b.handle('test.connect', async () => ({}))
+      await a.call(b.self, 'test.connect', {}, { timeoutMs })
       b.handle('test.hang', () => new Promise(() => {}))
       const error = await failureOf(a.call(b.self, 'test.hang', {}, { timeoutMs: 60 }))
       expect(error).toBeInstanceOf(NetError)
