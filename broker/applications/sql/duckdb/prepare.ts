@@ -115,7 +115,7 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
     await rewrite(tree, async () => {
       if (job.hasFiles)
         relations.push(...(await declareRelations(await openFiles(tree, relations), declaration)))
-      const keepsTypes = createsTable || job.output !== undefined
+      const keepsTypes = (createsTable && job.keepsJson !== true) || job.output !== undefined
       if (relations.some(({ inference }) => inference !== undefined))
         converter = convertFields(tree, { relations, values, keepsTypes })
       hideEmptyNeedles(tree, values)

@@ -41,6 +41,8 @@ export interface Job {
   readonly readsFile?: boolean
   /** Infers types from all records that it reads before it starts, as a write does. */
   readonly isExhaustive?: boolean | undefined
+  /** With `isExhaustive`: describes the objects and arrays of files as JSON, not as structs and lists. */
+  readonly keepsJson?: boolean | undefined
   /** The columns that the client has been told. Types are not widened if that would change them. */
   readonly described?: readonly SqlColumn[] | undefined
   /** Whether the parent responds to `openFile`. */

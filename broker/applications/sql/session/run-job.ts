@@ -33,6 +33,7 @@ export interface StatementContext extends JobOptions {
   readonly committer: Committer
   readonly transaction: Transaction
   readonly view: LogView
+  readonly keepsJson?: boolean
 }
 
 /** A relation that does not exist yet. `create` is called before a write in bulk mode. */
@@ -123,6 +124,7 @@ export async function* runJob(
       output,
       postgres,
       isExhaustive: context.isExhaustive,
+      keepsJson: context.keepsJson,
       described: context.described,
     }
     const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)

@@ -359,6 +359,18 @@ describe('writes', () => {
     expect(rows).toEqual([['{"a":{"x":"s"}}'], ['{"a":{"x":1}}']])
   })
 
+  it('adds no members to the objects of a JSON file', async () => {
+    const lines = [
+      '{"map":{"a":"1"},"items":[{"n":1,"s":"x"},{"n":2.50}]}',
+      '{"map":{"b":"2"},"items":[{"s":"y","n":null}]}',
+    ]
+    const text = 'create table maps as from FILE; select _value, map, map.a, items[1].s from maps'
+    expect((await run('f.ndjson', lines.join('\n'), text)).rows).toEqual([
+      [lines[0], '{"a":"1"}', '1', 'x'],
+      [lines[1], '{"b":"2"}', null, 'y'],
+    ])
+  })
+
   it('rejects a value that its column would change', async () => {
     await run('f.csv', '', 'create table s (k text primary key, n int, d date)')
     for (const [name, content, text] of [

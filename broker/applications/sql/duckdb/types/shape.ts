@@ -26,6 +26,9 @@ export class Shape {
   isJson = false
   /** Whether a schema gives it a type. */
   hasSchema = false
+  /** The number of observed values, and of the objects among them. */
+  valueCount = 0
+  objectCount = 0
   readonly keepsDigits: boolean
   private readonly memberShapes = new Map<string, Shape>()
   private itemShape: Shape | undefined
@@ -53,6 +56,8 @@ export class Shape {
     const type = declared?.[0] ?? null
     const nested = declared?.[1]
     this.isPresent = true
+    this.valueCount++
+    if (json[0] === '{') this.objectCount++
     this.hasSchema ||= type !== null
     if (type === 'JSON') this.isJson = true
     else if (type !== null) this.kinds.add(type === 'BIGINT' ? 'integer' : type)

@@ -2,6 +2,7 @@
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
+import { becomesNestedType } from '../file-objects.ts'
 import type { TypedRelation } from '../relations.ts'
 import {
   columnRef,
@@ -55,9 +56,7 @@ export function convertFields(statement: Node, options: FieldOptions): FieldConv
   const columns = visitor.subquery(statement, { ...noSources, parent: undefined, ctes: new Map() })
   for (const { field } of columns) visitor.converter.output(field)
   if (options.keepsTypes && !isWrite(statement))
-    visitor.convertResult(statement, columns, field =>
-      field.origins().every(({ inference }) => inference.relation.file !== undefined),
-    )
+    visitor.convertResult(statement, columns, becomesNestedType)
   visitor.checkSpellings(isWrite(statement))
   return visitor.converter
 }

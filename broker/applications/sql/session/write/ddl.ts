@@ -49,7 +49,8 @@ export async function* createTable(
       if (creation === undefined) transaction.create(relation, false)
       return (creation ??= transaction.applyDdl(committer, signal))
     }
-    const inserted = (yield* runJob(context, copy.insert, { relation, create })).summary
+    const target = { ...relation, definition: copy.writtenDefinition }
+    const inserted = (yield* runJob(context, copy.insert, { relation: target, create })).summary
     const warnings = [...inserted.warnings, ...copy.warnings]
     summary = { ...inserted, command: summary.command, warnings }
   }
@@ -100,7 +101,10 @@ function checkColumns(columns: readonly SqlColumn[], key: string | undefined): v
 
 /** The query's metadata columns become the metadata of the new records, as far as they can. */
 async function planCopy(context: StatementContext, name: string, query: string) {
-  const { columns = [] } = await describeJob({ ...context, isExhaustive: true }, `from (${query})`)
+  const describe = async (keepsJson: boolean): Promise<readonly SqlColumn[]> =>
+    (await describeJob({ ...context, isExhaustive: true, keepsJson }, `from (${query})`)).columns ??
+    []
+  const columns = await describe(false)
   const fields = columns.filter(column => !metadataName.test(column.name))
   const lost =
     fields.length > 0 ? /^_(partition|offset|revision|value)$/i : /^_(partition|offset|revision)$/i
@@ -109,10 +113,17 @@ async function planCopy(context: StatementContext, name: string, query: string) 
   const omitted = names.filter(each => lost.test(each)).join(', ')
   const hint = 'rename them with AS to keep them'
   if (copied.length === 0) throw sqlError('featureNotSupported', `cannot copy ${omitted}`, hint)
-  const list = fields.map(field => `${quoteName(field.name)} ${field.type}`)
+  // A struct can read the JSON of a file, but writing it as one would add its absent members as nulls.
+  const hasNested = fields.some(({ type }) => /^STRUCT|\]$/.test(type))
   return {
-    definition: list.length === 0 ? undefined : list.join(', '),
+    definition: formatDefinition(columns),
+    writtenDefinition: formatDefinition(hasNested ? await describe(true) : columns),
     insert: `insert into ${quoteName(name)} (${copied.join()}) select ${copied.join()} from (${query})`,
     warnings: omitted === '' ? [] : [`these metadata columns were not copied: ${omitted}; ${hint}`],
   }
+}
+
+function formatDefinition(columns: readonly SqlColumn[]): string | undefined {
+  const fields = columns.filter(({ name }) => !metadataName.test(name))
+  return fields.map(({ name, type }) => `${quoteName(name)} ${type}`).join(', ') || undefined
 }

@@ -1,0 +1,26 @@
+// Decides which objects and arrays of a JSON file become structs and lists in `CREATE TABLE … AS` and in Parquet.
+
+import { depthMax } from './types/checks.ts'
+import type { Field } from './types/scope.ts'
+import type { Shape } from './types/shape.ts'
+
+/** A map stays JSON, unless its column has arrays too: their indexes would start at 0. */
+export function becomesNestedType(field: Field): boolean {
+  const origins = field.origins()
+  if (origins.some(({ inference }) => inference.relation.file === undefined)) return false
+  const shapes = origins.flatMap(({ shape }) => [...withDescendants(shape, depthMax)])
+  return shapes.some(({ kinds }) => kinds.has('array')) || !shapes.some(isSparse)
+}
+
+/** Whether its objects have at most half of its members on average, so that their names are data. */
+function isSparse({ members, objectCount }: Shape): boolean {
+  const present = [...members.values()].filter(({ isPresent }) => isPresent)
+  const valueCount = present.reduce((sum, member) => sum + member.valueCount, 0)
+  return present.length > 0 && 2 * valueCount <= objectCount * present.length
+}
+
+function* withDescendants(shape: Shape, depth: number): Generator<Shape> {
+  yield shape
+  if (depth === 0) return
+  for (const member of shape.members.values()) yield* withDescendants(member, depth - 1)
+}
