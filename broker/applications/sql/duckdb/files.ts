@@ -3,8 +3,11 @@
 import { basename } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { quoteString } from '../session/lexer.ts'
-import type { FileRequest, Relation } from '../session/messages.ts'
+import type { FileFailure, FileRequest, Job, Relation } from '../session/messages.ts'
 import { sideConnection, withPrepared } from './duckdb.ts'
+import { insertConversions, planRead } from './file-columns/column-reads.ts'
+import type { SourceColumn } from './file-columns/lineage.ts'
+import { recordUses } from './file-columns/statement-lineage.ts'
 import { call } from './parent.ts'
 import type { TypedRelation } from './relations.ts'
 import { ctesOf, isWrite, type Node, nodesOf, pathOf, replace, tableRef } from './syntax/nodes.ts'
@@ -12,6 +15,7 @@ import { parse } from './syntax/tree.ts'
 
 /** Replaces each by a query, or by a relation. @returns those relations */
 export async function openFiles(
+  job: Job,
   statement: Node,
   relations: readonly TypedRelation[],
 ): Promise<Relation[]> {
@@ -21,24 +25,44 @@ export async function openFiles(
     ({ where_clause, condition, type }) =>
       where_clause ?? (type === 'JOIN' ? undefined : condition),
   )
+  const writes = isWrite(statement)
+  const references = nodes
+    .filter(({ type }) => type === 'BASE_TABLE')
+    .flatMap(node => {
+      // DuckDB also takes a quoted or dotted name for a file, if there is no such table.
+      const path = pathOf(node).join('.')
+      const name = path.replace(/^(memory\.)?(public\.)?/i, '').toLowerCase()
+      if (!path.includes('.') || taken.includes(name)) return []
+      const insert = wholeInsertOf(statement, node, relations)
+      // A whole INSERT copies the JSON of each field. `CREATE TABLE … AS` first describes its query.
+      const includesJson = writes
+        ? insert === undefined
+        : job.isExhaustive === true && job.type === 'describe'
+      const described = unwrap(call('describeFile', { path, includesJson }))
+      const columns = described?.map((column): SourceColumn => ({ ...column, uses: [] }))
+      const alias = node.alias || (/[^.]+/.exec(basename(path))?.[0] ?? '')
+      if (columns !== undefined) node.alias = alias
+      return { node, path, alias, insert, columns }
+    })
+  const sources = new Map(
+    references.flatMap(({ node, columns }) => (columns ? [[node, columns]] : [])),
+  )
+  if (sources.size > 0) await recordUses(statement, sources, relations, job.values)
   const files: Relation[] = []
-  for (const node of nodes.filter(({ type }) => type === 'BASE_TABLE')) {
-    // DuckDB also takes a quoted or dotted name for a file, if there is no such table.
-    const path = pathOf(node).join('.')
-    const name = path.replace(/^(memory\.)?(public\.)?/i, '').toLowerCase()
-    if (!path.includes('.') || taken.includes(name)) continue
-    const insert = wholeInsertOf(statement, node, relations)
+  for (const { node, path, alias, insert, columns = [] } of references) {
+    const reads = columns.map(column => {
+      const read = planRead(column, path, writes)
+      insertConversions(column, path, read, type =>
+        unwrap(call('openParser', { path, name: column.name, type })),
+      )
+      return read
+    })
     const isParquet = /\.parquet$/i.test(path)
     const names = isParquet && insert !== undefined ? await parquetNames(path) : undefined
-    const file = call('openFile', {
-      path,
-      insert,
-      names,
-      isUnfilteredWrite: isWrite(statement) && !hasCondition,
-    })
+    const isUnfilteredWrite = writes && !hasCondition
+    const file = unwrap(call('openFile', { path, insert, names, isUnfilteredWrite, reads }))
     if (file === undefined) continue
-    if ('error' in file) throw LogloomError.fromWire(file.error)
-    node.alias ||= /[^.]+/.exec(basename(path))?.[0] ?? ''
+    node.alias = alias
     let table: Node
     if ('query' in file) table = { type: 'SUBQUERY', subquery: { node: await parse(file.query) } }
     else {
@@ -57,6 +81,11 @@ export async function openFiles(
     replace(node, ({ sample, column_name_alias }) => ({ ...table, sample, column_name_alias }))
   }
   return files
+}
+
+function unwrap<T extends object | undefined>(response: T | FileFailure): T {
+  if (response !== undefined && 'error' in response) throw LogloomError.fromWire(response.error)
+  return response
 }
 
 /** For an `INSERT` that takes all columns of this table as they are. */

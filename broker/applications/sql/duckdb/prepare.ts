@@ -114,7 +114,9 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
     await translateSyntax(job, tree, relations),
     await rewrite(tree, async () => {
       if (job.hasFiles)
-        relations.push(...(await declareRelations(await openFiles(tree, relations), declaration)))
+        relations.push(
+          ...(await declareRelations(await openFiles(job, tree, relations), declaration)),
+        )
       const keepsTypes = (createsTable && job.keepsJson !== true) || job.output !== undefined
       if (relations.some(({ inference }) => inference !== undefined))
         converter = convertFields(tree, { relations, values, keepsTypes })

@@ -20,6 +20,8 @@ export interface Relation {
   readonly recordsEstimate: number
   /** The column list of its `CREATE TABLE`. Without one, the columns are inferred. */
   readonly definition?: string | undefined
+  /** Set while `CREATE TABLE … AS` fills it. */
+  readonly isTypedByQuery?: boolean
   /** Which of `create`, `write` and `delete` the caller may not do. Brokers up to 0.9.1 do not say. */
   readonly denied?: readonly string[] | undefined
   /** For a JSON file, which the engine reads itself. With `isCopied`, its columns are the JSON of its fields. */
@@ -211,13 +213,51 @@ export interface FileRequest {
   /** The columns of a Parquet file, if there is an `insert`. */
   readonly names: readonly string[] | undefined
   readonly isUnfilteredWrite: boolean
+  /** For each column that `describeFile` has returned. */
+  readonly reads: readonly ColumnRead[]
+}
+
+/** A column of a CSV or JSON file, as its values alone describe it. */
+export interface FileColumn {
+  readonly name: string
+  /** `mixed` is JSON strings among other values. Absent if no use affects how it is read. */
+  readonly kind?: 'text' | 'mixed' | 'integer' | 'fraction' | 'time' | 'boolean'
+  readonly isEmpty?: boolean
+  /** Whether DuckDB's cast of each cell's text gives its value. */
+  readonly isPlain?: boolean
+  /** Whether DuckDB's cast of each value gives the cell's text. */
+  readonly isExact?: boolean
+  /** Whether its trailing zeros look significant, as in 1.9 and 1.10. */
+  readonly mayBeVersion?: boolean
+}
+
+/** What a statement needs of a file's column. */
+export interface ColumnRead {
+  readonly name: string
+  /** VARCHAR for its text, DOUBLE or TIMESTAMP for any type of number or time, or undefined for its inferred type. */
+  readonly type: string | undefined
+  readonly isCompared: boolean
+  readonly isComputed: boolean
+  readonly isStoredAsInferred: boolean
+}
+
+export type ParserRequest = Pick<ColumnRead, 'name' | 'type'> & { readonly path: string }
+
+export interface ColumnParser {
+  /** For `parseCells`. Undefined if a cast to `type` is enough. */
+  readonly id: number | undefined
+  readonly type: string
+}
+
+export interface FileFailure {
+  readonly error: WireError
 }
 
 /** A query for its rows, or the copy of a JSON file (duckdb/file-records.ts). */
 export type OpenedFile =
   | { readonly query: string }
   | { readonly copy: string; readonly records: number }
-  | { readonly error: WireError }
+  | FileFailure
 
 /** What the engine asks of its parent, which does it with the caller's permissions. */
 export interface ParentCalls {
@@ -231,6 +271,18 @@ export interface ParentCalls {
   findSpellings(request: SpellingRequest): Promise<string[]>
   /** @returns undefined to leave the name to DuckDB */
   openFile?(request: FileRequest): Promise<OpenedFile | undefined>
+  /** @returns undefined unless it is a CSV file, or with `includesJson`, a JSON file */
+  describeFile?(request: {
+    path: string
+    includesJson: boolean
+  }): Promise<FileColumn[] | FileFailure | undefined>
+  /** For a column that is read as text, and whose values are needed too. */
+  openParser?(request: ParserRequest): Promise<ColumnParser | FileFailure>
+  /** @returns text that DuckDB casts to the values */
+  parseCells?(request: {
+    id: number
+    texts: readonly (string | null)[]
+  }): Promise<(string | null)[]>
   /** At most about 1 MiB at a time. */
   write(request: { relation: string; changes: readonly Change[] }): Promise<void>
 }

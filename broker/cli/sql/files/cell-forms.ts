@@ -25,14 +25,16 @@ export function plainFormOf(type = ''): (text: string) => string {
   /** Amounts in several currencies do not belong in one column. */
   let currency: string | undefined
   return text => {
-    if (!/[^\d.,]/.test(text)) return text
+    if (!/[^\d.,]|^0\d/.test(text)) return text
     let plain = text.trim().replace(/[！-～]/g, char => char.normalize('NFKC'))
     const symbol = /\p{Sc}/u.exec(plain)?.[0]
     currency ??= symbol
     if (symbol !== undefined && symbol === currency)
       plain = plain.replace(/^([-(]?)\p{Sc}\s?|\s?\p{Sc}(\)?)$/u, '$1$2')
     // As accountants write negative numbers.
-    return plain.replace(/^\((\d[^()]*)\)$|^(\d[^-]*)-$/, '-$1$2')
+    return plain
+      .replace(/^\((\d[^()]*)\)$|^(\d[^-]*)-$/, '-$1$2')
+      .replace(/^(?:\+|(-))?0*(?=\d)/, '$1')
   }
 }
 

@@ -2,7 +2,8 @@
 
 import type { SqlOptions } from '../sql-options.ts'
 import { isPlaceholder } from './cell-forms.ts'
-import { fileError } from './text-file.ts'
+import { type Example, fileError } from './text-file.ts'
+import { VersionDetector } from './version-numbers.ts'
 
 /** One way to write the values of a type. */
 export interface Notation {
@@ -12,11 +13,16 @@ export interface Notation {
   readonly parse: (text: string) => string | undefined
 }
 
-export interface Example {
-  readonly text: string
-  readonly line: number
+/** What decides between two notations that both fit a column. */
+export interface NotationContext extends Pick<SqlOptions, 'dateOrder' | 'decimalSeparator'> {
+  /** All of the file. */
+  readonly columns: readonly CsvColumn[]
+  readonly delimiter: string
+  /** Names a cell in a message. */
+  readonly at: (example: Example) => string
 }
 
+const isoTime = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:[\d.]+(Z|[+-][\d:]+)?)?)?$/
 const plainInteger = /^[1-9]\d{0,14}$/
 
 const notations: readonly Notation[] = [
@@ -30,6 +36,10 @@ const notations: readonly Notation[] = [
 /** What a notation has made of the values so far. */
 class Candidate {
   readonly notation: Notation
+  /** Whether DuckDB's cast of each value's text gives that value. */
+  isPlain = true
+  private isRespelled = false
+  private scaleMin = Number.POSITIVE_INFINITY
   private integerDigits = 0
   private scale = 0
   private fitsDouble = true
@@ -44,7 +54,10 @@ class Candidate {
   add(text: string): string | undefined {
     const { name, parse } = this.notation
     const value = parse(text)
-    if (value === undefined || name === 'boolean') return value
+    if (value === undefined) return value
+    this.isPlain &&= value === text || isoTime.test(text)
+    this.isRespelled ||= value !== text || /[A-Z]|^-[0.]+$|:.*\./.test(text)
+    if (name === 'boolean') return value
     if (name === 'dmy' || name === 'mdy') {
       const hasZone = /[Z+-]/.test(value.slice(10))
       this.dateTypes.add(hasZone ? 'TIMESTAMPTZ' : value.length > 10 ? 'TIMESTAMP' : 'DATE')
@@ -55,8 +68,15 @@ class Candidate {
     this.exceedsBigint ||= integer.length > 18 && BigInt(integer) >= 2n ** 63n
     this.integerDigits = Math.max(this.integerDigits, integer.length)
     this.scale = Math.max(this.scale, fraction.length)
+    this.scaleMin = Math.min(this.scaleMin, fraction.length)
     this.fitsDouble &&= isDouble(Math.abs(Number(value)), (integer + fraction).replace(/^0+/, ''))
     return value
+  }
+
+  /** Whether DuckDB prints each value as the file has it. */
+  get isExact(): boolean {
+    const isUniform = this.scaleMin >= this.scale && this.dateTypes.size <= 1
+    return isUniform && !this.isRespelled && this.type !== 'DOUBLE' && this.type !== 'TIMESTAMPTZ'
   }
 
   /** Undefined if no type holds all values exactly. */
@@ -77,6 +97,25 @@ class Candidate {
 export const isValue = (text: string): boolean =>
   notations.some(({ parse }) => parse(text.trim()) !== undefined)
 
+/** The distinct values of the text in the notations of numbers, or else of dates. */
+export function readingsOf(text: string, isNumber: boolean): string[] {
+  const names = isNumber ? ['point', 'comma'] : ['dmy', 'mdy']
+  return [
+    ...new Set(
+      notations.flatMap(({ name, parse }) => (names.includes(name) ? (parse(text) ?? []) : [])),
+    ),
+  ]
+}
+
+export const hasShortYear = (text: string): boolean =>
+  /^(\d\d?([/-])\d\d?\2|\d\d\.\d\d\.)\d\d($| \d)/.test(text)
+
+export const shortYearError = (cell: string): Error =>
+  fileError(
+    `${cell}, a date with a two-digit year`,
+    "save the dates as YYYY-MM-DD, or give their format: strptime(COLUMN, '%m/%d/%y')",
+  )
+
 export class CsvColumn {
   /** The notations that fit all values so far. */
   candidates = notations.map(notation => new Candidate(notation))
@@ -94,6 +133,9 @@ export class CsvColumn {
   hasOnlyIds = true
   /** Whether all values are dates with a two-digit year. */
   hasShortYears = true
+  /** Whether a cell has spaces around its value, or is an empty string. */
+  hasPadding = false
+  readonly versions = new VersionDetector()
   private plainIntegerLength = 0
 
   get isTyped(): boolean {
@@ -102,6 +144,7 @@ export class CsvColumn {
 
   add(field: string | null | undefined, line: number): void {
     const text = field?.trim()
+    this.hasPadding ||= text === '' || (text !== undefined && text !== field)
     if (!text) return
     if (plainInteger.test(text)) {
       // Only a longer one can change the type.
@@ -112,10 +155,11 @@ export class CsvColumn {
       return
     }
     this.first ??= { text, line }
-    this.hasShortYears &&= /^(\d\d?([/-])\d\d?\2|\d\d\.\d\d\.)\d\d($| \d)/.test(text)
+    this.hasShortYears &&= hasShortYear(text)
     if (/^\d[.,]\d+E\+0?(1[1-9]|2[0-2])$/.test(text)) this.rounded ??= { text, line }
     else this.hasOnlyIds &&= /^\d+$/.test(text)
     if (this.candidates.length === 0) return
+    this.versions.add(text, line)
     const values = this.candidates.map(candidate => candidate.add(text))
     if (values.includes(undefined))
       this.candidates = this.candidates.filter((_, i) => values[i] !== undefined)
@@ -125,12 +169,14 @@ export class CsvColumn {
   }
 }
 
-/** If two notations fit, an option decides, or else the columns that only one of them fits. */
+/**
+ * If two notations fit, an option decides, or else the columns that only one of them fits.
+ * @throws SQL_ERROR if nothing decides, unless `mayGuess` is set
+ */
 export function chooseCandidate(
   { candidates, ambiguous }: CsvColumn,
-  { columns, delimiter }: { columns: readonly CsvColumn[]; delimiter: string },
-  { dateOrder, decimalSeparator }: Pick<SqlOptions, 'dateOrder' | 'decimalSeparator'>,
-  at: (example: Example) => string,
+  { columns, delimiter, dateOrder, decimalSeparator, at }: NotationContext,
+  mayGuess = false,
 ): Candidate | undefined {
   if (candidates.length < 2 || ambiguous === undefined) return candidates[0]
   const evidence = new Set(
@@ -143,6 +189,7 @@ export function chooseCandidate(
     option === undefined ? evidence.has(name) : name === option,
   )
   if (chosen.length === 1) return chosen[0]
+  if (mayGuess) return candidates[0]
   const readings = candidates.map(({ notation }) => notation.parse(ambiguous.text))
   const flag = isNumber ? '--decimal-separator' : '--date-order'
   throw fileError(

@@ -2,74 +2,51 @@
 // the file, skips lines that do not fit, and picks one reading of an ambiguous date.
 
 import { appendFile } from 'node:fs/promises'
-import { LogloomError } from '../../../../wire/errors.ts'
 import { rawCsvField, withoutApostrophes } from '../../../../wire/text/csv.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { quoteString } from '../../../applications/sql/session/lexer.ts'
-import { nullHint } from './cell-forms.ts'
+import { isNumeric, nullHint } from './cell-forms.ts'
 import { type CsvColumn, isValue } from './csv-column.ts'
 import { type CsvRow, csvRowsOf } from './csv-rows.ts'
-import {
-  type CsvOptions,
-  isBlankLine,
-  surveyOf,
-  TitleError,
-  type TypedColumn,
-  typedColumns,
-} from './csv-survey.ts'
+import { type CsvOptions, isBlankLine, type Survey, type TypedColumn } from './csv-survey.ts'
 import { looksLike, missingHeader, totalsRow } from './csv-suspicions.ts'
 import type { TargetTypes } from './insert-target.ts'
-import { linesOf, withoutLines } from './skipped-lines.ts'
+import { linesOf } from './skipped-lines.ts'
 import { type Cell, cellText, type FileTable, type TextFile } from './text-file.ts'
 
-/** Writes the copy. @throws SQL_ERROR */
-export async function convertCsv(
-  file: TextFile,
-  copy: string,
-  options: CsvOptions,
-  targetTypes: TargetTypes,
-): Promise<FileTable> {
-  try {
-    return await writeCopy(file, copy, options, targetTypes)
-  } catch (error) {
-    if (!(error instanceof TitleError)) throw error
-    // A table with numbers or dates shows that its first line is a header, so what is above must be a title.
-    const titled = withoutLines(file, [[1, error.headerLine - 1]])
-    const table = await writeCopy(titled, copy, options, targetTypes).catch((other: unknown) => {
-      throw other instanceof LogloomError || other instanceof TitleError ? error.cause : other
-    })
-    if (table.mayLackHeader !== false || table.suspicions.length > 0) throw error.cause
-    const lines = error.headerLine === 2 ? '1' : `1-${error.headerLine - 1}`
-    const message = `the header of ${file.path} is in line ${error.headerLine}, and what is above was left out`
-    return {
-      ...table,
-      suspicions: [{ message, hint: `--skip-lines ${lines} does that without a warning` }],
-    }
-  }
+interface CopyPlan {
+  readonly options: CsvOptions
+  readonly survey: Survey
+  readonly columns: readonly TypedColumn[]
+  readonly types: TargetTypes
 }
 
-async function writeCopy(
+export async function writeCsvCopy(
   file: TextFile,
   copy: string,
-  options: CsvOptions,
-  targetTypes: TargetTypes,
+  { options, survey, columns, types: targetTypes }: CopyPlan,
 ): Promise<FileTable> {
   const { path } = file
-  const survey = await surveyOf(file, options, targetTypes)
   const { header, isExport, readers } = survey
-  const columns = typedColumns(path, survey, options, targetTypes)
   // As in `a, b, c`.
   const isPadded =
     !isExport &&
     header.line > 0 &&
     header.fields.slice(1).every(name => name?.startsWith(' ') === true)
-  const sums = columns.flatMap(({ type }, at) =>
-    /^(BIGINT|DECIMAL|DOUBLE)/.test(type) ? [{ at, last: 0, above: 0 }] : [],
-  )
+  // A totals row shows in its numbers, even if they are read as text.
+  const sums = columns.flatMap(({ type, column }, at) => {
+    const [candidate] = column.isTyped && column.placeholder === undefined ? column.candidates : []
+    const parse = type === 'VARCHAR' ? candidate?.notation.parse : undefined
+    return isNumeric(candidate?.type ?? type) ? [{ at, parse, last: 0, above: 0 }] : []
+  })
   let restored = 0
-  const convert = ({ fields }: CsvRow, { index, notation }: TypedColumn): string | undefined => {
+  const convert = (
+    { fields }: CsvRow,
+    { index, notation, parse }: TypedColumn,
+  ): string | undefined => {
     const field = readers[index]?.(fields[index]) ?? null
     if (field === null || notation !== undefined) return notation?.parse(field?.trim() ?? '')
+    if (parse !== undefined) return rawCsvField(parse(field) ?? field)
     if (isPadded && index > 0) return field === ' ' ? '' : rawCsvField(field.replace(/^ /, ''))
     const text = isExport ? withoutApostrophes(field) : field
     if (text !== field) restored++
@@ -85,7 +62,8 @@ async function writeCopy(
       const values = columns.map(column => convert(row, column))
       for (const sum of sums) {
         sum.above += sum.last
-        sum.last = Number(values[sum.at] ?? 0)
+        const value = values[sum.at] ?? ''
+        sum.last = Number(sum.parse?.(value.replaceAll('"', '').trim()) ?? value) || 0
       }
       const line = `${values.join()}\n`
       lineLengthMax = Math.max(lineLengthMax, line.length)
@@ -100,16 +78,17 @@ async function writeCopy(
   async function* cells(): AsyncGenerator<Cell> {
     for await (const { rows } of csvRowsOf(file, options.columns?.length))
       for (const { line, fields } of rows)
-        for (const { index, name, notation } of line === header.line ? [] : columns) {
+        for (const { index, name, notation, parse, column } of line === header.line
+          ? []
+          : columns) {
           const field = readers[index]?.(fields[index])
-          const column = survey.columns[index] as CsvColumn
-          const cause = column.misfit ?? column.placeholder
+          const cause = parse === undefined ? (column.misfit ?? column.placeholder) : undefined
           yield {
             line,
             lines: linesOf(line, fields.join()),
             name,
             text: fields[index] ?? '',
-            value: field ? (notation?.parse(field.trim()) ?? field) : null,
+            value: field ? (notation?.parse(field.trim()) ?? parse?.(field) ?? field) : null,
             causeLine:
               field && cause && isValue(field) && !isValue(cause.text) ? cause.line : undefined,
           }

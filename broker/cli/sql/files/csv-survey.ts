@@ -4,18 +4,24 @@ import { withoutApostrophes } from '../../../../wire/text/csv.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import type { SqlOptions } from '../sql-options.ts'
 import { isPlaceholder, plainFormOf } from './cell-forms.ts'
-import { CsvColumn, chooseCandidate, type Example, type Notation } from './csv-column.ts'
+import {
+  CsvColumn,
+  chooseCandidate,
+  type Notation,
+  type NotationContext,
+  shortYearError,
+} from './csv-column.ts'
 import { type CsvRow, csvRowsOf } from './csv-rows.ts'
 import type { TargetTypes } from './insert-target.ts'
 import { linesOf } from './skipped-lines.ts'
-import { cellText, fileError, type TextFile } from './text-file.ts'
+import { cellText, fileError, type Parser, type TextFile } from './text-file.ts'
 
 export type CsvOptions = Pick<
   SqlOptions,
   'dateOrder' | 'decimalSeparator' | 'null' | 'skipLines' | 'columns'
 >
 
-interface Survey {
+export interface Survey {
   readonly delimiter: string
   readonly isExport: boolean
   readonly header: CsvRow
@@ -26,12 +32,18 @@ interface Survey {
   readonly recurring: Set<number>
 }
 
-export interface TypedColumn {
+export interface NamedColumn {
   readonly index: number
   readonly name: string
+  readonly column: CsvColumn
+}
+
+export interface TypedColumn extends NamedColumn {
   readonly type: string
   /** Undefined for text. */
   readonly notation: Notation | undefined
+  /** For text whose numbers or dates the statement converts. */
+  readonly parse?: Parser['parse']
 }
 
 const headerHint =
@@ -53,11 +65,11 @@ export class TitleError extends Error {
 export const isBlankLine = ({ fields }: CsvRow, { columns }: Survey): boolean =>
   columns.length > 1 && fields.length === 1 && fields[0] === null
 
-/** Reads all rows, and checks that they fit the header. */
+/** Reads all rows, and checks that they fit the header. `targets` has the types that columns are converted to. */
 export async function surveyOf(
   file: TextFile,
   options: CsvOptions,
-  targetTypes: TargetTypes,
+  targets?: ReadonlyMap<number, string>,
 ): Promise<Survey> {
   let survey: Survey | undefined
   let hasRows = false
@@ -69,8 +81,8 @@ export async function surveyOf(
       if (survey === undefined) {
         const header = options.columns === undefined ? row : { line: 0, fields: options.columns }
         const names = header === row ? fields.slice(0, used) : header.fields
-        const readers = names.map((name, i) => {
-          const plain = plainFormOf(targetTypes(name?.trim() ?? '', i))
+        const readers = names.map((_, i) => {
+          const plain = plainFormOf(targets?.get(i))
           return (field: string | null = null) =>
             field === null || nulls.has(field.trim()) ? null : plain(field)
         })
@@ -117,14 +129,9 @@ export async function surveyOf(
   return survey
 }
 
-export function typedColumns(
-  path: string,
-  survey: Survey,
-  options: CsvOptions,
-  targetTypes: TargetTypes,
-): TypedColumn[] {
-  const { header, columns, isExport } = survey
-  const typed: TypedColumn[] = []
+/** Leaves out empty columns without a name. @throws SQL_ERROR, TitleError */
+export function namedColumns(path: string, { header, columns, isExport }: Survey): NamedColumn[] {
+  const named: NamedColumn[] = []
   for (const [index, column] of columns.entries()) {
     const given = header.fields[index]?.trim()
     if (!given && (column.first ?? column.placeholder) === undefined) continue
@@ -135,20 +142,41 @@ export function typedColumns(
         fileError(`column ${index + 1} of ${path} has no name in line ${header.line}`, headerHint),
       )
     const name = (isExport ? withoutApostrophes(given ?? '') : given) || 'column0'
-    const at = (example: Example): string => cellText(path, { ...example, name })
-    if (typed.some(each => each.name.toLowerCase() === name.toLowerCase()))
+    if (named.some(each => each.name.toLowerCase() === name.toLowerCase()))
       throw fileError(
         `line ${header.line} of ${path} has two columns named ${JSON.stringify(name)}`,
         headerHint,
       )
+    named.push({ index, name, column })
+  }
+  return named
+}
+
+export function notationContext(
+  path: string,
+  name: string,
+  { columns, delimiter }: Pick<Survey, 'columns' | 'delimiter'>,
+  options: CsvOptions,
+): NotationContext {
+  return { ...options, columns, delimiter, at: example => cellText(path, { ...example, name }) }
+}
+
+export function typedColumns(
+  path: string,
+  survey: Survey,
+  options: CsvOptions,
+  targetTypes: TargetTypes,
+): TypedColumn[] {
+  const { header, columns, isExport } = survey
+  const typed: TypedColumn[] = []
+  for (const { index, name, column } of namedColumns(path, survey)) {
+    const context = notationContext(path, name, survey, options)
+    const { at } = context
     const target = targetTypes(name, typed.length)
     // An export has the text of each JSON value. A common type would turn 5 into 5.0.
-    const isText = target === 'VARCHAR' || target === 'BLOB' || (isExport && target === 'JSON')
+    const isText = target === 'VARCHAR' || (isExport && target === 'JSON')
     if (!isText && column.first !== undefined && column.hasShortYears)
-      throw fileError(
-        `${at(column.first)}, a date with a two-digit year`,
-        "save the dates as YYYY-MM-DD, or give their format: read_csv('FILE', dateformat = '%m/%d/%y')",
-      )
+      throw shortYearError(at(column.first))
     if (column.rounded !== undefined && column.hasOnlyIds)
       throw fileError(
         `${at(column.rounded)}, a long number whose last digits a spreadsheet has dropped`,
@@ -157,11 +185,12 @@ export function typedColumns(
     const candidate =
       isText || column.placeholder !== undefined
         ? undefined
-        : column.first && chooseCandidate(column, survey, options, at)
+        : column.first && chooseCandidate(column, context)
     const type = candidate?.type
     typed.push({
       index,
       name,
+      column,
       type: type ?? 'VARCHAR',
       notation: type ? candidate.notation : undefined,
     })

@@ -2,33 +2,43 @@
 
 import { appendFile } from 'node:fs/promises'
 import { entriesOf } from '../../../../wire/text/json-text.ts'
-import { isNumeric, isTemporal, plainFormOf } from './cell-forms.ts'
-import { CsvColumn, chooseCandidate } from './csv-column.ts'
-import type { CsvOptions } from './csv-survey.ts'
+import { isNumeric, isTemporal } from './cell-forms.ts'
+import { CellParser } from './cell-parser.ts'
+import { type CsvOptions, notationContext } from './csv-survey.ts'
 import type { TargetTypes } from './insert-target.ts'
 import { formatHint, JsonSplitter } from './json-splitter.ts'
-import { type Cell, cellText, type FileCopy, fileError, type TextFile } from './text-file.ts'
+import { type Cell, type FileCopy, fileError, type TextFile } from './text-file.ts'
 
 export interface JsonCopy extends FileCopy {
   readonly copy: string
   readonly records: number
 }
 
+/** What a statement needs of the fields. */
+export interface JsonPlan {
+  /** Undefined if it converts none. */
+  readonly targetTypes: TargetTypes | undefined
+  /** The fields whose numbers become strings. */
+  readonly quoted: ReadonlySet<string>
+  readonly isWholeInsert: boolean
+}
+
 type JsonRecord = readonly [line: number, object: string, lines: string]
 /** From the source text of a field's value to that in the copy. */
 type Rewrite = (name: string, json: string) => string
 
-const namesMax = 1000
+export const namesMax = 1000
 
 /** Writes the copy (duckdb/file-records.ts). @throws SQL_ERROR */
 export async function convertJson(
   file: TextFile,
   copy: string,
   options: CsvOptions,
-  targetTypes: TargetTypes | undefined,
+  plan: JsonPlan,
 ): Promise<JsonCopy> {
-  const isRewritten = targetTypes !== undefined || options.null !== undefined
-  const { lines, rewrite } = await surveyOf(file, options, targetTypes, isRewritten)
+  const { targetTypes, quoted } = plan
+  const isRewritten = targetTypes !== undefined || quoted.size > 0 || options.null !== undefined
+  const { lines, rewrite } = await surveyOf(file, options, plan, isRewritten)
   // A relation needs a column.
   if (lines.size === 0) throw fileError(`${file.path} has no fields`, formatHint)
   const memberOf = ([name, json]: readonly [string, string]): string =>
@@ -65,7 +75,11 @@ export async function convertJson(
   }
 }
 
-const textOf = (json: string): string => (json[0] === '"' ? (JSON.parse(json) as string) : json)
+export const isNullValue = (json: string, options: CsvOptions): boolean =>
+  options.null?.includes(textOf(json).trim()) === true
+
+export const textOf = (json: string): string =>
+  json[0] === '"' ? (JSON.parse(json) as string) : json
 
 /**
  * Finds the fields, by default only those of the first record. A string for a column of numbers or dates has one of the
@@ -74,37 +88,35 @@ const textOf = (json: string): string => (json[0] === '"' ? (JSON.parse(json) as
 async function surveyOf(
   file: TextFile,
   options: CsvOptions,
-  targetTypes: TargetTypes | undefined,
+  { targetTypes, quoted, isWholeInsert }: JsonPlan,
   readsAll: boolean,
 ): Promise<{ lines: Map<string, number>; rewrite: Rewrite }> {
   const lines = new Map<string, number>()
-  const typed = new Map<string, { column: CsvColumn; plain: (text: string) => string }>()
-  const isNull = (json: string): boolean => options.null?.includes(textOf(json).trim()) === true
+  const typed = new Map<string, CellParser>()
+  const isNull = (json: string): boolean => json === 'null' || isNullValue(json, options)
   for await (const chunk of recordsOf(file)) {
     for (const [line, object] of chunk)
       for (const [name, json] of entriesOf(object)) {
         if (!lines.has(name) && lines.size < namesMax) {
           const type = targetTypes?.(name, lines.size) ?? ''
           if (isNumeric(type) || isTemporal(type))
-            typed.set(name, { column: new CsvColumn(), plain: plainFormOf(type) })
+            typed.set(name, new CellParser(type, !isWholeInsert))
           lines.set(name, line)
         }
-        const field = json[0] === '"' && !isNull(json) ? typed.get(name) : undefined
-        field?.column.add(field.plain(textOf(json)), line)
+        if (json[0] === '"' && !isNull(json)) typed.get(name)?.add(textOf(json), line)
       }
     if (!readsAll && lines.size > 0) break
   }
   const survey = { columns: Array.from(typed.values(), ({ column }) => column), delimiter: ',' }
   const parsers = new Map(
-    Array.from(typed, ([name, { column, plain }]) => {
-      const chosen = chooseCandidate(column, survey, options, at =>
-        cellText(file.path, { ...at, name }),
-      )
-      return [name, (text: string) => chosen?.notation.parse(plain(text).trim())]
-    }),
+    Array.from(typed, ([name, parser]) => [
+      name,
+      parser.finish(notationContext(file.path, name, survey, options)),
+    ]),
   )
   const rewrite: Rewrite = (name, json) => {
     if (isNull(json)) return 'null'
+    if (quoted.has(name)) return `"${json}"`
     const value = json[0] === '"' ? parsers.get(name)?.(textOf(json)) : undefined
     return value === undefined ? json : JSON.stringify(value)
   }
@@ -112,7 +124,7 @@ async function surveyOf(
 }
 
 /** A value that is no object is the field `json` of one. */
-async function* recordsOf(file: TextFile): AsyncGenerator<JsonRecord[]> {
+export async function* recordsOf(file: TextFile): AsyncGenerator<JsonRecord[]> {
   const splitter = new JsonSplitter(file.path)
   const split = (text: string, isLast: boolean): JsonRecord[] =>
     Array.from(splitter.split(text, isLast), ([line, json, lines]) => [

@@ -15,6 +15,18 @@ export interface TextFile {
   chunks(): AsyncGenerator<string>
 }
 
+export interface Example {
+  readonly text: string
+  readonly line: number
+}
+
+/** Converts the text of a column's cells. */
+export interface Parser {
+  readonly type: string
+  /** Returns text that DuckDB casts to `type`. Undefined if the cells are such text already. */
+  readonly parse: ((text: string) => string | null) | undefined
+}
+
 /** A value of a file. */
 export interface Cell {
   readonly line: number

@@ -49,7 +49,7 @@ export async function* createTable(
       if (creation === undefined) transaction.create(relation, false)
       return (creation ??= transaction.applyDdl(committer, signal))
     }
-    const target = { ...relation, definition: copy.writtenDefinition }
+    const target = { ...relation, definition: copy.writtenDefinition, isTypedByQuery: true }
     const inserted = (yield* runJob(context, copy.insert, { relation: target, create })).summary
     const warnings = [...inserted.warnings, ...copy.warnings]
     summary = { ...inserted, command: summary.command, warnings }
