@@ -76,7 +76,10 @@ it.skipIf(sqlToolsDirectory() === undefined)(
         expected: show(expected),
         actual: show(actual),
       })
-      if (outcome === 'different') differences.push(line)
+      // A wrong precedence usually causes an error.
+      const isMisparsed =
+        outcome === 'rejected' && /json_extract|Malformed JSON/.test(actual.error ?? '')
+      if (outcome === 'different' || isMisparsed) differences.push(line)
       if (outcome !== 'equal' && report !== undefined) appendFileSync(report, `${line}\n`)
       return outcome
     }

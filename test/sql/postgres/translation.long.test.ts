@@ -175,3 +175,36 @@ it('stores the local time of a driver in a TIMESTAMP, as PostgreSQL does', async
   const insert = 'insert into local values ($1) returning at_::text'
   expect(await cells(insert, ['2026-01-01T00:30:00.000+02:00'])).toEqual(['2026-01-01 00:30:00'])
 })
+
+describe('the operator ->', () => {
+  const from = `from (select '{"a":{"b":"x"},"l":[1,2]}'::json as doc)`
+
+  it.each([
+    "doc->'a'->>'b' = 'x' and true",
+    "doc->'a' is not null",
+    "doc->'a' = doc->'a'",
+    "not 'y' = doc->'a'->>'b'",
+    "'x' between doc->'a'->>'b' and 'z'",
+    "doc->'a'->>'b' || '->' in ('x->')",
+    "'{}' <> doc->'l'->-1",
+  ])('binds tightly in %s, which other protocols reject with a hint', async condition => {
+    const text = `select ${condition} ${from}`
+    expect(await cells(`select 1; ${text}`)).toEqual([true])
+    const client = await connect(broker.url)
+    onTestFinished(() => client.close())
+    await expect(client.sql(text)).rejects.toMatchObject({
+      hint: expect.stringContaining('parentheses'),
+    })
+  })
+
+  it('binds tightly in constraints, writes and with parameters', async () => {
+    await db.query("create table docs (id int primary key, doc json check (doc->'a'->>'b' <> 'y'))")
+    await db.query(`insert into docs select 1, doc ${from} where doc->'a' is not null`)
+    await expect(db.query(`insert into docs values (2, '{"a":{"b":"y"}}')`)).rejects.toMatchObject({
+      code: '23514',
+    })
+    await db.query("create table docs2 as from docs where doc->'a'->>'b' like 'x%'")
+    const text = "delete from docs using docs2 d where d.doc->$1->>'b' = $2 returning id"
+    expect(await cells(text, ['a', 'x'])).toEqual([1])
+  })
+})

@@ -6,6 +6,7 @@ import { sqlError, sqlStates } from '../session/errors.ts'
 import { quoteName, quoteString } from '../session/lexer.ts'
 import type { Job } from '../session/messages.ts'
 import { options } from './duckdb.ts'
+import { maskArrows, precedenceHint } from './postgres/arrows.ts'
 import { invalidDefinitions } from './relations.ts'
 
 /** The first match applies. */
@@ -84,7 +85,15 @@ export function toSqlError(error: unknown, job: Job): LogloomError {
     )
   }
   const isOwn = job.text.includes(line) && !line.includes('logloom_scan')
-  return sqlError(state, message + (isOwn ? excerpt : ''), hintOf(state, summary, job.text))
+  const hints = [hintOf(state, summary, job.text), arrowHint(summary, job)].filter(Boolean)
+  return sqlError(state, message + (isOwn ? excerpt : ''), hints.join('; ') || undefined)
+}
+
+function arrowHint(summary: string, { text, postgres, isPostgres }: Job): string | undefined {
+  const mayBeMisparsed = /json|bool|syntax error|lambda|convert|cannot compare/i.test(summary)
+  if (!mayBeMisparsed || postgres !== undefined || isPostgres || maskArrows(text) === text)
+    return undefined
+  return precedenceHint
 }
 
 function hintOf(state: string, summary: string, statement: string): string | undefined {

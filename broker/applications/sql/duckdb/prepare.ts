@@ -8,6 +8,7 @@ import { isFileScan } from './file-scans.ts'
 import { openFiles } from './files.ts'
 import { withLiterals } from './parameters.ts'
 import { type Plan, planOf } from './plan.ts'
+import { parseAndCheckArrows, parseWithArrows } from './postgres/arrows.ts'
 import { translateStrings } from './postgres/strings.ts'
 import { translateSyntax } from './postgres/translate.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
@@ -42,9 +43,10 @@ export async function prepare(
   statement: string,
   widening: Widening,
 ): Promise<Prepared | undefined> {
-  const plain = await parse(statement)
+  const parseDialect = job.postgres === undefined ? parseAndCheckArrows : parseWithArrows
+  const plain = await parseDialect(statement)
   const listed = plain === undefined ? withPivotLists(statement) : statement
-  const tree = listed === statement ? plain : await parse(listed)
+  const tree = listed === statement ? plain : await parseDialect(listed)
   const isPivot = tree !== plain
   const writes = tree !== undefined && isWrite(tree)
   const isStrict = writes || isExhaustive(job)

@@ -29,9 +29,11 @@ export interface Relation {
 }
 
 export interface Job {
-  /** `describe` only reports the parameters and columns. `parse` ignores all but `statements`. */
+  /** `describe` only reports the parameters and columns. `parse` ignores all but `statements` and `isPostgres`. */
   readonly type: 'execute' | 'describe' | 'parse'
   readonly statements?: readonly { readonly text: string; readonly kind: string }[]
+  /** Whether `statements` are from a PostgreSQL client. */
+  readonly isPostgres?: boolean
   /** One statement. */
   readonly text: string
   readonly values: readonly SqlParameter[]

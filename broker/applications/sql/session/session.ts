@@ -74,7 +74,12 @@ export class SqlSession {
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
     try {
-      const statements = await parseAll(text, this.engine, options.signal)
+      const statements = await parseAll(
+        text,
+        this.engine,
+        options.signal,
+        options.postgres !== undefined,
+      )
       let group: Statement[] = []
       for (const [i, statement] of statements.entries()) {
         group.push(statement)
@@ -98,12 +103,13 @@ export class SqlSession {
 
   /**
    * For a caller that runs the statements of a query one by one.
-   * @returns the first syntax error in DuckDB's grammar, if any. Other errors come when a statement runs.
+   * @returns the first syntax error in DuckDB's grammar with PostgreSQL's `->`, if any. Other errors come when a
+   * statement runs.
    */
   async syntaxErrorIn(texts: readonly string[], signal?: AbortSignal): Promise<Error | undefined> {
     try {
       const statements = (await classifyAll(texts)).filter(({ kind }) => kind !== 'control')
-      await parseInEngine(statements, this.engine, signal)
+      await parseInEngine(statements, this.engine, signal, true)
       return undefined
     } catch (error) {
       if (!(error instanceof LogloomError) || error.code !== 'SQL_ERROR' || signal?.aborted)
@@ -114,7 +120,12 @@ export class SqlSession {
 
   /** Describes one statement without running it. */
   async describe(text: string, options: ExecuteOptions = {}): Promise<Description> {
-    const [statement] = await parseAll(text, this.engine, options.signal)
+    const [statement] = await parseAll(
+      text,
+      this.engine,
+      options.signal,
+      options.postgres !== undefined,
+    )
     const { kind = 'control' } = statement ?? {}
     if (kind !== 'control') this.requireNotFailed()
     const query = statement?.kind === 'create' ? statement.query : statement?.text

@@ -65,13 +65,14 @@ export async function parseAll(
   query: string,
   engine: Engine,
   signal: AbortSignal | undefined,
+  isPostgres: boolean,
 ): Promise<Statement[]> {
   const statements = await classifyAll(query)
   const asked = statements.filter(
     ({ kind, text }, i) =>
       kind !== 'control' && (i > 0 || (kind !== 'read' && /^(with|create|drop)/i.test(text))),
   )
-  const parsed = await parseInEngine(asked, engine, signal)
+  const parsed = await parseInEngine(asked, engine, signal, isPostgres)
   const byStatement = new Map(asked.map((each, i) => [each, { ...each, ...parsed[i] }]))
   return statements.map(each => (byStatement.get(each) ?? each) as Statement)
 }
@@ -80,11 +81,14 @@ export async function parseInEngine(
   statements: readonly ClassifiedStatement[],
   engine: Engine,
   signal: AbortSignal | undefined,
+  isPostgres: boolean,
 ): Promise<readonly ParsedStatement[]> {
   if (statements.length === 0) return []
   const job = { type: 'parse', text: '', values: [], relations: [], isBulk: false } as const
   // It makes no calls and has no rows.
-  const { value } = await engine.run({ ...job, statements }, {} as ParentCalls, signal).next()
+  const { value } = await engine
+    .run({ ...job, statements, isPostgres }, {} as ParentCalls, signal)
+    .next()
   return (value as JobResult).statements ?? []
 }
 

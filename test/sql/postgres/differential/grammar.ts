@@ -73,6 +73,13 @@ const comparisons = (Object.keys(types) as Type[])
     `{${type}} {:=|<>|<|>=|is distinct from} {${type}?}`,
     `{${type}} {:in|not in} ({${type}?}, {${type}?})`,
   ])
+/** Without parentheses, so that the precedence of the JSON operators matters. */
+const path = "{json} -> {:'a'|'b'|0} ->> {:'b'|0|1}"
+const jsonConditions =
+  lines(`${path} {:=|<>|<|is distinct from|like} {text?} · {text} {:=|>=} ${path}
+  ${path} = ${path} · {json} -> {:'a'|'b'|0} is {:null|not null} · ${path} {:in|not in} ('true', '1')
+  {bool} {:and|or} {:|not} ${path} = 'true' {:and|or} {bool} · '1' between ${path} and ${path}
+  ${path} || 'x' = '1x' · ${path} ~ '^t' · {json} -> 'b' -> 2 - 1 is null · {json}->'b'->-1 is null`)
 const fields =
   'year|month|day|hour|minute|second|milliseconds|microseconds|dow|isodow|doy|week|quarter|epoch'
 
@@ -113,6 +120,7 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     length: {text}::varchar(2)`),
   bool: [
     ...comparisons,
+    ...jsonConditions,
     ...lines(String.raw`{bool} {:and|or} {bool} · not {bool} · {bool} is {:true|not false|null} · {text} is null
       {int} between {int?} and {int?} · {numeric} {:=|<|>} {int} · {float} {:<|>} {numeric} · {bigint} = {int}
       {date} {:=|<} {timestamp} · {timestamp} {:=|<} {timestamptz} · {text} {:like|ilike|not like} {text?}

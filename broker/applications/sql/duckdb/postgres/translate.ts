@@ -7,6 +7,7 @@
 import type { Job } from '../../session/messages.ts'
 import { type Node, nodesOf } from '../syntax/nodes.ts'
 import { parse, render, rewrite } from '../syntax/tree.ts'
+import { maskArrows } from './arrows.ts'
 import { defineCatalogs, resolveCatalogs, translateObjectIds } from './catalog-references.ts'
 import { scopeQueryOf } from './catalog-scope.ts'
 import { translateExpressions } from './expressions.ts'
@@ -40,8 +41,8 @@ export async function narrowCatalogJob(job: Job): Promise<Job> {
 
 /**
  * Translates all but strings, which need a statement that binds. Does nothing for other clients.
- * @param tree that of `job.text`, unchanged so far
- * @returns whether it has changed the tree
+ * @param tree that of `job.text` from `parseWithArrows`, unchanged so far
+ * @returns whether DuckDB would parse the text to another tree
  * @throws SQL_ERROR
  */
 export async function translateSyntax(
@@ -56,7 +57,7 @@ export async function translateSyntax(
   for (const [item, name] of translation.itemNames) if (name !== '') item.alias = name
   if (isChanged) unshare(tree)
   if (client.catalog !== undefined) await defineCatalogs(tree, client)
-  return isChanged
+  return isChanged || maskArrows(job.text) !== job.text
 }
 
 /** Copies the operands that a translation uses several times, since later steps change each node that they meet. */

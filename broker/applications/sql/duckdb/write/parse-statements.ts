@@ -8,6 +8,7 @@ import { leadingWords, quoteName, tokenize } from '../../session/lexer.ts'
 import type { CreateTable, DropTable, Job, ParsedStatement } from '../../session/messages.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { toSqlError } from '../duckdb-errors.ts'
+import { maskArrows, parenthesizeChecks } from '../postgres/arrows.ts'
 import { isWrite, type Node, nodesOf } from '../syntax/nodes.ts'
 import { parse } from '../syntax/tree.ts'
 
@@ -22,7 +23,10 @@ export async function parseStatements(job: Job): Promise<ParsedStatement[]> {
     else if (kind === 'drop') parsed.push(await parseDropTable(text))
     else {
       await checkSyntax(job, text)
-      const tree = kind === 'write' && /^with\b/i.test(text) ? await parse(text) : undefined
+      const tree =
+        kind === 'write' && /^with\b/i.test(text)
+          ? await parse(job.isPostgres ? maskArrows(text) : text)
+          : undefined
       parsed.push({ kind: kind === 'write' && (!tree || isWrite(tree)) ? 'write' : 'read' })
     }
   }
@@ -33,7 +37,7 @@ async function checkSyntax(job: Job, text: string): Promise<void> {
   const call = 'select json_serialize_sql($1::varchar, skip_null := true, skip_empty := true) j'
   const [[message] = []] = await query(
     `select j->>'error_message' from (${call}) where starts_with(j, '{"error":true,"error_type":"parser"')`,
-    [text],
+    [job.isPostgres ? maskArrows(text) : text],
     sideConnection,
   )
   if (message === undefined) return
@@ -76,7 +80,8 @@ async function parseCreateTable(job: Job, text: string): Promise<CreateTable> {
   const last = others.at(-2) ?? first
   if (first === undefined || last === undefined || !body.endsWith(')') || others.length === 0)
     invalid(createSyntax)
-  const definition = body.slice(first.start, last.start + last.text.length)
+  const list = body.slice(first.start, last.start + last.text.length)
+  const definition = job.isPostgres ? await parenthesizeChecks(list) : list
   return { kind: 'create', name, ifNotExists, definition, key: await primaryKeyOf(definition) }
 }
 
