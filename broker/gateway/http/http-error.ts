@@ -5,8 +5,10 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runAfter } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 
-/** How long to keep discarding the body of a rejected request. */
-const discardMsMax = 2000
+/** The body of a rejected request is discarded as long as each interval brings enough of it, up to a total time. */
+const discardIntervalMs = 2000
+const discardIntervalBytesMin = 64 << 10
+const discardMsMax = 30_000
 
 const statuses: Readonly<Record<string, number>> = {
   AUTHENTICATION_FAILED: 401,
@@ -88,14 +90,27 @@ export async function endEarly(
   text: string,
 ): Promise<void> {
   response.write(text)
-  if (!message.complete && !message.destroyed)
-    await new Promise<void>(resolve => {
-      const cancel = runAfter(clock, discardMsMax, resolve)
-      const done = (): void => {
-        cancel()
-        resolve()
-      }
-      message.once('close', done).resume()
-    })
+  if (!message.complete && !message.destroyed) await discardBody(clock, message)
   response.end()
+}
+
+function discardBody(clock: Clock, message: IncomingMessage): Promise<void> {
+  const deadline = clock.now() + discardMsMax
+  return new Promise(resolve => {
+    let bytes = 0
+    const check = (): void => {
+      if (bytes < discardIntervalBytesMin || clock.now() >= deadline) return resolve()
+      bytes = 0
+      cancel = runAfter(clock, discardIntervalMs, check)
+    }
+    let cancel = runAfter(clock, discardIntervalMs, check)
+    message.on('data', (chunk: Buffer) => {
+      bytes += chunk.length
+    })
+    message.once('close', () => {
+      cancel()
+      resolve()
+    })
+    message.resume()
+  })
 }

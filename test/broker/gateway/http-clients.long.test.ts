@@ -7,7 +7,11 @@ import { execFile, execFileSync, spawnSync } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
+import { createConnection } from 'node:net'
 import { join } from 'node:path'
+import { text as readText } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -175,4 +179,18 @@ describe.each(clients)('$name', client => {
       expect(ports.size).toBe(client.connections)
     },
   )
+})
+
+it('responds with 413 to a slow client that reads only after it has sent its body', async () => {
+  const broker = await startBroker({ loglet: 'memory', port: 0 })
+  onTestFinished(() => broker.close())
+  const [chunk, count] = [Buffer.alloc(1 << 20, 'x'), 60]
+  const socket = createConnection(broker.port, '127.0.0.1').pause()
+  async function* request(): AsyncGenerator<string | Buffer> {
+    yield `POST ${records} HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${count * chunk.length}\r\n\r\n`
+    // A link of 10 MiB/s.
+    for (let i = 0; i < count; i++) yield await sleep(100, chunk)
+  }
+  await pipeline(request, socket, { end: false })
+  expect(await readText(socket)).toMatch(/^HTTP\/1.1 413 .*MESSAGE_TOO_LARGE/s)
 })
