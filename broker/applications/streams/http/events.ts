@@ -1,6 +1,7 @@
 // `live=sse` of the Durable Streams protocol. Each page is a `data` event, followed by a `control` event with the
 // offset to resume from. Content cannot forge an event, because each of its lines gets a `data:` prefix.
 
+import { runSliced, scanChunkBytes } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { streamKeys } from '../../../state/topics/stream-topics.ts'
@@ -34,7 +35,9 @@ export async function sendEvents(
   try {
     for (let [at, page] = [from, first]; ; page = await readPage(http, stream, at)) {
       const whole = isText ? wholeCharacters(page, at) : page
-      await http.write(dataEvent(stream, whole, isText) + controlEvent(stream, whole, cursor))
+      const text = contentOf(stream, whole.values).toString(isText ? 'utf8' : 'base64')
+      const data = whole.values.length === 0 ? '' : await runSliced(formatDataEvent(text))
+      await http.write(data + controlEvent(stream, whole, cursor))
       at = whole.next
       const seen = page.isUpToDate ? page.next : at
       if (whole.isLast || !(await waitForMore(http, stream, seen, endsAt))) break
@@ -79,12 +82,22 @@ function wholeCharacters(page: Page, from: number): Page {
   return { values: values.slice(0, count), next: from + count, isUpToDate: false, isLast: false }
 }
 
-function dataEvent(stream: TopicState, { values }: Page, isText: boolean): string {
-  if (values.length === 0) return ''
-  const text = contentOf(stream, values).toString(isText ? 'utf8' : 'base64')
-  // A parser drops one space after the colon.
-  const lines = text.split(/\r\n|\r|\n/).map(line => `data:${line[0] === ' ' ? ' ' : ''}${line}\n`)
-  return `event: data\n${lines.join('')}\n`
+/** Steps for `runSliced`, since a page can have millions of lines. */
+export function* formatDataEvent(text: string): Generator<void, string> {
+  let event = 'event: data\ndata:'
+  for (let from = 0, to = 0; from < text.length; from = to) {
+    if (from > 0) yield
+    to = from + scanChunkBytes
+    if (text.startsWith('\r\n', to - 1)) to++
+    const startsLine = from === 0 || /[\r\n]/.test(text.charAt(from - 1))
+    // A parser drops one space after the colon.
+    event += text
+      .slice(from, to)
+      .split(/\r\n|\r|\n/)
+      .map((line, i) => (line[0] === ' ' && (i > 0 || startsLine) ? ` ${line}` : line))
+      .join('\ndata:')
+  }
+  return `${event}\n\n`
 }
 
 function controlEvent(stream: TopicState, page: Page, streamCursor: string): string {
