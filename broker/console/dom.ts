@@ -25,10 +25,21 @@ export function h<K extends keyof HTMLElementTagNameMap>(
   return element
 }
 
-/** Replaces the element's children. */
+/** Control and format characters, except for white space, and the joiners and marks that scripts and dates need. */
+const controls = /(?![\n\r\t\u061c\u200c-\u200f])[\p{Cc}\p{Cf}]/gu
+
+export const escapeCharacter = (character: string): string =>
+  `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`
+
+/** Keeps a name from reversing the text around it, or from looking like another name. */
+export const escapeControls = (text: string): string => text.replace(controls, escapeCharacter)
+
+/** Replaces the element's children. Control characters in strings become escapes. */
 export function fill(element: Element, ...children: readonly Child[]): void {
   const nodes = children.filter(child => child !== undefined && child !== false)
-  element.replaceChildren(...nodes.map(node => (node instanceof Node ? node : String(node))))
+  element.replaceChildren(
+    ...nodes.map(node => (node instanceof Node ? node : escapeControls(String(node)))),
+  )
 }
 
 /**

@@ -2,7 +2,7 @@
 // `#/` selects the view.
 
 import type { Client } from '../../client/index.ts'
-import { fill, h, refill } from './dom.ts'
+import { escapeControls, fill, h, refill } from './dom.ts'
 import { jobsView } from './jobs/page.ts'
 import { currentPath, href } from './route.ts'
 import { isSignedIn, signIn, signOut, signOutIfRejected } from './sign-in.ts'
@@ -58,7 +58,7 @@ function show(client: Client, stats: Stats): void {
       h('a', { href: href(id), ...(id === key ? { 'aria-current': 'page' } : {}) }, title),
     ),
   )
-  document.title = [...path.toReversed(), view.title, 'Logloom'].join(' – ')
+  document.title = escapeControls([...path.toReversed(), view.title, 'Logloom'].join(' – '))
   view.show({ client, stats, main, signal: currentView.signal }, path)
 }
 

@@ -197,6 +197,21 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
       })
   })
 
+  it('escapes bidirectional controls in the names of clients and groups', async () => {
+    const other = await connect(broker.url, { clientId: 'app\u202eexe' })
+    onTestFinished(() => other.close())
+    const consumer = other.consumer({ groupId: 'group\u202eexe', topics: 'orders' })
+    await consumer[Symbol.asyncIterator]().next()
+    for (const view of ['connections', 'groups']) {
+      await open(view)
+      await browser.page
+        .getByRole('row', { name: /\\u202eexe/ })
+        .first()
+        .waitFor()
+      expect(await browser.page.locator('body').textContent()).not.toContain('\u202e')
+    }
+  })
+
   it('previews an offset reset, and deletes a group after its name is typed', async () => {
     const { page } = browser
     await client.admin().createTopic('done', { partitions: 2 })

@@ -3,7 +3,7 @@
 
 import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
-import { fill, h } from '../dom.ts'
+import { escapeCharacter, fill, h } from '../dom.ts'
 import { bytes, count, hexOf, pretty, truncate } from '../format.ts'
 import { showError } from '../view.ts'
 import { textOf, timeOf } from './content.ts'
@@ -183,8 +183,6 @@ const tag = (text: string): HTMLElement => h('span', { class: 'tag' }, text)
 
 /** The text with its invisible characters as escapes, and the matches of `pattern` marked. */
 export function visibleText(text: string, pattern?: RegExp): Node {
-  const escape = (character: string): string =>
-    `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`
   const marked = (part: string): Node[] =>
     (pattern ? part.split(pattern) : [part]).map((piece, i) =>
       i % 2 === 0 ? new Text(piece) : h('mark', {}, piece),
@@ -192,7 +190,7 @@ export function visibleText(text: string, pattern?: RegExp): Node {
   const fragment = new DocumentFragment()
   for (const [i, part] of text.split(invisible).entries())
     if (i % 2 === 0) for (const node of marked(part)) fragment.append(node)
-    else fragment.append(h('span', { class: 'escape' }, Array.from(part, escape).join('')))
+    else fragment.append(h('span', { class: 'escape' }, Array.from(part, escapeCharacter).join('')))
   return fragment
 }
 
