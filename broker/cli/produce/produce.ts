@@ -193,10 +193,11 @@ async function sendLines(
   stats: ProduceStats,
   o: ProduceOptions,
 ): Promise<void> {
+  const printWarning = (warning: string): void => warn(warning, o.format)
   const records =
     o.input === 'json'
       ? jsonRecords(o.partition === undefined && o.repartition !== true)
-      : createLineParser(o)
+      : createLineParser(o, printWarning)
   const raw = o.raw === true
   // Carriage returns are removed only before newlines.
   const stripsCr = !raw && o.delimiter === undefined
@@ -207,7 +208,6 @@ async function sendLines(
     if (stats.lines === linesUntilWarning) warnIfNoKeys()
     if (record !== undefined) send(record, line.length)
   }
-  const printWarning = (warning: string): void => warn(warning, o.format)
   // Warn once, and early if the input never ends.
   const warnIfNoKeys = (): void => {
     const warning = records.missingKeyWarning()
