@@ -7,7 +7,7 @@ import type * as http from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { LogDirStatus } from '../../../client/index.ts'
 import { tlsHint } from '../../../wire/transport/tls-hint.ts'
-import { currentToken, identity } from '../base/identity.ts'
+import { checkTokenFile, currentToken, uncheckedIdentity } from '../base/identity.ts'
 
 /** The body of `GET /health`; for an unreachable node, only status and problems. */
 export interface HealthBody {
@@ -92,6 +92,8 @@ function bodyOf(status: number, text: string): HealthBody {
 
 /** Explains why details are missing: without a valid token, the broker reports only its status. */
 function explainMissingDetails(status: string): readonly string[] {
+  const empty = checkTokenFile()
+  if (empty !== undefined) return [`${empty.message}; ${empty.hint}`]
   if (currentToken() !== undefined)
     return ['the broker reports only its status because the token is invalid, expired or revoked']
   if (status === 'ok') return []
@@ -108,7 +110,7 @@ async function get(address: URL, signal: AbortSignal): Promise<{ status: number;
       timeout: requestTimeoutMs,
       agent: false,
       signal,
-      ...identity().tls,
+      ...uncheckedIdentity().tls,
       ...(token === undefined ? {} : { headers: { authorization: `Bearer ${token}` } }),
     }
     const call = request(address, options, response => {

@@ -26,6 +26,7 @@ export interface Identity {
 
 let current: Identity | undefined
 let resolveIdentity = (): Identity => ({})
+let tokenPath = ''
 let profile: string | undefined
 
 /** The profile that supplied the broker address, if any. */
@@ -33,15 +34,32 @@ export function activeProfile(): string | undefined {
   return profile
 }
 
-/** The credentials of the current command. @throws UsageError for files that cannot be read */
+/** The credentials for a connection. @throws UsageError for files that cannot be read, or an empty token file */
 export function identity(): Identity {
+  const error = checkTokenFile()
+  if (error !== undefined) throw error
+  return uncheckedIdentity()
+}
+
+/** @returns the error if the token comes from an empty file */
+export function checkTokenFile(): UsageError | undefined {
+  const { token } = uncheckedIdentity()
+  if (typeof token !== 'function' || token() !== '') return undefined
+  return new UsageError(
+    `${sourceOf('--token-file', tokenPath)}: ${tokenPath} is empty`,
+    'write a token to it; a failed `logloom token create > FILE` leaves an empty file',
+  )
+}
+
+/** For commands that also work without a token. @throws UsageError for files that cannot be read */
+export function uncheckedIdentity(): Identity {
   current ??= resolveIdentity()
   return current
 }
 
 /** The current token. @throws UsageError if its file cannot be read */
 export function currentToken(): string | undefined {
-  const { token } = identity()
+  const { token } = uncheckedIdentity()
   return typeof token === 'function' ? token() : token
 }
 
@@ -72,8 +90,9 @@ export function addIdentityOptions(
       const verb = topLevelName(program, command)
       if (!offlineCommands.has(verb)) applyProfile(program)
       const options = command.optsWithGlobals<IdentityOptions>()
+      tokenPath = options.tokenFile ?? ''
       resolveIdentity = () => identityOf(options, format)
-      if (!brokerCommands.has(verb) && !waitsForFiles(command)) identity()
+      if (!brokerCommands.has(verb) && !waitsForFiles(command)) uncheckedIdentity()
     })
 }
 
