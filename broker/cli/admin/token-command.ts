@@ -6,6 +6,7 @@ import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { collect, duration, examples, type GlobalOptions, globalsOf } from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
+import { printableLine } from '../base/printable.ts'
 import { formatTable } from '../base/table.ts'
 
 interface CreateOptions {
@@ -147,7 +148,11 @@ function revokeSubject(subject: string, o: RevokeSubjectOptions & GlobalOptions)
       ...(minter === undefined ? {} : { minter }),
       ...(jwtLifetime === undefined ? {} : { jwtLifetimeMs: jwtLifetime }),
     })
-    return writeResult(o.format, revoked, `revoked subject ${subject} of ${revoked.minter}\n`)
+    return writeResult(
+      o.format,
+      revoked,
+      `revoked subject ${printableLine(subject)} of ${revoked.minter}\n`,
+    )
   })
 }
 

@@ -5,7 +5,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { UsageError } from './exit-codes.ts'
 import { type Format, printStderr } from './output.ts'
-import { printable, printableJson } from './printable.ts'
+import { printable, printableJson, printableLine } from './printable.ts'
 
 export interface Failure {
   readonly code: string
@@ -46,6 +46,6 @@ export function formatFailureOf({ code, message, hint }: Failure, prefix: string
 /** Prints a warning to stderr, as a line or as `{ warning }`. */
 export function warn(warning: string, format: Format): void {
   const line =
-    format === 'json' ? printableJson({ warning }) : `logloom: warning: ${printable(warning)}`
+    format === 'json' ? printableJson({ warning }) : `logloom: warning: ${printableLine(warning)}`
   printStderr(`${line}\n`)
 }

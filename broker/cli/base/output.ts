@@ -6,7 +6,7 @@
 
 import { write, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
-import { printableJson } from './printable.ts'
+import { printable, printableJson } from './printable.ts'
 
 export type Format = 'table' | 'json'
 
@@ -45,9 +45,9 @@ export function writeJson(value: unknown): Promise<void> {
   return writeText(`${printableJson(value)}\n`)
 }
 
-/** Writes a command's result to stdout: `value` with `--format json`, otherwise `text`. */
+/** Writes a command's result to stdout: `value` with `--format json`, otherwise `text` without control characters. */
 export function writeResult(format: Format, value: unknown, text: string): Promise<void> {
-  return format === 'json' ? writeJson(value) : writeText(text)
+  return format === 'json' ? writeJson(value) : writeText(printable(text))
 }
 
 /** Writes a short message to stderr synchronously. A closed stderr is ignored. */

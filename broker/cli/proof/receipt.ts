@@ -26,7 +26,7 @@ import { latin1Bytes } from '../../batches/latin1.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'
-import { writeResult } from '../base/output.ts'
+import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { printableJson } from '../base/printable.ts'
 import { readKeys, readTextFile, requireSigned } from './keys.ts'
 import { parseSignedTree, partitionsOf, proofInvalid, RemoteTree } from './remote-tree.ts'
@@ -56,7 +56,10 @@ export function createReceipt(topic: string, o: CreateOptions): Promise<void> {
     const extra = encodeRecord(record).toString('base64')
     const hashes = proof.map(hash => latin1Bytes(hash).toString('base64'))
     const receipt = [formatLine, `extra ${extra}`, `index ${index}`, ...hashes, '', note].join('\n')
-    await writeResult(o.format, { topic, partition, offset, receipt }, receipt)
+    // A receipt is signed, so it is printed unchanged.
+    await (o.format === 'json'
+      ? writeJson({ topic, partition, offset, receipt })
+      : writeText(receipt))
   })
 }
 

@@ -1,6 +1,6 @@
 // Encodings and line endings in input and settings files: either the result of the clean file, or a clear error.
 
-import { writeFileSync } from 'node:fs'
+import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { identityOf } from '../../../../broker/cli/base/identity.ts'
@@ -144,4 +144,47 @@ describe('logloom.json', () => {
     expect(stderr).toContain(position)
     expect(stderr).toContain(remedy)
   })
+})
+
+it('warns once of CSV syntax that -K does not parse, and stores the lines as they are', async () => {
+  const broker = await startBroker()
+  const cases = [
+    ['"a","1"\n"b","2"\n', /line 1 has a quoted CSV field/],
+    ['a,1\nb,"x\ny",2\n', /line 2 ends inside a quoted CSV field/],
+    ['sep=,\na,1\n', /line 1 is the sep= line/],
+    ['a,{"b":1,"c":2}\nb,[1,"x"]\nc,5" nail\n', undefined],
+  ] as const
+  for (const [i, [input, warning]] of cases.entries()) {
+    const { stderr } = await broker.run(['produce', `csv${i}`, '-K', ','], { input })
+    expect(stderr.match(/warning.*logloom sql/g) ?? []).toEqual(
+      warning ? [expect.stringMatching(warning)] : [],
+    )
+    expect((await records(broker, `csv${i}`)).replaceAll('|', ',')).toBe(input)
+  }
+})
+
+it('names an empty token file, in messages without control characters', async () => {
+  const broker = await startBroker({ args: ['--authentication', 'required'] })
+  const file = join(temporaryDirectory(), 'a\nb.token')
+  writeFileSync(file, '\ufeff \r\n')
+  chmodSync(file, 0o644)
+  const { stderr } = await broker.run(['topic', 'list', '--token-file', file])
+  expect(stderr).toContain('a?b.token has mode 644')
+  expect(stderr).toMatch(/USAGE: --token-file: .*b\.token is empty/s)
+  const env = { LOGLOOM_TOKEN_FILE: file }
+  expect((await broker.run(['produce', 't'], { env, input: 'a' })).stderr).toMatch(
+    /LOGLOOM_TOKEN_FILE: .* is empty/s,
+  )
+  expect(await broker.run(['health'], { env })).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('b.token is empty'),
+  })
+})
+
+it('prints a revoked subject without control characters', async () => {
+  const broker = await startBroker({ args: ['--authentication', 'required'] })
+  const env = { LOGLOOM_TOKEN_FILE: join(broker.data, 'admin.token') }
+  expect((await broker.run(['token', 'revoke-subject', 'a\u202eb'], { env })).stdout).toContain(
+    'subject a?b of',
+  )
 })
