@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { testSeed } from '../../seed.ts'
 import { runQueries } from './run.ts'
 
-it('has no silent difference, and answers ordinary queries', { timeout: 300_000 }, async () => {
+it('gives no wrong answer, and answers ordinary queries', { timeout: 300_000 }, async () => {
   const { counts, examples } = await runQueries(480, testSeed, 40)
   expect(examples).toEqual([])
   expect(counts.ordinary.equal).toBeGreaterThan(350)

@@ -2,7 +2,8 @@
 // the engine: it knows each field's kind from the generator, and has SQL's rules for null.
 
 import type { FuzzRandom } from '../../fuzz/random.ts'
-import { fractions, longs, type Spec, times, type Value, words } from './events.ts'
+import { fractions, longs, type Spec, type Value, words } from './events.ts'
+import { instantsByText, isoTimes, unambiguousTimes } from './times.ts'
 
 export interface Expression {
   readonly sql: string
@@ -70,8 +71,15 @@ function withInner(path: Path, json: string): Path[] {
   return [path, ...inner]
 }
 
-/** Text is ordered by its UTF-8 bytes. */
+export const containsSurrogates = (spec: Spec): boolean =>
+  spec.twist === 'surrogate' || spec.inner.some(containsSurrogates)
+
+const instantOf = (text: string): number => instantsByText.get(text) as number
+
+/** Times are ordered by their instants, and other text by its UTF-8 bytes. */
 export function compare(a: Value, b: Value): number {
+  if (instantsByText.has(a) && instantsByText.has(b))
+    return instantOf(a as string) - instantOf(b as string)
   if (typeof a === 'string' && typeof b === 'string')
     return Buffer.compare(Buffer.from(a), Buffer.from(b))
   return (a as number) < (b as number) ? -1 : (a as number) > (b as number) ? 1 : 0
@@ -115,7 +123,7 @@ export class Expressions {
 
   path(test: (path: Path) => boolean): Path | undefined {
     const path = this.random.pick(this.paths.filter(test)) as Path | undefined
-    this.isAmbiguous ||= path?.isAmbiguous === true
+    this.isAmbiguous ||= path !== undefined && (path.isAmbiguous || containsSurrogates(path.spec))
     return path
   }
 
@@ -134,7 +142,12 @@ export class Expressions {
 
   constant(value: string | number | bigint): Expression {
     const literal = typeof value === 'string' ? `'${value.replaceAll("'", "''")}'` : `(${value})`
-    return { sql: this.random.oneIn(4) ? `$${this.values.push(value)}` : literal, of: () => value }
+    const isParameter = this.random.oneIn(4) || literal.includes('\0')
+    return { sql: isParameter ? `$${this.values.push(value)}` : literal, of: () => value }
+  }
+
+  private time(): Expression {
+    return this.constant(this.random.pick(unambiguousTimes))
   }
 
   number(depth = 2): Expression {
@@ -164,6 +177,17 @@ export class Expressions {
           return (
             path &&
             strict(`${random.pick([path.sql, path.arrows ?? path.sql])}::double`, [path], Number)
+          )
+        },
+        () => {
+          const time = this.ofKind('time')
+          return (
+            time &&
+            strict(
+              `month(${time.sql})`,
+              [time],
+              text => new Date(instantOf(text)).getUTCMonth() + 1,
+            )
           )
         },
         () => {
@@ -277,16 +301,31 @@ export class Expressions {
       () => {
         const path = this.ofKind('time')
         const day = { sql: "date '2026-01-01'", of: () => Date.parse('2026-01-01') }
-        return compared(
-          path && strict(path.sql, [path], Date.parse),
-          day,
-          path?.arrows ? undefined : ['=', '<>'],
-        )
+        return compared(path && strict(path.sql, [path], instantOf), day)
       },
       () => {
-        const [path, time] = [this.ofKind('time'), random.pick(times)]
-        const instant = { sql: `timestamptz '${time}'`, of: () => Date.parse(time) }
-        return compared(path && strict(`${path.sql}::timestamptz`, [path], Date.parse), instant)
+        const [path, time] = [this.ofKind('time'), random.pick(isoTimes)]
+        const instant = { sql: `timestamptz '${time}'`, of: () => instantOf(time) }
+        return compared(path && strict(`${path.sql}::timestamptz`, [path], instantOf), instant)
+      },
+      () => compared(this.ofKind('time'), this.time()),
+      () => compared(this.ofKind('time'), this.ofKind('time') ?? this.time()),
+      () => {
+        const [path, a, b] = [this.ofKind('time'), this.time(), this.time()]
+        if (path === undefined) return undefined
+        const sql = random.pick([path.sql, path.arrows ?? path.sql])
+        return random.pick([
+          strict(
+            `(${sql} between ${a.sql} and ${b.sql})`,
+            [path, a, b],
+            (x, y, z) => compare(x, y) >= 0 && compare(x, z) <= 0,
+          ),
+          strict(
+            `(${sql} in (${a.sql}, ${b.sql}))`,
+            [path, a, b],
+            (x, y, z) => compare(x, y) === 0 || compare(x, z) === 0,
+          ),
+        ])
       },
       () => {
         const list = this.listOf('word', 'integer')

@@ -2,7 +2,14 @@
 
 import type { FuzzRandom } from '../../fuzz/random.ts'
 import type { Event, Spec, Value } from './events.ts'
-import { compare, containsAmbiguous, type Expression, Expressions, pathsOf } from './expressions.ts'
+import {
+  compare,
+  containsAmbiguous,
+  containsSurrogates,
+  type Expression,
+  Expressions,
+  pathsOf,
+} from './expressions.ts'
 
 export interface Query {
   /** `SOURCE` stands for the topic, table or file. */
@@ -16,6 +23,19 @@ export interface Query {
 }
 
 type Draft = Pick<Query, 'sql' | 'rows'> & Partial<Pick<Query, 'isOrdered' | 'isStar'>>
+
+/** Select lists in which the value `@` passes through a list, a struct or a map. */
+const containers = [
+  'id, @',
+  'id, @',
+  'id, [@, @][2]',
+  'id, unnest([@])',
+  "id, {'p': @}.p",
+  "id, map {'p': @}['p']",
+  "id, list_transform([{'p': @}], lambda v: v.p)[1]",
+  'id, list_last(list(@) over (partition by id))',
+  'unnest(list(id order by id)) id, unnest(list(@ order by id))',
+]
 
 /** The same for equal values, whatever the order of their members. */
 export const keyOf = (value: Value | readonly Value[]): string =>
@@ -54,6 +74,12 @@ export function queryOf(random: FuzzRandom, specs: readonly Spec[], all: readonl
     'SOURCE e join (select id from SOURCE) other using (id)',
     '(from SOURCE where id % 2 = 0 union all from SOURCE where id % 2 = 1) e',
     `(select id, ${names} from SOURCE) e`,
+    random.pick(
+      [
+        '(select arg_max(r, id) e, id from SOURCE r group by id)',
+        '(select e, e.id from (select unnest(list(r)) e from SOURCE r))',
+      ].map(rows => (prefix === '' ? `(select e.* from ${rows}) e` : rows)),
+    ),
   ])
   make.isAmbiguous ||= source.includes(names) && specs.some(({ twist }) => twist === 'case')
   const from = `from ${source} where ${condition.sql}`
@@ -118,7 +144,7 @@ export function queryOf(random: FuzzRandom, specs: readonly Spec[], all: readonl
       return { sql, rows: rows.slice(0, 7), isOrdered: true }
     },
     () => {
-      make.isAmbiguous ||= specs.some(({ twist }) => twist === 'string')
+      make.isAmbiguous ||= specs.some(spec => spec.twist === 'string' || containsSurrogates(spec))
       return { sql: `select e.* ${from}`, rows: events.map(event => [event]), isStar: true }
     },
     // A part of an event passes through a subquery under another name.
@@ -132,7 +158,7 @@ export function queryOf(random: FuzzRandom, specs: readonly Spec[], all: readonl
       const latest = events.filter(event => path.of(event) !== null).slice(-1)
       const list = isLatest
         ? `max(id) id, arg_max(${inner}, id) x ${from} and ${inner} is not null having count(*) > 0`
-        : `id, ${inner} x ${from}`
+        : `${random.pick(containers).replaceAll('@', inner)} x ${from}`
       return {
         sql: `with s as (select ${list}) select ${item.sql} from s`,
         rows: (isLatest ? latest : events).map(rowOf),
@@ -153,6 +179,39 @@ export function queryOf(random: FuzzRandom, specs: readonly Spec[], all: readonl
         ? `select id, ${value.sql} from (select id, unnest(${list.sql}) x ${from})`
         : `select id, ${value.sql} from ${source}, unnest(${list.sql}) u(x) where ${condition.sql}`
       return { sql, rows }
+    },
+    () => {
+      const key = make.scalar()
+      const keyed = events.filter(event => key.of(event) !== null)
+      const sorted = keyed.map(key.of).sort(compare)
+      const ranks = new Map(
+        [...new Set(sorted)].map(value => [
+          value,
+          1 + sorted.findIndex(each => compare(each, value) === 0),
+        ]),
+      )
+      const rows = keyed.map(event => [event.id, ranks.get(key.of(event)) ?? null])
+      const rest = `${from} and ${key.sql} is not null`
+      const earliest = rows.find(([, rank]) => rank === 1)?.[0] ?? null
+      return random.pick([
+        { sql: `select id, rank() over (order by ${key.sql}) ${rest}`, rows },
+        { sql: `select arg_min(id, (${key.sql}, id)) ${rest}`, rows: [[earliest]] },
+      ])
+    },
+    () => {
+      const [a, b] = [make.ofKind('time'), make.ofKind('time')]
+      if (a === undefined || b === undefined) return undefined
+      const others = [...new Set(all.filter(({ id }) => id % 50 === 0).map(b.of))]
+      const rows = events
+        .filter(
+          event =>
+            a.of(event) !== null &&
+            others.some(other => other !== null && compare(a.of(event), other) === 0),
+        )
+        .map(({ id }) => [id])
+      const right = `(select ${b.sql} y from SOURCE e where id % 50 = 0)`
+      const match = random.pick([`semi join ${right} on x = y`, `where x in ${right}`])
+      return { sql: `select id from (select id, ${a.sql} x ${from}) ${match}`, rows }
     },
     () => {
       const [key, value] = [make.scalar(), make.number(0)]

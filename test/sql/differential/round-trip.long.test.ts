@@ -18,6 +18,7 @@ import { FuzzRandom } from '../../fuzz/random.ts'
 import { testSeed } from '../../seed.ts'
 import { openSql, type Result, resultsOf, type TestSql } from '../harness.ts'
 import { eventsOf, jsonOf, parseJson, specsOf, type Value, words } from './events.ts'
+import { containsSurrogates } from './expressions.ts'
 import { keyOf } from './queries.ts'
 
 const rounds = Number(process.env['LOGLOOM_TEST_ROUNDS'] ?? 4)
@@ -151,8 +152,10 @@ it('keeps the spelling of numbers in JSON columns', async () => {
 
 it.each(seeds)('keeps the fields of events, with seed %d', async seed => {
   const random = new FuzzRandom(seed)
-  // A column has one spelling and one type, and the others have a warning.
-  const specs = specsOf(random).filter(({ twist }) => twist !== 'case' && twist !== 'string')
+  // A column has one spelling and one type, and its text is valid Unicode.
+  const specs = specsOf(random).filter(
+    spec => spec.twist !== 'case' && spec.twist !== 'string' && !containsSurrogates(spec),
+  )
   const events = eventsOf(random, specs, 1100)
   await produce(
     `events${seed}`,

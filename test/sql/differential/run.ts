@@ -16,14 +16,16 @@ import { FuzzRandom } from '../../fuzz/random.ts'
 import { openSql, type Result, resultsOf } from '../harness.ts'
 import { type Event, eventsOf, jsonOf, parseJson, specsOf, type Value } from './events.ts'
 import { keyOf, type Query, queryOf } from './queries.ts'
+import { instantsByText } from './times.ts'
 
 export interface Report {
   /**
-   * By outcome. A query is ambiguous if it reads a field with mixed types or spellings, and else ordinary. `warned`
-   * has a warning and the expected rows, and `reported` has a warning and other rows.
+   * By outcome. A query is ambiguous if it reads a field with mixed types, mixed spellings or lone surrogates, and
+   * else ordinary. `warned` has a warning and the expected rows. `reported` has a warning and other rows, which is
+   * a failure like `different`.
    */
   readonly counts: Record<'ordinary' | 'ambiguous', Record<Outcome, number>>
-  /** For the first few datasets, one of the silent differences or ordinary queries that were rejected or reported. */
+  /** For the first few datasets, one of the wrong answers or rejected ordinary queries. */
   readonly examples: string[]
 }
 
@@ -62,7 +64,9 @@ export async function runQueries(count: number, seed: number, perDataset = 100):
         )
         report.counts[query.isAmbiguous ? 'ambiguous' : 'ordinary'][outcome]++
         const isNotable =
-          outcome === 'different' || (!query.isAmbiguous && outcome.startsWith('re'))
+          outcome === 'different' ||
+          outcome === 'reported' ||
+          (!query.isAmbiguous && outcome === 'rejected')
         const isShown =
           report.examples.at(-1)?.startsWith(`seed ${seed}, dataset ${dataset},`) === true
         if (isNotable && !isShown && report.examples.length < examplesMax)
@@ -107,7 +111,6 @@ async function store(
 }
 
 function judge(query: Query, { columns, rows, ...result }: Result): readonly [Outcome, string] {
-  // This one does not excuse a difference.
   const warnings = result.warnings.filter(warning => !warning.startsWith('no record that was read'))
   const actual = rows.map(row => row.map((cell, i) => valueOf(cell, columns[i] as SqlColumn)))
   // A column is null where an event lacks its field. A field with another spelling has a suffix.
@@ -118,6 +121,17 @@ function judge(query: Query, { columns, rows, ...result }: Result): readonly [Ou
       ),
     ),
   ]
+  const isMixed = warnings.some(warning => warning.includes('numbers and strings'))
+  const rowKey = (row: readonly Value[]): string => {
+    // Of several spellings of the same instant, any is the minimum.
+    const key = keyOf(
+      /\b(min|max)\((?!id)/.test(query.sql)
+        ? row.map(value => instantsByText.get(value) ?? value)
+        : row,
+    )
+    // The type of a mix of numbers and strings is text.
+    return isMixed ? key.replace(/"(-?\d+)"/g, '$1') : key
+  }
   const [got, want] = (
     query.isStar
       ? [
@@ -125,7 +139,7 @@ function judge(query: Query, { columns, rows, ...result }: Result): readonly [Ou
           query.rows.map(([event]) => fieldsOf(Object.entries(event as Event))),
         ]
       : [actual, query.rows]
-  ).map(each => (query.isOrdered ? each.map(keyOf) : each.map(keyOf).sort())) as [
+  ).map(each => (query.isOrdered ? each.map(rowKey) : each.map(rowKey).sort())) as [
     string[],
     string[],
   ]
@@ -148,5 +162,6 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
     Number(process.argv[3] ?? 1),
   )
   process.stdout.write(`${[...examples, JSON.stringify(counts)].join('\n')}\n`)
-  if (counts.ordinary.different + counts.ambiguous.different > 0) process.exitCode = 1
+  if (Object.values(counts).some(({ different, reported }) => different + reported > 0))
+    process.exitCode = 1
 }
