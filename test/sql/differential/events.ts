@@ -59,7 +59,7 @@ export const longs = [1n, 9007199254740992n, 9007199254740993n, -900719925474099
 const twistsByKind: Partial<Record<Spec['kind'], Spec['twist'][]>> = {
   integer: ['fraction', 'string'],
   time: ['zone', 'zone'],
-  word: ['surrogate'],
+  word: ['surrogate', 'none'],
 }
 
 export function specsOf(random: FuzzRandom, depth = 0): Spec[] {
@@ -70,7 +70,7 @@ export function specsOf(random: FuzzRandom, depth = 0): Spec[] {
 function specOf(random: FuzzRandom, name: string, depth: number): Spec {
   const isNested = depth < 2 && random.below(5) < 2
   const kind = isNested ? random.pick(['object', 'object', 'list'] as const) : random.pick(scalars)
-  const twists = ['absent', 'null', 'case', ...(twistsByKind[kind] ?? [])] as const
+  const twists = ['absent', 'null', 'case', ...(twistsByKind[kind] ?? ['none', 'none'])] as const
   const item = (): Spec =>
     random.oneIn(2)
       ? { ...specOf(random, '', 2), twist: 'none' }
@@ -79,7 +79,7 @@ function specOf(random: FuzzRandom, name: string, depth: number): Spec {
     name,
     kind,
     inner: kind === 'object' ? specsOf(random, depth + 1) : kind === 'list' ? [item()] : [],
-    twist: random.oneIn(4) ? random.pick(twists) : 'none',
+    twist: random.oneIn(3) ? random.pick(twists) : 'none',
     times: random.pick(timesByFormat),
     variant:
       kind === 'object' && random.oneIn(2) ? random.pick(['map', 'union'] as const) : undefined,

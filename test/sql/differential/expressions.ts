@@ -35,7 +35,11 @@ export function pathsOf(specs: readonly Spec[], prefix: string): Path[] {
       {
         spec,
         sql: prefix + spec.name,
-        of: row => memberOf(row, spec.name),
+        of: row => {
+          const value = memberOf(row, spec.name)
+          // A column of numbers and strings is text, in which 9 and "9" are the same value.
+          return spec.twist === 'string' && value !== null ? Number(value) : value
+        },
         arrows: undefined,
         isAmbiguous: isAmbiguous(spec),
       },

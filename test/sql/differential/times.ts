@@ -21,7 +21,7 @@ const pattern = (replacement: string) => (ms: number) =>
 function formatAll(precisionMs: number, format: (ms: number) => string): string[] {
   const exact = instants.filter(ms => ms % precisionMs === 0)
   for (const ms of exact) instantsByText.set(format(ms), ms)
-  return exact.map(format)
+  return exact.map(ms => format(ms))
 }
 
 const offsets = [
