@@ -107,6 +107,22 @@ describe('nested fields', () => {
     ['select coalesce(a.n, a.s, a.t) from t order by id', '"Oslo"; "Rome"; 250'],
     ['select max from (summarize select id from t)', '3'],
     ["select '' in [a.s], '' in a.s from t where id = 1", 'false,true'],
+    // Through lists, structs, maps and whole rows.
+    [
+      'select x[1].l[1], upper(x[1].s), x[1].n is null from (select list(a order by id) x from t)',
+      '1,OSLO,true',
+    ],
+    ['select max(e.a.t) from (select arg_max(t, id) e from t group by id)', '250'],
+    ['select max(a.t) from (select unnest(t) from t)', '250'],
+    ["select max(x.t), count(x.n) from t, unnest(array[a, a]) u(x) where x.s <> 'Bern'", '100,0'],
+    ['select max(t) from (select unnest(list(a), recursive := true) from t)', '250'],
+    ['select list_max([x.t for x in list(a) if x.t > 0]), flatten(list(a.l)) from t', '250,[1,2]'],
+    ['select map(list(id), list(a))[3].t + 1, arg_max(a, id, 2)[2].s from t', '251,Rome'],
+    ["select count(distinct {'s': a.sub}) from t", '2'],
+    ['select list(a order by id)[2] from t', '{"s":"Rome","t":100,"sub":{"x":1,"y":2}}'],
+    ["select id from t order by a->'t'", '1; 2; 3'],
+    ["select max(a->'t'), min(lower(a->'s')) from t where (a->'t') > '99'", '250,oslo'],
+    ['select id from (from t where id < 3) join (select 0 bal) using (bal)', '2'],
   ])('answers %s', async (text, expected) => {
     expect(await shown(text)).toBe(expected)
   })
@@ -121,12 +137,7 @@ describe('nested fields', () => {
   it.each([
     ['select mix from t', /mix of "t" has numbers and strings/],
     ['select a.tt from t', /no record that was read has a value in field a.tt/],
-    ["select id from t order by a->'t'", /ordered as text/],
     ['select a.l[1] from declared', /start at 0/],
-    ['select list(a)[1].l[1] from t', /start at 0/],
-    ['select upper(list(a)[1].s) from t', /with its quotes/],
-    ['select list(a)[1].n is null from t', /whose null is a value/],
-    ['select id from t join (select 0 bal) using (bal)', /rounded/],
   ])('warns of %s', async (text, warning) => {
     expect((await sql.run(text)).warnings.join()).toMatch(warning)
   })
@@ -134,6 +145,11 @@ describe('nested fields', () => {
   it.each([
     ['select max(mix) from t', /numbers and strings/],
     ['select mix from t order by 1', /numbers and strings/],
+    ['select list_max(list(mix)) from t', /numbers and strings/],
+    ['select id from t full join (select 0 bal) using (bal)', /rounded/],
+    ["select max(columns('^a$')) from t", /ordered as text/],
+    ["select a['' || 'l'][1] from t", /start at 0/],
+    ["select len(a->'l') from t", /with its quotes/],
     ['select a.l[0] from t', /first item is \[1\]/],
     ['select id from t where bal = 0', /1e-30 \(too many digits/],
     [
@@ -165,6 +181,57 @@ it('keeps the items and the mixed values that an update passes on', async () => 
   )
 })
 
+describe('a field of strings and objects', () => {
+  beforeAll(() =>
+    table('packages', [
+      '{"author":{"name":"Ann"},"v":1,"l":[{"n":2},"x"]}',
+      '{"author":"Bob","v":"2"}',
+    ]),
+  )
+
+  it.each([
+    [
+      "select author.name, author->>'name', author from packages order by _key",
+      'Ann,Ann,{"name":"Ann"}; null,null,"Bob"',
+    ],
+    [
+      "select _key from packages where author = 'Bob' and author like 'B%' and author in (select 'Bob')",
+      'k2',
+    ],
+    ["select _key from packages join (select 'Bob' author) using (author)", 'k2'],
+    ["select author from packages intersect select 'Bob'", 'Bob'],
+    ["select if(json_valid(author), author->>'name', author) from packages order by 1", 'Ann; Bob'],
+    ['select coalesce(author.name, author::text) from packages order by 1', 'Ann; Bob'],
+    ['select sum(x.n) from packages, unnest(l) u(x)', '2'],
+  ])('answers %s', async (text, expected) => {
+    expect((await shown(text)).split(' ! ')[0]).toBe(expected)
+  })
+
+  it('is the stored JSON in a JSON export, and text in CSV', async () => {
+    const text = 'select author, v from packages order by _key'
+    expect(await shown(text, { textFormat: 'json' })).toBe('{"name":"Ann"},1; "Bob","2"')
+    expect(await shown(text, { textFormat: 'csv' })).toMatch(/^{"name":"Ann"},1; Bob,2 !/)
+  })
+})
+
+it('reads around a lone surrogate, but neither returns nor stores its replacement', async () => {
+  await table('cut', [JSON.stringify({ s: 'a\ud83d', c: '', o: { s: 'a\ud83d', n: 1 } })])
+  expect(await shown("select o.n from cut where s like 'a%'")).toBe('1')
+  for (const text of [
+    'select s from cut',
+    'select o from cut',
+    'update cut set c = s',
+    'create table cut2 as from cut',
+    "update cut set c = 'y' returning s",
+  ]) {
+    await expect(sql.run(text), text).rejects.toThrow(/key "k1" has a lone surrogate/)
+  }
+  await sql.run("update cut set c = 'x' where o.n = 1")
+  expect(await shown('select _value from cut')).toBe(
+    JSON.stringify({ s: 'a\ud83d', c: 'x', o: { s: 'a\ud83d', n: 1 } }),
+  )
+})
+
 it('warns if a copy may round a long fraction', async () => {
   await table('long', ['{"d":1234567890.1234567891}'])
   expect(await shown('create table rounded as select d from long')).toMatch(
@@ -178,7 +245,7 @@ describe('a record outside the sample', () => {
       'cased',
       Array.from({ length: 1100 }, (_, i) => `{"a":{"${i === 600 ? 'O' : 'o'}":{}}}`),
     )
-    expect(await shown('select count(a.o) from cased')).toMatch(/^1099 ! .*"[oO]" and "[oO]"/)
+    await expect(sql.run('select count(a.o) from cased')).rejects.toThrow(/"[oO]" and "[oO]"/)
   })
 
   it('has a field inside one that the sample lacks', async () => {
@@ -250,7 +317,10 @@ it('matches a declared name without case, and reports an inferred one with sever
   await table('carts', values, 'userid int, o struct(a int)')
   expect(await shown('select userid, o.a from carts order by _key')).toBe('1,2; null,null; 3,null')
   await table('spelled', ['{"Total":1}', '{"total":20}'])
-  expect(await shown('select sum(total) from spelled')).toMatch(/^1 ! .*"Total" and "total"/)
+  await expect(sql.run('select sum(total) from spelled')).rejects.toThrow(/"Total" and "total"/)
+  await table('trades', ['{"e":1,"E":20}'])
+  expect(await shown('select e from trades')).toMatch(/^1 ! .*"e" and "E"/)
+  await expect(sql.run('select "E" from trades')).rejects.toThrow(/spellings/)
   expect(await shown('select sum(coalesce(total, total_1)) from spelled')).toBe('21')
   await expect(sql.run('delete from spelled where total is null')).rejects.toThrow(/spellings/)
 })

@@ -39,7 +39,16 @@ export async function runJob(received: Job): Promise<Outcome> {
     try {
       return await runWithWidening(job)
     } catch (error) {
-      if (!((scanFailure() ?? error) instanceof NewerSchemaError) || hasSentOutput()) throw error
+      const cause = scanFailure() ?? error
+      if (!(cause instanceof NewerSchemaError)) throw error
+      if (hasSentOutput()) {
+        endScans()
+        throw sqlError(
+          'dataException',
+          cause.message,
+          'add ORDER BY, so that all records are read first',
+        )
+      }
       await query('rollback; begin; reset disabled_optimizers')
     }
 }

@@ -100,7 +100,8 @@ function bind(prepared: DuckDBPreparedStatement, values: readonly SqlParameter[]
 }
 
 export function literalOf(value: SqlParameter): string {
-  if (typeof value === 'string') return quoteString(value)
+  // DuckDB's parser ends a statement at NUL.
+  if (typeof value === 'string') return value.split('\0').map(quoteString).join(' || chr(0) || ')
   if (value === null || typeof value === 'boolean') return String(value)
   if (value instanceof Uint8Array) return `unhex('${Buffer.from(value).toString('hex')}')`
   return `'${Object.is(value, -0) ? '-0' : value}'::${numberTypeOf(value)}`

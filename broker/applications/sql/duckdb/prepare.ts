@@ -1,11 +1,13 @@
 // Declares the relations and files of a statement as empty tables, rewrites it for their types, and plans it.
 
+import { sqlError } from '../session/errors.ts'
 import { namesIn, quoteName } from '../session/lexer.ts'
 import type { Job } from '../session/messages.ts'
 import { query, withPrepared } from './duckdb.ts'
 import { hideEmptyNeedles } from './empty-needles.ts'
 import { isFileScan } from './file-scans.ts'
 import { openFiles } from './files.ts'
+import { surrogates } from './lone-surrogates.ts'
 import { withLiterals } from './parameters.ts'
 import { type Plan, planOf } from './plan.ts'
 import { parseAndCheckArrows, parseWithArrows } from './postgres/arrows.ts'
@@ -15,15 +17,17 @@ import { declareRelations, type TypedRelation } from './relations.ts'
 import { beginScans } from './scan.ts'
 import { integerOf, isWrite, type Node, nodesOf, numberLiteral, replace } from './syntax/nodes.ts'
 import { withoutPivotLists, withPivotLists } from './syntax/pivot.ts'
-import { parse, render, rewrite } from './syntax/tree.ts'
+import { errorTypeOf, parse, render, rewrite } from './syntax/tree.ts'
 import { boundNodesOf } from './types/bound-plan.ts'
 import { forgetSpellings } from './types/canonical-json.ts'
 import { makeExact, numericOperands, suspectCastOf } from './types/implicit-casts.ts'
 import type { Inference } from './types/inference.ts'
-import { jsonWarningsOf } from './types/json-warnings.ts'
 import { membersMax } from './types/shape.ts'
+import { describeFiles, scopeColumnsOf } from './types/source-columns.ts'
 import { convertFields } from './types/statement-fields.ts'
+import { hasTimes } from './types/times/time-fields.ts'
 import { FieldConverter, nameOf } from './types/typed-fields.ts'
+import { rejectUntypedJson } from './types/untyped-json.ts'
 import { searchRecordsMax, type Widening } from './types/widening.ts'
 
 export interface Prepared {
@@ -51,11 +55,16 @@ export async function prepare(
   const writes = tree !== undefined && isWrite(tree)
   const isStrict = writes || isExhaustive(job)
   forgetSpellings()
-  beginScans({ canWiden: () => widening.canWidenScan, isStrict })
+  surrogates.reset()
+  const isAssignedFrom = (column: string): boolean => converter.assignedFrom.has(column)
+  beginScans({ canWiden: () => widening.canWidenScan, isStrict, isAssignedFrom })
   const rewritten = await rewriteForTypes({ ...job, text: listed }, tree, widening)
   const { relations, converter } = rewritten
   const files = relations.flatMap(({ file, inference }) => (file && inference) ?? [])
   if (files.some(inference => widening.searchFirst(inference, {}))) return undefined
+  const findsDateOrder = ({ inference }: TypedRelation): boolean =>
+    inference?.lacksDateOrder === true && widening.searchFirst(inference, {}, searchRecordsMax)
+  if (relations.some(findsDateOrder)) return undefined
 
   let { text } = rewritten
   let plan: Plan | undefined
@@ -63,7 +72,7 @@ export async function prepare(
     plan = await planOf(text, job.values, relations)
     // Reports an invalid statement in terms of tables, not of the views that replace them.
     if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
-    const exact = await withExactCasts(plan, converter.warnings, writes)
+    const exact = await withExactCasts(plan, tree)
     if (exact !== undefined && job.type === 'execute') {
       text = exact
       plan = await planOf(text, job.values, relations)
@@ -102,14 +111,18 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
   const { text, values } = job
   const createsTable = isExhaustive(job) && job.type === 'describe'
   const asJson =
-    tree !== undefined && isWrite(tree) ? ['null', 'mixed'] : createsTable ? ['mixed'] : []
+    tree !== undefined && isWrite(tree)
+      ? ['null', 'mixed']
+      : createsTable || job.textFormat === 'json'
+        ? ['mixed']
+        : []
   const declaration = { names: namesIn(text), widening, asJson }
   const relations = await declareRelations(job.relations, declaration)
   let converter = new FieldConverter()
   if (tree === undefined) {
-    converter.warnings.add(
-      'in a PIVOT with IN (SELECT …), nested fields are JSON, and DuckDB guesses the types of files',
-    )
+    if ((await errorTypeOf(text)) === 'not implemented')
+      rejectUntypedFields(relations, declaration.names)
+    converter.warnings.add('in a PIVOT with IN (SELECT …), DuckDB guesses the types of files')
     return { text, relations, converter }
   }
   const changes = [
@@ -120,14 +133,34 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
           ...(await declareRelations(await openFiles(job, tree, relations), declaration)),
         )
       const keepsTypes = (createsTable && job.keepsJson !== true) || job.output !== undefined
-      if (relations.some(({ inference }) => inference !== undefined))
-        converter = convertFields(tree, { relations, values, keepsTypes })
+      const fileColumns = job.hasFiles ? await describeFiles(tree) : new Map()
+      const isTextOutput = job.textFormat === 'csv' && !createsTable
+      converter = convertFields(tree, { relations, values, keepsTypes, isTextOutput, fileColumns })
       hideEmptyNeedles(tree, values)
       await unquoteOperands(tree, job)
     }),
     await translateStrings(job, tree, relations),
   ]
   return { text: changes.includes(true) ? await render(tree) : text, relations, converter }
+}
+
+/** For a statement without a syntax tree, whose fields cannot be converted. */
+function rejectUntypedFields(
+  relations: readonly TypedRelation[],
+  names: ReadonlySet<string>,
+): void {
+  const column = relations
+    .flatMap(scopeColumnsOf)
+    .find(
+      ({ name, field, strings }) =>
+        names.has(name.toLowerCase()) && (field?.isJson || hasTimes(strings)),
+    )
+  if (column === undefined) return
+  throw sqlError(
+    'featureNotSupported',
+    `a PIVOT with IN (SELECT …) would read ${quoteName(column.name)} as text`,
+    'list the values, or leave out IN',
+  )
 }
 
 /** These are true once the statement has run without a record that widens a type. */
@@ -155,20 +188,19 @@ async function unquoteOperands(tree: Node, { values }: Job): Promise<void> {
 /** @returns the statement with its parameters as literals, if an implicit cast had to be replaced */
 async function withExactCasts(
   { bound }: Plan,
-  warnings: Set<string>,
-  writes: boolean,
+  statement: Node | undefined,
 ): Promise<string | undefined> {
   const nodes = boundNodesOf(bound?.root)
-  for (const warning of jsonWarningsOf(
-    nodes.map(([node]) => node),
-    bound?.text ?? '',
-    writes,
-  ))
-    warnings.add(warning)
+  // SUMMARIZE takes the minimum of each column, whatever its type is.
+  if (![...nodesOf(statement)].some(node => node['show_type'] !== undefined)) {
+    rejectUntypedJson(
+      nodes.map(([node]) => node),
+      bound?.text ?? '',
+    )
+  }
   const casts = nodes.flatMap(([node, role]) => suspectCastOf(node, role) ?? [])
   const tree = bound !== undefined && casts.length > 0 ? await parse(bound.text) : undefined
-  if (tree === undefined || !(await rewrite(tree, () => makeExact(tree, casts, warnings))))
-    return undefined
+  if (tree === undefined || !(await rewrite(tree, () => makeExact(tree, casts)))) return undefined
   bound?.restore(tree)
   return render(tree)
 }

@@ -25,7 +25,7 @@ export interface TypedRelation extends Relation {
   readonly columns: readonly Column[]
   /** The declared primary key of a table. It is read from the row's key. */
   readonly key: Column | undefined
-  /** Undefined if its columns are declared, and none is JSON. */
+  /** Undefined if its columns are declared, and none has JSON or text. */
   readonly inference?: Inference | undefined
 }
 
@@ -130,7 +130,8 @@ async function declare(
   const inferred = (inference ? columnsOf(inference.record, file === undefined) : []).map(
     column => {
       const isUntyped = asJson.includes(column.type)
-      const type = isScalar(column.type) ? column.type : 'VARCHAR'
+      const untyped = inference?.record.member(column.field).hasContainers ? 'JSON' : 'VARCHAR'
+      const type = isScalar(column.type) ? column.type : untyped
       return { ...column, isUntyped, type: isUntyped || file?.isCopied ? 'JSON' : type }
     },
   )
@@ -164,7 +165,11 @@ async function declare(
   )
   const described = isTable && !isKeyedByText ? await query(`describe ${table}`) : []
   const keys = columns.filter((_, i) => described[i]?.[3] === 'PRI')
-  const json = columns.flatMap(({ name, type, field }) => (field && type === 'JSON' ? name : []))
-  if (definition !== undefined && json.length > 0) inference = widening.inferenceOf(relation, json)
+  const observed = columns.flatMap(({ name, type, field }) =>
+    field && /JSON|VARCHAR/.test(type) ? name : [],
+  )
+  if (definition !== undefined && observed.length > 0) {
+    inference = widening.inferenceOf(relation, observed)
+  }
   return { ...relation, columns, inference, key: keys.length === 1 ? keys[0] : undefined }
 }

@@ -17,6 +17,7 @@ import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../../
 import { strictJson } from '../../../../wire/text/json-text.ts'
 import { quoteName } from '../session/lexer.ts'
 import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
+import { surrogates } from './lone-surrogates.ts'
 import { emit } from './parent.ts'
 
 type Format = (value: DuckDBValue) => string
@@ -47,6 +48,7 @@ export async function streamResult(result: DuckDBResult, send = emit): Promise<n
       let rows: SqlCell[][] = []
       let length = 0
       for (const row of cellsOf(chunk, types)) {
+        surrogates.checkRow(row)
         rows.push(row)
         for (const cell of row) length += 4 + (cell?.length ?? 0)
         if (length < eventLengthMax) continue

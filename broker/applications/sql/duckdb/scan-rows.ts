@@ -12,6 +12,7 @@ import type { ScanFilter } from '../session/messages.ts'
 import { conversionTo, quickCheckOf } from './conversions.ts'
 import { BIGINT, bindings, INTEGER, TIMESTAMPTZ, VARCHAR } from './duckdb-api.ts'
 import { forms, JsonFields } from './json-fields.ts'
+import { hasSurrogateEscape, surrogates } from './lone-surrogates.ts'
 import { RecordCursor } from './record-cursor.ts'
 import type { ScannedRecord } from './records.ts'
 import type { Column, TypedRelation } from './relations.ts'
@@ -39,6 +40,8 @@ export interface ScanPolicy {
   canWiden(): boolean
   /** Whether it is otherwise an error even if the value can be read as text, or the field be left out. */
   readonly isStrict: boolean
+  /** Whether the new values of an update read this column. */
+  isAssignedFrom(column: string): boolean
 }
 
 const chunkBytesMax = 4 << 20
@@ -234,6 +237,10 @@ export class Scan {
       this.policy.isStrict &&
       check !== undefined &&
       (isJson || (column.type === 'DOUBLE' && !this.isPreloaded))
+    const isExact =
+      this.policy.isStrict && (!this.isPreloaded || this.policy.isAssignedFrom(column.name))
+    const where = (): string =>
+      `column ${quoteName(column.name)} of ${quoteName(this.relation.name)} at ${this.location()}`
     return row => {
       const form = fields.forms[index] as number
       if (form === forms.absent) return
@@ -243,11 +250,15 @@ export class Scan {
       if (misfit !== undefined) this.report(misfit)
       if (mayRound && to - from > 18)
         this.checkDigits(column, value.bytes.toString('utf8', from, to))
-      if (isGrouped !== true && fitsAsItIs(form, value.bytes, from, to)) {
+      const hasSurrogate =
+        (form === forms.escapedString || form === forms.other) &&
+        hasSurrogateEscape(value.bytes, from, to)
+      if (isGrouped !== true && !hasSurrogate && fitsAsItIs(form, value.bytes, from, to)) {
         const quotes = form === forms.string && !isJson ? 1 : 0
         return builder.setBytes(row, value.bytes, from + quotes, to - quotes)
       }
-      const json = value.bytes.toString('utf8', from, to)
+      const stored = value.bytes.toString('utf8', from, to)
+      const json = hasSurrogate ? surrogates.replace(stored, isExact, where) : stored
       let text = isGrouped === true ? firstSpellingOf(json) : convert(json)
       // ProtoJSON quotes all 64-bit integers.
       if (text === undefined && this.cursor.isDecoded() && /^"-?\d+"$/.test(json))
@@ -275,11 +286,11 @@ export class Scan {
   /** @throws unless the job can do with a warning */
   private report(misfit: Misfit): void {
     const { shape, member } = misfit
+    const inference = this.relation.inference as Inference
     const canWiden = this.policy.canWiden()
-    const isTolerated = !canWiden && !this.policy.isStrict && isTolerable(misfit)
+    const isTolerated = !canWiden && !this.policy.isStrict && isTolerable(inference, misfit)
     const id = member ?? shape
     if (isTolerated && (this.warnings.has(id) || this.warnings.size === warningsMax)) return
-    const inference = this.relation.inference as Inference
     const error = misfitError(inference, misfit, this.location())
     if (!isTolerated) throw canWiden ? new MisfitError(inference, this.cursor, error) : error
     this.warnings.set(id, `${error.message}; ${error.hint}`)

@@ -12,7 +12,6 @@ import {
 import { quoteName } from '../session/lexer.ts'
 import type { DecodeResult, Relation } from '../session/messages.ts'
 import { decodeField } from './decode-field.ts'
-import { hasSentOutput } from './parent.ts'
 import { chunksOf, type ScannedRecord, storedRecordsOf } from './stored-records.ts'
 
 interface Versions {
@@ -70,8 +69,7 @@ export function resolveValues(
         `has records with the newer schema ${[...versions.ids][newer.reader]}, but not among its last ones, ` +
         'so other records were read without its defaults and names'
       versions.scanned.clear()
-      if (!hasSentOutput()) throw new NewerSchemaError(`${quoteName(relation.name)} ${text}`)
-      warn(text)
+      throw new NewerSchemaError(`${quoteName(relation.name)} ${text}`)
     }
   }
   if (versions.ids.size > 1 && result.resolutions === undefined)

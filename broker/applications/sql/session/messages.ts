@@ -47,6 +47,8 @@ export interface Job {
   readonly isExhaustive?: boolean | undefined
   /** With `isExhaustive`: describes the objects and arrays of files as JSON, not as structs and lists. */
   readonly keepsJson?: boolean | undefined
+  /** How the caller writes the rows. A field of mixed types is then text in CSV, and keeps its values in JSON. */
+  readonly textFormat?: 'csv' | 'json' | undefined
   /** The columns that the client has been told. Types are not widened if that would change them. */
   readonly described?: readonly SqlColumn[] | undefined
   /** Whether the parent responds to `openFile`. */

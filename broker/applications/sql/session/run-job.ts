@@ -18,6 +18,7 @@ export interface JobOptions {
   readonly isBulk?: boolean | undefined
   /** Infers types from all records that a query reads, so that it cannot fail halfway for lack of that. */
   readonly isExhaustive?: boolean | undefined
+  readonly textFormat?: Job['textFormat']
   readonly described?: Job['described']
   /** For the last statement. */
   readonly output?: ExportTarget | undefined
@@ -124,6 +125,7 @@ export async function* runJob(
       output,
       postgres,
       isExhaustive: context.isExhaustive,
+      textFormat: context.textFormat,
       keepsJson: context.keepsJson,
       described: context.described,
     }

@@ -61,6 +61,9 @@ export function selectOf(list: readonly Node[], from: Node = { type: 'EMPTY' }):
   }
 }
 
+export const selectFrom = (list: readonly Node[], query: Node): Node =>
+  selectOf(list, { type: 'SUBQUERY', subquery: { node: query } })
+
 export function constant(value: string | number): Node {
   const kind = typeof value === 'string' ? 'STRING' : 'INTEGER'
   return { class: 'CONSTANT', type: 'VALUE_CONSTANT', literal: { kind, text: String(value) } }
@@ -133,6 +136,34 @@ export function functionCall(name: string, ...operands: Node[]): Node {
     arguments: operands.map(expression => ({ expression })),
   }
 }
+
+/** Another function with the clauses of `call`, such as `FILTER` and `OVER`. */
+export function withCall(call: Node, name: string, ...operands: Node[]): Node {
+  const { function_name, qualified_name, arguments: list } = functionCall(name, ...operands)
+  return { ...call, function_name, qualified_name, arguments: list }
+}
+
+/** The parameter of the lambda in a {@link listTransform}. */
+export const itemRef = (): Node => columnRef('logloom item')
+
+export function listTransform(list: Node, map: (item: Node) => Node): Node {
+  const lambda = { class: 'LAMBDA', type: 'LAMBDA', syntax_type: 'LAMBDA_KEYWORD' }
+  return functionCall('list_transform', list, { ...lambda, lhs: itemRef(), expr: map(itemRef()) })
+}
+
+/** As in `#1`, the first column of the `FROM` clause. */
+export const positionRef = (index: number): Node => ({
+  class: 'POSITIONAL_REFERENCE',
+  type: 'POSITIONAL_REFERENCE',
+  index,
+})
+
+export const comparison = (type: string, left: Node, right: Node): Node => ({
+  class: 'COMPARISON',
+  type,
+  left,
+  right,
+})
 
 export function argumentsOf(call: Node): Node[] {
   return ((call['arguments'] ?? []) as { expression: Node }[]).map(({ expression }) => expression)

@@ -1,32 +1,32 @@
 // What each of DuckDB's functions needs of a field that it gets as an argument.
 
+import { sqlError } from '../../session/errors.ts'
 import {
   argumentsOf,
   cast,
   columnRef,
+  constant,
   functionCall,
   type Node,
   nullifAsCase,
   pathOf,
   replace,
+  stringOf,
 } from '../syntax/nodes.ts'
+import {
+  appendFunction,
+  argFunction,
+  concatFunction,
+  resultLineage,
+  transformFunction,
+} from './call-lineage.ts'
+import { compareItems } from './comparisons.ts'
+import type { ExpressionVisitor as Visitor } from './expressions.ts'
+import { type Lineage, lineageOf, setLineage } from './lineage.ts'
 import { type Field, innerScope, resolve, type Scope } from './scope.ts'
-import { type FieldConverter, typeOfField, type Use } from './typed-fields.ts'
-
-/** As expressions.ts implements it. */
-interface Visitor {
-  readonly converter: FieldConverter
-  readonly isAssigning: boolean
-  visit(node: Node, scope: Scope, use: Use): Field | undefined
-  visitAll(part: unknown, scope: Scope, use: Use): void
-  visitJsonOperand(node: Node, scope: Scope, path: Node | undefined): void
-  fieldOf(node: Node, scope: Scope): Field | undefined
-  either(node: Node, branches: readonly Node[], scope: Scope): Field | undefined
-  mayBeField(node: Node, scope: Scope): boolean
-  isAssigned(node: Node): boolean
-  markAssigned(nodes: readonly Node[]): void
-  textOf(node: Node): string | undefined
-}
+import { replaceBySortKey, sortDistinctValues, sortInCall, sortInClauses } from './sort-keys.ts'
+import { convertToTime, hasTimes } from './times/time-fields.ts'
+import { isInside, nameOf, typeOfField, type Use } from './typed-fields.ts'
 
 const jsonFunction = /^(->>$|json|(to|from|row_to|array_to)_json)/
 const jsonExtraction = /^(->>|json_(extract\w*|value|exists|keys|type|array_length))$/
@@ -40,11 +40,16 @@ const textFunction = /^(\|\||concat(_ws)?|!?~~\*?|regexp_\w+|starts_with|ends_wi
 const containerFunction = /^(list|array_agg|list_value|struct_pack|row)$/
 /** Their result has some of the items of their first argument. */
 const subsetFunction = /^((list_|array_)?filter|(list|array)_(reverse|slice)|array_pop_\w+)$/
-const transformFunction = /^((list|array)_(transform|apply)|apply)$/
-const concatFunction = /^(\|\||(list|array)_(con)?cat)$/
-const appendFunction = /^(list|array)_(append|prepend|push_back|push_front)$/
 const orderFunction = /^(min|max|least|greatest|median|(approx_|reservoir_)?quantile\w*)$/
-const argFunction = /^(arg_?(min|max)(_null)?|(min|max)_by)$/
+const searchFunction = /^((list_|array_)?contains|(list|array)_(has|position|indexof))$/
+const setFunction =
+  /^((list|array)_(distinct|unique|intersect|has_\w+)|mode|histogram|approx_count_distinct)$/
+const timeFunction = new RegExp(
+  '^([-+]|date_?(trunc|part|diff|sub|add)|time_bucket|timezone|strftime|age|epoch(_[mun]s)?|last_day|julian|' +
+    '(iso)?year|quarter|month(name)?|week(day|ofyear)?|yearweek|day(name|of\\w+)?|isodow|hour|minute|' +
+    '(milli|micro)?second|decade|century|quantile_cont)$',
+)
+const numericFunction = /^([-+*/%]|sum|avg|mean|round|abs|floor|ceil|stddev\w*)$/
 /** These return one of the values of their first argument. */
 const selectingFunction = /^(any_value|arbitrary|first|last|(first|last|nth)_value)$/
 
@@ -52,11 +57,19 @@ const selectingFunction = /^(any_value|arbitrary|first|last|(first|last|nth)_val
 export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | undefined {
   // As in `tags.len()`.
   const receiver = pathOf(node).slice(0, -1)
-  if (resolve(scope, receiver)?.column.field !== undefined)
+  const { field, strings, items } = resolve(scope, receiver)?.column ?? {}
+  if ((field ?? strings ?? items) !== undefined)
     replace(node, call => ({
       ...functionCall(call['function_name'] as string),
       arguments: [{ expression: columnRef(...receiver) }, ...((call['arguments'] ?? []) as Node[])],
     }))
+  const [list, aggregate = {}] = argumentsOf(node)
+  if (
+    /^(list_|array_)?aggr(egate)?$/.test(String(node['function_name'])) &&
+    /^(min|max)$/.test(stringOf(aggregate) ?? '')
+  ) {
+    replace(node, () => functionCall(`list_${stringOf(aggregate)}`, list as Node))
+  }
   const name = (pathOf(node).at(-1) ?? 'list_slice').toLowerCase()
   const operands = (node['children'] as Node[] | undefined) ?? argumentsOf(node)
   const [first, second, third] = operands
@@ -64,7 +77,8 @@ export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | u
   visitor.visitAll([orders, order_bys, arg_orders], scope, 'order')
   visitor.visitAll(partitions, scope, 'group')
   visitor.visitAll(Object.values(rest), scope, 'compute')
-  if (first === undefined) return undefined
+  const isSortedAfter = sortInClauses(node, name)
+  if (first === undefined) return setLineage(node, resultLineage(node, name, operands))
   if (name === 'nullif' && second !== undefined && visitor.mayBeField(first, scope)) {
     replace(node, nullifAsCase)
     return visitor.fieldOf(node, scope)
@@ -78,9 +92,53 @@ export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | u
       scope,
     )
   }
-  if (selectingFunction.test(name) || (argFunction.test(name) && third === undefined)) {
-    visitor.visitAll(second, scope, argFunction.test(name) ? 'order' : 'compute')
-    return visitor.visit(first, scope, 'copy')
+  const call = { node, name, operands }
+  const result = visitArguments(visitor, call, scope)
+  if (result !== undefined) return setLineage(node, result)
+  setLineage(node, resultLineage(node, name, operands))
+  convertArguments(visitor, call)
+  sortInCall(node, name)
+  if (isSortedAfter) sortDistinctValues(node, name)
+  return lineageOf(node).field
+}
+
+/** Rewrites visited arguments that are strings, plain JSON, or containers with JSON. */
+function convertArguments(visitor: Visitor, { node, name, operands }: Call): void {
+  const [first = {}, second] = operands
+  if (argFunction.test(name) && second !== undefined) replaceBySortKey(second)
+  const isSearch = searchFunction.test(name) && lineageOf(first).items !== undefined
+  for (const operand of operands) {
+    const { strings, field, isJson } = lineageOf(operand)
+    if (node['distinct'] === true || isSearch || setFunction.test(name))
+      visitor.converter.group(lineageOf(operand))
+    if (timeFunction.test(name)) convertToTime(operand, strings)
+    if (numericFunction.test(name) && strings?.origins().length && !hasTimes(strings)) {
+      throw sqlError(
+        'undefinedFunction',
+        `${nameOf(strings.origins())} is read as text, but ${name} needs numbers`,
+        'cast numbers in quotes with ::double, ::decimal(18,2) or try_cast()',
+      )
+    }
+    if ((isJson || field?.isJson) && !isSearch && /^(upper|lower|contains|strlen)$/.test(name)) {
+      replace(operand, json => functionCall('json_extract_string', json, constant('$')))
+    }
+  }
+  if (isSearch && second !== undefined) compareItems(visitor, first, second)
+}
+
+/** @returns the lineage of the result, if it has rewritten the call itself */
+function visitArguments(visitor: Visitor, call: Call, scope: Scope): Lineage | undefined {
+  const { node, name, operands } = call
+  const [first = {}, second] = operands
+  if (selectingFunction.test(name) || argFunction.test(name)) {
+    visitor.visitAll(operands.slice(1), scope, argFunction.test(name) ? 'order' : 'compute')
+    return void visitor.visit(first, scope, 'copy')
+  }
+  // A string in a column of strings and objects is not valid JSON by itself.
+  if (name === 'json_valid') {
+    const field = visitor.fieldOf(first, scope)
+    if (field && !field.declared && !isInside(field.origins())) visitor.converter.mixedToText(first)
+    return undefined
   }
   if (jsonExtraction.test(name)) {
     visitor.visitJsonOperand(first, scope, name === 'json_type' ? undefined : second)
@@ -90,10 +148,9 @@ export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | u
   const useAt = (i: number): Use | undefined => {
     if (jsonFunction.test(name)) return name.endsWith('_object') && i % 2 === 0 ? 'compute' : 'json'
     if (name === 'count') return node['distinct'] === true ? 'group' : 'copy'
-    return orderFunction.test(name) || (argFunction.test(name) && i === 1) ? 'order' : undefined
+    return orderFunction.test(name) ? 'order' : undefined
   }
-  if (operands.every((_, i) => useAt(i) === undefined))
-    return visitOperands(visitor, { node, name, operands }, scope)
+  if (operands.every((_, i) => useAt(i) === undefined)) return visitOperands(visitor, call, scope)
   for (const [i, operand] of operands.entries())
     visitor.visit(operand, scope, useAt(i) ?? 'compute')
   return undefined
@@ -106,7 +163,7 @@ interface Call {
 }
 
 /** A list of objects becomes a list of JSON values where that is enough, so that its items stay as they are. */
-function visitOperands(visitor: Visitor, call: Call, scope: Scope): Field | undefined {
+function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | undefined {
   const { converter } = visitor
   const { node, name, operands } = call
   const isLambda = (operand: Node, i: number): boolean =>
@@ -122,7 +179,7 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Field | unde
   if (lengthFunction.test(name) && field !== undefined && typeOfField(field) === 'array') {
     converter.length(list, field)
     replace(node, () => list)
-    return undefined
+    return {}
   }
   const isText = name === '||' && operands.some(operand => visitor.textOf(operand) !== undefined)
   if (isExtended && !isText && fields.some(each => converter.hasNestedItems(each))) {
@@ -132,23 +189,28 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Field | unde
       if (own?.isJson !== true) replace(operand, value => functionCall('to_json', value))
       if (concatFunction.test(name) || i === listAt) replace(operand, json => cast(json, 'JSON[]'))
     }
-    return undefined
+    return {}
   }
   const keepsItems =
     (subsetFunction.test(name) || (transformFunction.test(name) && visitor.isAssigning)) &&
     converter.hasNestedItems(field)
-  const items = keepsItems ? converter.toJsonList(list, field as Field) : undefined
+  if (keepsItems) converter.toJsonList(list, field as Field)
   for (const [i, operand] of operands.entries()) {
     const own = fields[i]
-    if (isLambda(operand, i)) visitLambda(visitor, operand, scope, items)
+    if (isLambda(operand, i)) {
+      visitLambda(visitor, operand, scope, lineageOf(list).items, name.endsWith('reduce'))
+    }
     if (own === undefined || (i === 0 && keepsItems)) continue
-    if (node['distinct'] === true) converter.group(own)
+    if (node['distinct'] === true) converter.group({ field: own })
     const use = useOf(visitor, call, i, own)
     converter.convert(operand, own, use === 'text' && isKey[i] ? 'compute' : use)
   }
+  if (name === 'flatten' || (/^un(nest|list)$/.test(name) && operands.length > 1)) {
+    converter.convertInside(list)
+  }
   if (!keepsItems || !subsetFunction.test(name)) return undefined
   replace(node, subset => functionCall('to_json', subset))
-  return { ...(field as Field), declared: field?.declared && 'inside' }
+  return { field: { ...(field as Field), declared: field?.declared && 'inside' } }
 }
 
 function useOf(visitor: Visitor, { name, operands }: Call, i: number, field: Field): Use {
@@ -161,9 +223,24 @@ function useOf(visitor: Visitor, { name, operands }: Call, i: number, field: Fie
     visitor.isAssigning && !/^un(nest|list)$|contains|has|position|to_string/.test(name)
       ? 'edit'
       : 'nested'
-  // The objects of a file have always been structs here, and those of a topic JSON.
-  if (containerFunction.test(name) && /^(object|array)$/.test(type))
-    return field.origins().every(({ inference }) => inference.relation.file) ? 'nested' : 'compute'
+  const isItem = containerFunction.test(name) || (/^struct_(insert|update)$/.test(name) && i > 0)
+  const isAlone =
+    name !== 'list_value' ||
+    operands.every(
+      each =>
+        lineageOf(each).field?.isJson === field.isJson &&
+        typeOfField(lineageOf(each).field as Field) === type,
+    )
+  if (isItem && type === 'mixed' && isAlone) return 'copy'
+  if (isItem && /^(object|array)$/.test(type)) return 'compute'
+  // The length of its text would be wrong for the arrays.
+  if (
+    lengthFunction.test(name) &&
+    type === 'mixed' &&
+    field.origins().some(({ shape }) => shape.kinds.has('array'))
+  ) {
+    return nested
+  }
   if (type === 'array' && !isPlain)
     return isJoin && operands.some(each => visitor.textOf(each) !== undefined) ? 'compute' : nested
   if (type === 'object') return structFunction.test(name) || name === 'typeof' ? nested : 'compute'
@@ -171,11 +248,17 @@ function useOf(visitor: Visitor, { name, operands }: Call, i: number, field: Fie
   return textFunction.test(name) ? 'text' : 'compute'
 }
 
-function visitLambda(visitor: Visitor, node: Node, scope: Scope, items?: Field): void {
+function visitLambda(
+  visitor: Visitor,
+  node: Node,
+  scope: Scope,
+  items: Lineage | undefined,
+  isReduce: boolean,
+): void {
   const lhs = node['lhs'] as Node
   const columns = (lhs.class === 'COLUMN_REF' ? [lhs] : argumentsOf(lhs)).map((parameter, i) => ({
+    ...(i === 0 || (i === 1 && isReduce) ? items : {}),
     name: String((parameter['column_names'] as string[] | undefined)?.[0]),
-    field: i === 0 ? items : undefined,
   }))
   visitor.visit(node['expr'] as Node, innerScope(scope, { tables: [], columns }), 'copy')
 }

@@ -3,8 +3,7 @@
 
 import { elementsOf, entriesOf, isJsonContainer } from '../../../../../wire/text/json-text.ts'
 import { plainDecimal } from '../conversions.ts'
-import { connection } from '../duckdb.ts'
-import { DuckDBScalarFunction, VARCHAR } from '../duckdb-api.ts'
+import { defineTextFunction } from './text-function.ts'
 
 const depthMax = 64
 const digitsMax = 400
@@ -22,23 +21,9 @@ export function forgetSpellings(): void {
 export const firstSpellingOf = (json: string): string => formsOf(json, depthMax, true).spelled
 
 /** For comparing. */
-export const canonicalFunction = 'logloom_canonical'
-
-connection.registerScalarFunction(
-  DuckDBScalarFunction.create({
-    name: canonicalFunction,
-    parameterTypes: [VARCHAR],
-    returnType: VARCHAR,
-    mainFunction(_, input, output) {
-      const texts = input.getColumnVector(0)
-      for (let row = 0; row < input.rowCount; row++) {
-        const text = texts.getItem(row) as string | null
-        const isNested = text !== null && isJsonContainer(text)
-        output.setItem(row, isNested ? formsOf(text.trim(), depthMax, false).canonical : text)
-      }
-      output.flush()
-    },
-  }),
+export const canonicalCall = defineTextFunction<object>(
+  'logloom_canonical',
+  () => text => (isJsonContainer(text) ? formsOf(text.trim(), depthMax, false).canonical : text),
 )
 
 function formsOf(

@@ -3,7 +3,8 @@
 import { conversionTo, quickCheckOf } from '../conversions.ts'
 import { scalarTypeOf } from '../duckdb-api.ts'
 import { forms, JsonFields } from '../json-fields.ts'
-import { exceedsDouble, isScalar, type Shape, typeOf } from './shape.ts'
+import { exceedsDouble, isScalar, Shape, typeOf } from './shape.ts'
+import type { StringFormats } from './times/string-formats.ts'
 
 /**
  * - `inside`: only the needs of its members and items
@@ -13,13 +14,16 @@ import { exceedsDouble, isScalar, type Shape, typeOf } from './shape.ts'
  * - `columns`: like `inside`, for declared columns, whose names ignore case
  */
 export type Need = 'inside' | 'type' | 'members' | 'all' | 'columns'
-export type Needs = Map<Shape, Need>
+/** For the formats of strings, `type` stands for the traits of times, and `all` also for their layout. */
+export type Needs = Map<Shape | StringFormats, Need>
 
 export interface Misfit {
   readonly shape: Shape
   /** The source text of the value that does not fit, or else the name of the unknown member. */
   readonly json?: string
   readonly member?: string
+  /** Whether the value is a time in a new format. */
+  readonly isTime?: boolean
 }
 
 /** For a value other than null, whose source text is `[from, to)`. */
@@ -36,14 +40,30 @@ export function addNeed(needs: Needs, shape: Shape, need: Need): void {
 }
 
 /** Whether the checks for `needs` include those for this one. */
-export function covers(needs: Needs, shape: Shape, need: Need): boolean {
-  for (let outer: Shape | undefined = shape; outer !== undefined; outer = outer.parent)
+export function covers(needs: Needs, shape: Shape | StringFormats, need: Need): boolean {
+  for (
+    let outer = shape instanceof Shape ? shape : undefined;
+    outer !== undefined;
+    outer = outer.parent
+  )
     if (needs.get(outer) === 'all') return true
   return need === 'inside' || order.indexOf(needs.get(shape) as Need) >= order.indexOf(need)
 }
 
 /** @returns undefined if any value will do */
 export function checkOf(shape: Shape, needs: Needs, inheritedDepth = 0): Check | undefined {
+  const check = typeCheck(shape, needs, inheritedDepth)
+  const need = shape.stringFormats && needs.get(shape.stringFormats)
+  if (need === undefined) return check
+  const { formats } = shape
+  return (form, bytes, from, to) =>
+    (form === forms.string || form === forms.escapedString) &&
+    !formats.fits(bytes, from, to, need === 'all')
+      ? { shape, json: bytes.toString('utf8', from, to), isTime: true }
+      : check?.(form, bytes, from, to)
+}
+
+function typeCheck(shape: Shape, needs: Needs, inheritedDepth: number): Check | undefined {
   const need = inheritedDepth > 0 ? 'all' : needs.get(shape)
   if (need === undefined) return undefined
   const type = typeOf(shape)

@@ -2,7 +2,7 @@
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
 import {
-  cast,
+  argumentsOf,
   columnRef,
   constant,
   functionCall,
@@ -13,30 +13,40 @@ import {
   replace,
   stringOf,
   valueOf,
+  withCall,
 } from '../syntax/nodes.ts'
+import { jsonPathLineage, partLineage } from './call-lineage.ts'
 import { visitCall } from './calls.ts'
-import { canonicalFunction } from './canonical-json.ts'
+import { isNestedLiteral, visitComparison, visitQuantified } from './comparisons.ts'
 import {
   eitherOf,
+  flattenLineage,
+  type Lineage,
+  lineageOf,
+  mergeLineages,
+  setLineage,
+  unknownStrings,
+} from './lineage.ts'
+import { columnAt } from './order-by.ts'
+import {
   type Field,
-  findColumn,
   findTable,
+  referenceTo,
   resolve,
   type Scope,
   type ScopeColumn,
+  unknownColumns,
 } from './scope.ts'
 import { isScalar } from './shape.ts'
-import { type FieldConverter, isInside, typeOfField, type Use } from './typed-fields.ts'
+import { readAllColumns, visitStar } from './stars.ts'
+import { convertToIso } from './times/time-fields.ts'
+import { type FieldConverter, typeOfField, type Use } from './typed-fields.ts'
 
 export interface ExpressionContext {
   readonly converter: FieldConverter
   readonly values: readonly SqlParameter[]
   /** @returns its columns */
   subquery(query: Node, scope: Scope): readonly ScopeColumn[]
-  /** @returns its columns */
-  star(star: Node, scope: Scope): readonly ScopeColumn[]
-  /** The statement reads all columns of a table, as with `*`. */
-  readsAll(columns: readonly ScopeColumn[]): void
 }
 
 const nonTextFunction =
@@ -59,7 +69,7 @@ export class ExpressionVisitor {
   /** Rewrites an expression. @returns the field that it still is afterwards */
   visit(node: Node, scope: Scope, use: Use): Field | undefined {
     const field = this.fieldOf(node, scope)
-    if (use === 'group') this.converter.group(field)
+    if (use === 'group') this.converter.group(lineageOf(node))
     return field && this.converter.convert(node, field, use)
   }
 
@@ -88,8 +98,23 @@ export class ExpressionVisitor {
 
   /** Rewrites the parts of an expression. If it is a field itself, the caller converts it. */
   fieldOf(node: Node, scope: Scope): Field | undefined {
+    const field = this.visitParts(node, scope)
+    return field && setLineage(node, { field })
+  }
+
+  private visitParts(node: Node, scope: Scope): Field | undefined {
     const children = (node['children'] ?? []) as Node[]
     switch ((node.class === 'OPERATOR' ? node.type : node.class) ?? '') {
+      case 'CONSTANT':
+        return isNull(node) ? setLineage(node, { isNull: true }) : undefined
+      case 'POSITIONAL_REFERENCE':
+        return setLineage(node, columnAt(scope.columns, constant(node['index'] as number)))
+      case 'ARRAY_CONSTRUCTOR':
+        this.visitAll(children, scope, 'compute')
+        return setLineage(node, { items: mergeLineages(children.map(lineageOf)) })
+      case 'OPERATOR_TRY':
+        this.visitAll(children, scope, 'compute')
+        return setLineage(node, lineageOf(children[0]))
       case 'COLUMN_REF':
         return this.column(node, scope)
       case 'STRUCT_EXTRACT':
@@ -111,56 +136,90 @@ export class ExpressionVisitor {
         )
       }
       case 'SUBQUERY': {
-        const [column] = this.context.subquery((node['subquery'] as Node)['node'] as Node, scope)
-        if (node['subquery_type'] === 'SCALAR') return column?.field
-        if (node['child'] === undefined) return undefined
-        const use = /LESS|GREATER/.test(String(node['comparison_type'])) ? 'order' : 'group'
-        this.converter.group(column?.field)
-        return void this.visit(node['child'] as Node, scope, use)
+        const columns = this.context.subquery((node['subquery'] as Node)['node'] as Node, scope)
+        if (node['subquery_type'] === 'SCALAR') return setLineage(node, columns[0])
+        if (node['child'] !== undefined) visitQuantified(this, node, columns, scope)
+        return undefined
       }
       case 'COMPARISON':
-        return this.comparison([node['left'], node['right']] as Node[], scope, node.type)
       case 'BETWEEN':
-        return this.comparison(
-          [node['input'], node['lower'], node['upper']] as Node[],
-          scope,
-          node.type,
-        )
       case 'COMPARE_IN':
-      case 'COMPARE_NOT_IN':
-        return this.comparison(children, scope, node.type)
-      case 'CAST': {
-        const [child, type] = [
-          node['child'] as Node,
-          String((node['type_expr'] as Node)['type_name']),
-        ]
-        const hasDigits = /^(decimal|numeric)$/i.test(type) || textType.test(type)
-        const use = hasDigits && !this.converter.isGroupKey(child) ? 'digits' : 'cast'
-        return void this.visit(child, scope, /^json$/i.test(type) ? 'json' : use)
+      case 'COMPARE_NOT_IN': {
+        const operands = ['left', 'right', 'input', 'lower', 'upper', 'children'].flatMap(
+          name => (node[name] ?? []) as Node[],
+        )
+        visitComparison(this, node, operands, scope)
+        return undefined
       }
+      case 'CAST':
+        return this.cast(node, scope)
       // Outside the arguments of a function, an arrow is JSON's.
       case 'LAMBDA':
-        this.visitJsonOperand(node['lhs'] as Node, scope, node['expr'] as Node)
-        return void this.visit(node['expr'] as Node, scope, 'compute')
+        return this.arrow(node, scope)
       case 'OPERATOR_IS_NULL':
       case 'OPERATOR_IS_NOT_NULL':
         this.visitAll(children, scope, 'copy')
         return undefined
       // As in `max(COLUMNS(…))`.
       case 'STAR':
-        return void this.context.star(node, scope)
+        return setLineage(node, { columns: visitStar(this, node, scope) })
       default:
         this.visitAll(Object.values(node), scope, 'compute')
         return undefined
     }
   }
 
+  private arrow(node: Node, scope: Scope): Field | undefined {
+    const [json, path] = [node['lhs'], node['expr']] as [Node, Node]
+    // DuckDB parses `a->b->>c` as `a->(b->>c)`, and binds it as `(a->b)->>c`.
+    if (path['function_name'] === '->>') {
+      const [first, second] = argumentsOf(path) as [Node, Node]
+      replace(node, arrow => withCall(path, '->>', { ...arrow, expr: first }, second))
+      return this.fieldOf(node, scope)
+    }
+    this.visitJsonOperand(json, scope, path)
+    this.visit(path, scope, 'compute')
+    return setLineage(node, jsonPathLineage(lineageOf(json), path, false))
+  }
+
+  private cast(node: Node, scope: Scope): Field | undefined {
+    const [child, type] = [node['child'] as Node, String((node['type_expr'] as Node)['type_name'])]
+    const [isText, isJson] = [textType.test(type), /^json$/i.test(type)]
+    const hasDigits = /^(decimal|numeric)$/i.test(type) || isText
+    const use = hasDigits && !this.converter.isGroupKey(child) ? 'digits' : 'cast'
+    const field = this.visit(child, scope, isJson ? 'json' : use)
+    const { strings, content } = lineageOf(child)
+    if (strings !== undefined && /^(date|time)/i.test(type)) convertToIso(child, strings)
+    return setLineage(node, {
+      isText,
+      isJson,
+      content: field ? { origins: field.origins } : (content ?? unknownStrings),
+      items: /^list$/i.test(type) ? {} : undefined,
+    })
+  }
+
   private column(node: Node, scope: Scope): Field | undefined {
     const names = node['column_names'] as string[]
     const { column, length = 0 } = resolve(scope, names, watchFor) ?? {}
-    if (column === undefined) this.context.readsAll(findTable(scope, names.at(-1) ?? '') ?? [])
-    if (column?.origin !== undefined) this.converter.named.push(column.origin)
-    if (column?.field === undefined || length === names.length) return column?.field
+    if (column === undefined) {
+      const members = findRow(scope, names.at(-1) ?? '')
+      readAllColumns(members ?? [])
+      return setLineage(node, members?.includes(unknownColumns) ? {} : { members })
+    }
+    if (column.origin !== undefined)
+      this.converter.named.push({ ...column.origin, written: names[length - 1] })
+    if (this.isAssigning) this.converter.assignedFrom.add(column.name)
+    if (length === names.length) {
+      if (column.joinKey !== undefined) replace(node, () => referenceTo(scope, column))
+      return setLineage(node, column)
+    }
+    if (column.joinKey === undefined && !flattenLineage(column).some(({ field }) => field)) {
+      const path = names.slice(length).map(name => constant(name))
+      return setLineage(
+        node,
+        path.reduce<Lineage>((outer, key) => partLineage(outer, key) ?? {}, column),
+      )
+    }
     const children = [columnRef(...names.slice(0, -1)), constant(names.at(-1) as string)]
     replace(node, () => ({ class: 'OPERATOR', type: 'STRUCT_EXTRACT', children }))
     return this.extract(node, scope)
@@ -170,7 +229,21 @@ export class ExpressionVisitor {
     const [parent, key] = node['children'] as [Node, Node]
     const field = this.fieldOf(parent, scope)
     this.visit(key, scope, 'compute')
-    if (field === undefined) return undefined
+    if (field === undefined) {
+      const outer = lineageOf(parent)
+      if (
+        outer.isJson &&
+        outer.content &&
+        integerOf(key) !== undefined &&
+        !this.converter.isWrite
+      ) {
+        this.converter.warnings.add(
+          'the arrays of JSON start at 0, unlike lists; write -> to make that clear',
+        )
+        replace(node, () => functionCall('json_extract', parent, key))
+      }
+      return setLineage(node, partLineage(outer, key))
+    }
     const name = stringOf(key)
     const inner =
       name === undefined
@@ -179,6 +252,7 @@ export class ExpressionVisitor {
     if (inner !== undefined) replace(node, () => parent)
     else if (name !== undefined || isScalar(typeOfField(field)) || !field.isJson)
       this.converter.convert(parent, field, typeOfField(field) === 'array' ? 'nested' : 'compute')
+    else setLineage(node, { isJson: true })
     return inner
   }
 
@@ -209,7 +283,8 @@ export class ExpressionVisitor {
         : [],
     )
     if (isKept) for (const other of others) replace(other, value => functionCall('to_json', value))
-    return isCopied ? eitherOf(copies) : undefined
+    if (isCopied) return eitherOf(copies)
+    return setLineage(node, { ...mergeLineages(given.map(lineageOf)), field: undefined })
   }
 
   /** Whether a name in it is that of a field. */
@@ -219,39 +294,17 @@ export class ExpressionVisitor {
     )
   }
 
-  private comparison(operands: readonly Node[], scope: Scope, type = ''): undefined {
-    const fields = operands.map(operand => {
-      const names = (operand['column_names'] ?? []) as string[]
-      const alias =
-        scope.prefersAliases && names.length === 1 && findColumn(scope.aliases ?? [], names.join())
-      return alias ? alias.field : this.fieldOf(operand, scope)
-    })
-    if (fields.every(field => field === undefined)) return undefined
-    const isEquality = !/LESS|GREATER|BETWEEN/.test(type)
-    const hasNonText = operands.some((operand, i) => this.isNonText(operand, fields[i], scope))
-    const hasNested = operands.some(isNestedLiteral)
-    // A string with its quotes can only be meant for JSON.
-    const hasJsonString = operands.some(operand => /^".*"$/s.test(this.textOf(operand) ?? ''))
-    const use = hasNested ? 'nested' : isEquality ? 'compute' : hasNonText ? 'compare' : 'order'
-    let hasJson = false
-    for (const [i, field] of fields.entries()) {
-      if (field === undefined || (hasJsonString && field.isJson && isInside(field.origins())))
-        continue
-      hasJson = this.converter.convert(operands[i] as Node, field, use)?.isJson === true || hasJson
-    }
-    if (hasJson && isEquality && !hasNonText)
-      for (const operand of operands)
-        replace(operand, value => functionCall(canonicalFunction, cast(value, 'JSON')))
-    return undefined
-  }
-
   textOf(node: Node): string | undefined {
-    const value = valueOf(node, this.context.values)
+    // Drivers cast their parameters.
+    const value = valueOf(
+      lineageOf(node).isText ? ((node['child'] as Node | undefined) ?? node) : node,
+      this.context.values,
+    )
     return typeof value === 'string' ? value : undefined
   }
 
   /** Whether it is evidently a number, a boolean or a time. */
-  private isNonText(node: Node, field: Field | undefined, scope: Scope): boolean {
+  isNonText(node: Node, field: Field | undefined, scope: Scope): boolean {
     if (field !== undefined)
       return field.declared !== 'column' && /^(?!VARCHAR)[A-Z]/.test(typeOfField(field))
     if (node.class === 'CONSTANT') return stringOf(node) === undefined && !isNull(node)
@@ -284,7 +337,7 @@ function watchFor(name: string, columns: readonly ScopeColumn[]): void {
     for (const { origin } of columns) origin?.inference.watched.add(name.toLowerCase())
 }
 
-function isNestedLiteral({ function_name, type, type_expr }: Node): boolean {
-  const name = String(function_name ?? (type_expr as Node | undefined)?.['type_name'])
-  return type === 'ARRAY_CONSTRUCTOR' || /^(list|struct|list_value|struct_pack|row)$/i.test(name)
+/** The columns of the table that a name stands for as a whole row. */
+function findRow(scope: Scope | undefined, name: string): readonly ScopeColumn[] | undefined {
+  return scope && (findTable(scope, name) ?? findRow(scope.parent, name))
 }

@@ -77,13 +77,9 @@ function losesDigits(text: string, { type_info }: BoundType): boolean {
 
 /**
  * Rewrites the implicit ones among the casts of this statement's plan.
- * Those that have no operand in the statement get a warning. @throws SQL_ERROR
+ * @throws SQL_ERROR, also for the key of a join that has no operand in the statement
  */
-export async function makeExact(
-  statement: Node,
-  casts: readonly SuspectCast[],
-  warnings: Set<string>,
-): Promise<void> {
+export async function makeExact(statement: Node, casts: readonly SuspectCast[]): Promise<void> {
   const expressions = new Map<string, Node>()
   const all = [...nodesOf(statement)]
   for (const node of all) if (node.class !== undefined) expressions.set(locationOf(node), node)
@@ -91,10 +87,13 @@ export async function makeExact(
   for (const each of casts) {
     const operand = expressions.get(each.location)
     if (operand !== undefined && !isExplicit(operand)) operands.set(operand, each)
-    else if (operand === undefined && each.isJoinKey)
-      warnings.add(
-        `text is compared with ${each.target.id} and rounded to it, as by USING; compare it with ON and =`,
+    else if (operand === undefined && each.isJoinKey) {
+      throw sqlError(
+        'dataException',
+        `text would be rounded to ${each.target.id} to be compared with it`,
+        'cast it, or join with ON and =',
       )
+    }
   }
   // It returns the operand that it compares.
   for (const node of all.filter(({ function_name }) => function_name === 'nullif'))

@@ -34,11 +34,13 @@ export class Inference {
   readonly grouped = new Set<Shape>()
   /** In lower case, the names that it has resolved elsewhere because they are no columns. */
   readonly watched = new Set<string>()
+  /** Whether it compares dates of which none so far shows if the day or the month is first. */
+  lacksDateOrder = false
   isSampled = false
   /** Changes whenever a type does. */
   version = 0
   private readonly root: Shape
-  /** By lower-case name, the declared JSON columns. Their content is inferred, and all other fields are ignored. */
+  /** By lower-case name, the declared columns with JSON or text. Only their content is inferred. */
   private readonly declared: ReadonlyMap<string, string> | undefined
   private observedBytes = 0
   /** What the last search has checked, and whether it has reached the end of its filter and of the relation. */

@@ -1,8 +1,9 @@
 // Resolves the names of a statement as DuckDB does, as far as needed to follow fields through subqueries and joins.
 // Where it cannot be sure, it finds nothing.
 
-import { type Node } from '../syntax/nodes.ts'
+import { columnRef, type Node } from '../syntax/nodes.ts'
 import type { Inference } from './inference.ts'
+import { type Lineage, mergeLineages } from './lineage.ts'
 import type { Shape } from './shape.ts'
 
 /** One place in the records of a relation. */
@@ -21,18 +22,27 @@ export interface Field {
   readonly declared?: 'column' | 'inside' | undefined
 }
 
-export interface ScopeColumn {
+export interface ScopeColumn extends Lineage {
   readonly name: string
-  readonly field?: Field | undefined
   /** For a column of a relation. */
   readonly type?: string
   readonly origin?: Origin | undefined
-  /** Whether it is the literal `NULL`. */
-  readonly isNull?: boolean
+  /** Whether it may be absent: see {@link someOf}. */
+  readonly isCandidate?: boolean
+  /** For a column of a result, what computes it. */
+  readonly expression?: Node | undefined
+  /** For a column of USING that has become ON: the column that its name means, and those that `*` omits. */
+  readonly joinKey?: { readonly reference: Node; readonly hidden: readonly Node[] } | undefined
 }
 
 /** Stands for any number of columns with any names. */
 export const unknownColumns: ScopeColumn = { name: '\0' }
+
+/** For unknown columns, among which these may be. */
+export const someOf = (columns: readonly ScopeColumn[]): ScopeColumn[] => [
+  unknownColumns,
+  ...columns.map(column => ({ ...column, isCandidate: true })),
+]
 
 /** What a `FROM` clause provides. */
 export interface Sources {
@@ -71,7 +81,16 @@ export const innerScope = (parent: Scope, sources: Sources): Scope => ({
 })
 
 export function tableOf(name: string, columns: readonly ScopeColumn[]): Sources {
-  return { tables: [[name.toLowerCase(), columns]], columns }
+  const own = columns.map(column => (column.joinKey ? { ...column, joinKey: undefined } : column))
+  return { tables: [[name.toLowerCase(), own]], columns: own }
+}
+
+/** A reference to one of their columns, with the name of its table if it has one. */
+export function referenceTo({ tables }: Sources, column: ScopeColumn): Node {
+  const [table] = tables.find(([, columns]) => columns.includes(column)) ?? []
+  return (
+    structuredClone(column.joinKey?.reference) ?? columnRef(...(table ? [table] : []), column.name)
+  )
 }
 
 /** @returns the column that a dotted name starts with, and how many of its parts name that column */
@@ -111,17 +130,6 @@ export function renamed(columns: readonly ScopeColumn[], names: unknown): readon
   )
 }
 
-/** A value that may come from any of the fields. Undefined unless they are all of the same kind. */
-export function eitherOf(fields: readonly (Field | undefined)[]): Field | undefined {
-  const [first] = fields
-  if (first === undefined || fields.some(field => field?.isJson !== first.isJson)) return undefined
-  return {
-    origins: () => fields.flatMap(field => field?.origins() ?? []),
-    isJson: first.isJson,
-    declared: fields.find(field => field?.declared !== undefined)?.declared,
-  }
-}
-
 /** The names that a join compares. */
 export function commonNames(join: Node, left: Sources, right: Sources): string[] {
   if (join['ref_type'] !== 'NATURAL') return (join['using_columns'] ?? []) as string[]
@@ -133,9 +141,9 @@ export function joined(join: Node, left: Sources, right: Sources): Sources {
   const common = commonNames(join, left, right)
   const isCommon = ({ name }: ScopeColumn): boolean => common.some(each => sameName(each, name))
   const merged = (column: ScopeColumn): ScopeColumn => ({
+    ...mergeLineages([column, findColumn(right.columns, column.name)]),
     name: column.name,
     origin: column.origin,
-    field: eitherOf([column.field, findColumn(right.columns, column.name)?.field]),
   })
   return {
     tables: [...left.tables, ...right.tables],
@@ -161,10 +169,6 @@ export function combined(
     .map(({ name }, i) => {
       const columns = operands.flatMap(each => (isByName ? findColumn(each, name) : each[i]) ?? [])
       const { origin } = columns.find(column => column.origin) ?? {}
-      return {
-        name,
-        origin,
-        field: eitherOf(columns.flatMap(({ field, isNull }) => (isNull ? [] : [field]))),
-      }
+      return { ...mergeLineages(columns), name, origin }
     })
 }

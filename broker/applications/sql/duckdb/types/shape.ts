@@ -3,6 +3,7 @@
 import type { FieldType } from '../../../../../wire/schemas.ts'
 import { elementsOf, entriesOf } from '../../../../../wire/text/json-text.ts'
 import { quoteName } from '../../session/lexer.ts'
+import { StringFormats } from './times/string-formats.ts'
 
 /** For each object. One with more is a map rather than a record. */
 export const membersMax = 500
@@ -32,6 +33,14 @@ export class Shape {
   readonly keepsDigits: boolean
   private readonly memberShapes = new Map<string, Shape>()
   private itemShape: Shape | undefined
+  /** How many objects have had it as a member. */
+  private count = 0
+  /** By lower-case name, how many of its objects have had a member. */
+  private readonly memberCounts = new Map<string, number>()
+  /** Undefined until {@link formats} is first read. */
+  stringFormats: StringFormats | undefined
+  /** Strings are parsed only if a statement compares them. */
+  private readonly unparsed: string[] = []
   private hasMoreMembers = false
   /** Objects and arrays are taken apart only if a statement looks inside. */
   private unexpanded: (readonly [json: string, declared: FieldType | undefined])[] | undefined = []
@@ -63,6 +72,7 @@ export class Shape {
     else if (type !== null) this.kinds.add(type === 'BIGINT' ? 'integer' : type)
     const kind = json === 'null' ? undefined : this.kindOf(json, type)
     if (kind !== undefined) this.kinds.add(kind)
+    if (json[0] === '"') this.unparsed.push(json)
     if (nested !== undefined) this.kinds.add('items' in nested ? 'array' : 'object')
     if (nested === undefined && kind !== 'object' && kind !== 'array') return
     if (this.unexpanded === undefined) this.addContent(json, declared)
@@ -79,6 +89,22 @@ export class Shape {
   get isMap(): boolean {
     this.expand()
     return this.hasMoreMembers
+  }
+
+  get formats(): StringFormats {
+    this.stringFormats ??= new StringFormats()
+    for (const json of this.unparsed.splice(0)) this.stringFormats.add(JSON.parse(json) as string)
+    return this.stringFormats
+  }
+
+  /** Whether some of its values are objects or arrays. */
+  get hasContainers(): boolean {
+    return this.kinds.has('object') || this.kinds.has('array')
+  }
+
+  /** Whether an object lacks this member, but has one whose name differs only in case. */
+  get isSpelledDifferently(): boolean {
+    return this.count < (this.parent?.memberCounts.get(this.name.toLowerCase()) ?? 0)
   }
 
   member(name: string): Shape {
@@ -117,9 +143,16 @@ export class Shape {
     if (items !== undefined) this.items.add('null', items)
     for (const [name, type] of types ?? []) this.addMember(name, 'null', type)
     if (json[0] === '[') for (const item of elementsOf(json)) this.items.add(item.trim(), items)
-    else if (json[0] === '{')
-      for (const [name, value] of entriesOf(json))
-        this.addMember(name, value, types?.get(name) ?? values)
+    if (json[0] !== '{') return
+    const names = new Set<string>()
+    for (const [name, value] of entriesOf(json)) {
+      this.addMember(name, value, types?.get(name) ?? values)
+      const member = this.memberShapes.get(name)
+      if (member === undefined) continue
+      member.count++
+      names.add(name.toLowerCase())
+    }
+    for (const name of names) this.memberCounts.set(name, (this.memberCounts.get(name) ?? 0) + 1)
   }
 
   private addMember(name: string, json: string, declared: FieldType | undefined): void {

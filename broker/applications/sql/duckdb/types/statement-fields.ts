@@ -5,39 +5,49 @@ import { sqlError } from '../../session/errors.ts'
 import { becomesNestedType } from '../file-objects.ts'
 import type { TypedRelation } from '../relations.ts'
 import {
+  argumentsOf,
   columnRef,
   ctesOf,
-  functionCall,
   integerOf,
-  isNull,
   isWrite,
   type Node,
+  nodesOf,
   pathOf,
   replace,
-  selectOf,
+  selectFrom,
   star,
-  stringOf,
 } from '../syntax/nodes.ts'
-import { addNeed } from './checks.ts'
 import { type ExpressionContext, ExpressionVisitor } from './expressions.ts'
+import {
+  flattenLineage,
+  type Lineage,
+  lineageOf,
+  mergeLineages,
+  plainJson,
+  withLineage,
+} from './lineage.ts'
+import { columnAt, visitOrderBy } from './order-by.ts'
 import {
   combined,
   commonNames,
   type Field,
   findColumn,
-  findTable,
   innerScope,
   joined,
   noSources,
   renamed,
-  resolve,
   type Scope,
   type ScopeColumn,
   type Sources,
+  someOf,
   tableOf,
   unknownColumns,
 } from './scope.ts'
-import { FieldConverter, nameOf, typeOfField } from './typed-fields.ts'
+import { scopeColumnsOf } from './source-columns.ts'
+import { expandItem, readAllColumns, visitStar } from './stars.ts'
+import { convertToTime, needsTimeKey } from './times/time-fields.ts'
+import { FieldConverter, isInside, nameOf, typeOfField } from './typed-fields.ts'
+import { rewriteUsing } from './using-join.ts'
 
 type Columns = readonly ScopeColumn[]
 
@@ -48,6 +58,10 @@ export interface FieldOptions {
   readonly values: readonly SqlParameter[]
   /** Whether the result's types are kept, as by Parquet. The objects and arrays of files are then structs and lists. */
   readonly keepsTypes: boolean
+  /** Whether the result is written as text, as in CSV, so that the strings of a mix must have no quotes. */
+  readonly isTextOutput: boolean
+  /** By table reference, the columns of the files that DuckDB reads itself. */
+  readonly fileColumns: ReadonlyMap<Node, Columns>
 }
 
 /** Rewrites the statement, and notes in each relation's inference what its scans must check. */
@@ -57,6 +71,12 @@ export function convertFields(statement: Node, options: FieldOptions): FieldConv
   for (const { field } of columns) visitor.converter.output(field)
   if (options.keepsTypes && !isWrite(statement))
     visitor.convertResult(statement, columns, becomesNestedType)
+  if (options.isTextOutput) {
+    replaceColumns(statement, columns, (value, { field }) => {
+      if (field && !field.declared && !isInside(field.origins()))
+        visitor.converter.mixedToText(value)
+    })
+  }
   visitor.checkSpellings(isWrite(statement))
   return visitor.converter
 }
@@ -66,8 +86,11 @@ class StatementVisitor implements ExpressionContext {
   readonly values: readonly SqlParameter[]
   private readonly relations: readonly TypedRelation[]
   private readonly expressions: ExpressionVisitor
+  private readonly fileColumns: FieldOptions['fileColumns']
+  private aliasCount = 0
 
-  constructor({ relations, values }: FieldOptions, converter: FieldConverter) {
+  constructor({ relations, values, fileColumns }: FieldOptions, converter: FieldConverter) {
+    this.fileColumns = fileColumns
     this.converter = converter
     this.relations = relations
     this.values = values
@@ -81,59 +104,85 @@ class StatementVisitor implements ExpressionContext {
       ctes.set(name.toLowerCase(), renamed(this.subquery(cte, scope), aliases))
     if (query.type === 'SELECT_NODE') return this.select(query, scope)
     if (isWrite(query)) return this.write(query, scope)
-    if (query.type === 'RECURSIVE_CTE_NODE')
-      ctes.set(String(query['cte_name']).toLowerCase(), [unknownColumns])
+    if (query.type === 'RECURSIVE_CTE_NODE') return this.recursive(query, scope)
     const children = (query['children'] ?? [query['left'], query['right']]) as Node[]
-    const operands = children.map(child => this.subquery(child, scope))
+    const visited = children.map(child => this.subquery(child, scope))
     const isByName = query['setop_type'] === 'UNION_BY_NAME'
-    const columns =
-      query.type === 'SET_OPERATION_NODE' ? combined(operands, isByName) : [unknownColumns]
+    const merged = combined(visited, isByName)
+    // DuckDB would parse the text of the other operands as JSON.
+    const operands = visited.map((own, i) =>
+      replaceColumns(children[i] as Node, own, (value, column) => {
+        const { field } =
+          (isByName ? findColumn(merged, column.name) : merged[own.indexOf(column)]) ?? {}
+        if (
+          field === undefined &&
+          column.field &&
+          !column.field.declared &&
+          !isInside(column.field.origins())
+        ) {
+          this.converter.mixedToText(value)
+        }
+      }),
+    )
+    const columns = combined(operands, isByName)
     const isAll = query['setop_all'] === true && String(query['setop_type']).startsWith('UNION')
+    if (!isAll) this.group(operands.flat())
     for (const { name, field } of operands.flat()) {
-      if (!isAll) this.converter.group(field)
       if (findColumn(columns, name)?.field === undefined) this.converter.output(field, true)
     }
     this.modifiers(query, innerScope(scope, noSources), columns)
     return columns
   }
 
-  readsAll(columns: Columns): void {
-    for (const { origin } of columns)
-      if (origin !== undefined) addNeed(origin.inference.needs, origin.inference.record, 'members')
+  /** A column keeps the lineage of the first operand if the second one has the same fields in it. */
+  private recursive(query: Node, scope: Scope): Columns {
+    const anchor = renamed(this.subquery(query['left'] as Node, scope), query['aliases'])
+    const visit = (step: Node, columns: Columns): Columns =>
+      this.subquery(step, {
+        ...scope,
+        ctes: new Map(scope.ctes).set(String(query['cte_name']).toLowerCase(), columns),
+      })
+    const shapes = (lineage: Lineage | undefined) =>
+      flattenLineage(lineage).flatMap(
+        ({ field }) => field?.origins().map(({ shape }) => shape) ?? [],
+      )
+    const next = visit(structuredClone(query['right'] as Node), anchor)
+    const isStable = anchor.every((column, i) =>
+      shapes(next[i]).every(shape => shapes(column).includes(shape)),
+    )
+    const columns = anchor.map((column, i) => {
+      const merged = mergeLineages([column, next[i]])
+      const isKnown = (isStable && !column.isNull) || column.strings !== undefined
+      return column === unknownColumns ? column : { ...(isKnown ? merged : {}), name: column.name }
+    })
+    visit(query['right'] as Node, columns)
+    return columns
   }
 
   /** Wraps a query so that the chosen objects and arrays among its columns are structs and lists. */
   convertResult(query: Node, columns: Columns, isChosen: (field: Field) => boolean): void {
-    const replace_list = columns.flatMap(column => {
-      const { name, field } = column
-      if (
-        field === undefined ||
-        field.declared === 'column' ||
-        findColumn(columns, name) !== column
-      )
-        return []
-      if (name === '' || !/^(object|array)$/.test(typeOfField(field)) || !isChosen(field)) return []
-      const value = columnRef(name)
-      this.converter.convert(value, field, 'keep')
-      return { key: name, value }
+    replaceColumns(query, columns, (value, { field }) => {
+      if (field === undefined || field.declared === 'column') return
+      if (/^(object|array)$/.test(typeOfField(field)) && isChosen(field))
+        this.converter.convert(value, field, 'keep')
     })
-    if (replace_list.length === 0) return
-    replace(query, node =>
-      selectOf([{ ...star(), replace_list }], { type: 'SUBQUERY', subquery: { node } }),
-    )
   }
 
   /** A field with several spellings has a column for each, and one alone misses the records with another. */
-  checkSpellings(isError: boolean): void {
+  checkSpellings(writes: boolean): void {
     const named = new Set(this.converter.named.map(({ shape }) => shape))
     for (const origin of this.converter.named) {
       const { name, parent = origin.shape } = origin.shape
       const spellings = parent.spellingsOf(name)
+      const { written = name } = origin
+      const meansOther = written !== name && spellings.includes(written)
       if (spellings.every(spelling => named.has(parent.member(spelling)))) continue
       const list = spellings.map(each => JSON.stringify(each)).join(' and ')
       const message = `${nameOf([origin])} is read with only one of its spellings ${list}`
-      const hint = 'combine them with coalesce(); DESCRIBE lists the columns'
-      if (isError) throw sqlError('ambiguousColumn', message, hint)
+      const hint = 'combine them with coalesce(), or read one with ->>; DESCRIBE lists the columns'
+      if (writes || meansOther || origin.shape.isSpelledDifferently) {
+        throw sqlError('ambiguousColumn', message, hint)
+      }
       this.converter.warnings.add(`${message}; ${hint}`)
     }
   }
@@ -145,14 +194,21 @@ class StatementVisitor implements ExpressionContext {
     const scope = { ...innerScope(outer, this.from(query['from_table'] as Node, outer)), aliases }
     for (const item of query['select_list'] as Node[]) {
       if (item.class === 'STAR') {
-        columns.push(...this.star(item, scope))
+        columns.push(...visitStar(expressions, item, scope))
         continue
       }
       const name = item.alias || (item['column_names'] as string[] | undefined)?.at(-1) || ''
-      const column = { name, isNull: isNull(item), field: expressions.visit(item, scope, 'copy') }
-      columns.push(column)
+      expressions.visit(item, scope, 'copy')
+      const column = {
+        ...lineageOf(item),
+        name,
+        expression: item,
+        origin: undefined,
+        joinKey: undefined,
+        isCandidate: false,
+      }
+      columns.push(...expandItem(item, column))
       if (item.alias) aliases.push(column)
-      if (hasManyColumns(item)) columns.push(unknownColumns)
     }
     expressions.visitAll(query['where_clause'], scope, 'compute')
     for (const key of (query['group_expressions'] ?? []) as Node[])
@@ -169,7 +225,7 @@ class StatementVisitor implements ExpressionContext {
   }
 
   private group(columns: readonly (ScopeColumn | undefined)[]): void {
-    for (const column of columns) this.converter.group(column?.field)
+    for (const column of columns) this.converter.group(column)
   }
 
   private modifiers(query: Node, scope: Scope, columns: Columns): void {
@@ -179,63 +235,9 @@ class StatementVisitor implements ExpressionContext {
       for (const key of keys)
         if (columnAt(columns, key) === undefined) this.expressions.visit(key, scope, 'group')
         else this.group([columnAt(columns, key)])
-      for (const { expression } of (modifier['orders'] ?? []) as { expression: Node }[]) {
-        if (expression.class === 'STAR') continue
-        const { name = '', field } = columnAt(columns, expression) ?? {}
-        const isInput = field !== undefined && findColumn(scope.columns, name)?.field === field
-        if (columnAt(columns, expression) === undefined)
-          this.expressions.visit(expression, scope, 'order')
-        else if (
-          field !== undefined &&
-          field.declared !== 'column' &&
-          typeOfField(field) !== 'null'
-        ) {
-          // Only a column of the input can be converted here. The plan shows if another one is ordered as JSON.
-          const key = columnRef(name)
-          this.converter.convert(key, field, 'order')
-          if (isInput) replace(expression, () => key)
-        }
-      }
       this.expressions.visitAll([modifier['limit'], modifier['offset']], scope, 'compute')
     }
-  }
-
-  star(star: Node, scope: Scope): Columns {
-    const table = star['relation_name'] as string | undefined
-    const columns = table ? findTable(scope, table) : scope.columns
-    const replaced = (star['replace_list'] ?? []) as { key: string; value: Node }[]
-    const excluded = (star['exclude_list'] ?? []) as string[]
-    const isPlain = replaced.length + excluded.length === 0
-    if (columns === undefined && isPlain && resolve(scope, [table ?? ''])?.column.field) {
-      replace(star, () => functionCall('unnest', columnRef(table as string)))
-      this.expressions.visit(star, scope, 'copy')
-    }
-    if (columns === undefined) return [unknownColumns]
-    this.readsAll(columns)
-    const replacements = replaced.map(({ key, value }) => ({
-      name: key,
-      field: this.expressions.visit(value, scope, 'copy'),
-    }))
-    const renames = (star['rename_list'] ?? []) as { key: { column: string }; value: string }[]
-    const selected = columns
-      .filter(({ name }) => !excluded.some(each => each.toLowerCase() === name.toLowerCase()))
-      .map(column => {
-        const rename = renames.find(
-          ({ key }) => key.column.toLowerCase() === column.name.toLowerCase(),
-        )
-        return {
-          ...(findColumn(replacements, column.name) ?? column),
-          name: rename?.value ?? column.name,
-        }
-      })
-      .map(column => (column.name === unknownColumns.name ? unknownColumns : column))
-    if (star['columns'] !== true && !(star['qualified_exclude_list'] as Node[] | undefined)?.length)
-      return selected
-    // DuckDB chooses among these, and may apply any function to them.
-    const pattern = stringOf((star['expr'] ?? {}) as Node) ?? ''
-    const names = /^[\w|^$]*$/.test(pattern) ? new RegExp(pattern, 'i') : /^/
-    for (const { name, field } of selected) if (names.test(name)) this.converter.output(field)
-    return [unknownColumns]
+    visitOrderBy(this.expressions, query, scope, columns)
   }
 
   private from(table: Node | undefined, scope: Scope): Sources {
@@ -244,10 +246,17 @@ class StatementVisitor implements ExpressionContext {
       const columns = renamed(this.columnsOf(table, scope), table['column_name_alias'])
       return tableOf(table.alias || pathOf(table).at(-1) || '', columns)
     }
+    // An ON condition in place of USING needs their names.
+    for (const side of [table['left'], table['right']] as Node[]) {
+      const hasUsing =
+        table['ref_type'] === 'NATURAL' || (table['using_columns'] as string[] | undefined)?.length
+      if (hasUsing && side.type === 'SUBQUERY')
+        side.alias ||= `logloom subquery ${this.aliasCount++}`
+    }
     const left = this.from(table['left'] as Node, scope)
     const right = this.from(table['right'] as Node, innerScope(scope, left))
+    const sources = rewriteUsing(table, left, right)
     this.join(table, left, right, scope, table['condition'])
-    const sources = joined(table, left, right)
     return table.alias ? tableOf(table.alias, sources.columns) : sources
   }
 
@@ -259,6 +268,8 @@ class StatementVisitor implements ExpressionContext {
 
   private columnsOf(table: Node, scope: Scope): Columns {
     const { expressions } = this
+    const file = this.fileColumns.get(table)
+    if (file !== undefined) return file
     switch (table.type ?? '') {
       case 'BASE_TABLE': {
         const path = pathOf(table)
@@ -274,7 +285,14 @@ class StatementVisitor implements ExpressionContext {
         const query = table['query'] as Node | undefined
         const { warnings } = this.converter
         const count = warnings.size
-        if (query !== undefined) this.convertResult(query, this.subquery(query, scope), () => true)
+        if (query === undefined) return [unknownColumns]
+        const columns = this.subquery(query, scope)
+        this.convertResult(query, columns, () => true)
+        if (table['show_type'] === 'SUMMARY') {
+          replaceColumns(query, columns, (value, { strings }) => {
+            if (needsTimeKey(strings)) convertToTime(value, strings)
+          })
+        }
         if (table['show_type'] === 'DESCRIBE')
           for (const each of [...warnings].slice(count)) warnings.delete(each)
         return [unknownColumns]
@@ -282,12 +300,20 @@ class StatementVisitor implements ExpressionContext {
       case 'PIVOT': {
         const sources = this.from(table['source'] as Node, scope)
         const keys = (table['pivots'] as Node[]).map(pivot => pivot['pivot_expressions'])
-        this.readsAll(sources.columns)
+        readAllColumns(sources.columns)
         expressions.visitAll([table['aggregates'], keys], innerScope(scope, sources), 'compute')
-        return [unknownColumns]
+        const [name] = (table['unpivot_names'] ?? []) as string[]
+        if (name === undefined) return someOf(sources.columns)
+        const unpivoted = [...nodesOf(table['pivots'])].flatMap(node => {
+          if (node.class === 'STAR') return visitStar(expressions, node, innerScope(scope, sources))
+          return findColumn(sources.columns, String(node['column_names'] ?? node['value'])) ?? []
+        })
+        const values = mergeLineages(unpivoted.filter(column => column !== unknownColumns))
+        return someOf([{ ...values, name }, ...sources.columns])
       }
       default: {
-        expressions.visitAll([table['function'], table['values']], scope, 'compute')
+        if (table['function'] !== undefined) expressions.fieldOf(table['function'] as Node, scope)
+        expressions.visitAll(table['values'], scope, 'compute')
         const [row] = (table['values'] ?? []) as Node[][]
         const name = String(
           (table['function'] as Node | undefined)?.['function_name'],
@@ -299,7 +325,15 @@ class StatementVisitor implements ExpressionContext {
           (/^(unnest|range|generate_series)$/.test(name)
             ? [name, 'ordinality'].slice(0, Math.max(1, aliases.length))
             : undefined)
-        return names?.map(each => ({ name: each })) ?? [unknownColumns]
+        const lineageAt = (i: number): Lineage | undefined => {
+          if (row !== undefined)
+            return mergeLineages((table['values'] as Node[][]).map(each => lineageOf(each[i])))
+          if (name.startsWith('json')) return names?.[i] === 'value' ? plainJson : undefined
+          return name === 'unnest' && i === 0
+            ? lineageOf(argumentsOf(table['function'] as Node)[0]).items
+            : undefined
+        }
+        return names?.map((each, i) => ({ ...lineageAt(i), name: each })) ?? [unknownColumns]
       }
     }
   }
@@ -311,6 +345,13 @@ class StatementVisitor implements ExpressionContext {
     const target =
       write.type === 'INSERT_QUERY_NODE' ? write['table_ref'] : (write['target'] ?? write['table'])
     let sources = this.from(target as Node | undefined, outer)
+    // No scan checks the values of `excluded` and of RETURNING, so their objects stay JSON.
+    const written = [
+      ...sources.columns.flatMap(({ name, strings }) =>
+        strings ? { name, strings: { ...strings, isUnchecked: true } } : [],
+      ),
+      unknownColumns,
+    ]
     for (const table of [
       write['from_table'],
       write['source'],
@@ -318,13 +359,13 @@ class StatementVisitor implements ExpressionContext {
     ].flat() as Node[]) {
       const right = this.from(table, outer)
       if (table !== undefined && table === write['source']) {
+        rewriteUsing(write, sources, right)
         this.join(write, sources, right, outer, write['join_condition'])
-        this.readsAll(right.columns)
+        readAllColumns(right.columns)
       }
       sources = joined({}, sources, right)
     }
-    // No scan checks the values of `excluded` and of RETURNING, so they stay JSON.
-    const tables = [...sources.tables, ['excluded', [unknownColumns]] as const]
+    const tables = [...sources.tables, ['excluded', written] as const]
     const scope = innerScope(outer, { ...sources, tables })
     const actions = ((write['actions'] ?? []) as { value: Node[] }[]).flatMap(({ value }) => value)
     const conflict = write['on_conflict_info'] as Node | undefined
@@ -336,37 +377,28 @@ class StatementVisitor implements ExpressionContext {
       for (const value of (clause['expressions'] ?? []) as Node[])
         expressions.visitAssigned(value, scope)
     }
-    expressions.visitAll(
-      write['returning_list'],
-      innerScope(outer, tableOf('', [unknownColumns])),
-      'copy',
-    )
+    expressions.visitAll(write['returning_list'], innerScope(outer, tableOf('', written)), 'copy')
     return []
   }
 }
 
-function scopeColumnsOf({ columns, definition, inference }: TypedRelation): Columns {
-  return columns.map(({ name, type, field }): ScopeColumn => {
-    if (field === undefined || inference === undefined) return { name, type }
-    const origins = () => [{ inference, shape: inference.record.member(field.name) }]
-    const isJson = type === 'JSON'
-    if (definition !== undefined)
-      return { name, type, field: isJson ? { origins, isJson, declared: 'column' } : undefined }
-    const inferred = { origins, isJson }
-    const isTyped = !isJson && /^[A-Z]/.test(typeOfField(inferred))
-    return { name, type, origin: origins()[0], field: isTyped ? undefined : inferred }
+/** Wraps a query if `convert` rewrites a reference to one of its columns. @returns its columns afterwards */
+function replaceColumns(
+  query: Node,
+  columns: Columns,
+  convert: (value: Node, column: ScopeColumn) => void,
+): Columns {
+  const replace_list: { key: string; value: Node }[] = []
+  const converted = columns.map(column => {
+    const { name } = column
+    if (name === '' || findColumn(columns, name) !== column || column.isCandidate) return column
+    const value = withLineage(columnRef(name), column)
+    convert(value, column)
+    if (value.class === 'COLUMN_REF') return column
+    replace_list.push({ key: name, value })
+    return { ...lineageOf(value), name }
   })
+  if (replace_list.length > 0)
+    replace(query, node => selectFrom([{ ...star(), replace_list }], node))
+  return converted
 }
-
-/** The column of the result that a position or a bare name stands for. */
-function columnAt(columns: Columns, key: Node): ScopeColumn | undefined {
-  const [name, ...rest] = (key['column_names'] ?? []) as string[]
-  const position = integerOf(key)
-  if (position === undefined)
-    return name && rest.length === 0 ? findColumn(columns, name) : undefined
-  return columns.slice(0, position).includes(unknownColumns) ? undefined : columns[position - 1]
-}
-
-/** `unnest` of a struct, and any expression with `COLUMNS(…)`. */
-const hasManyColumns = (item: Node): boolean =>
-  /"function_name":"un(nest|list)"|"columns":true/i.test(JSON.stringify(item))

@@ -2,6 +2,7 @@
 // passes on stay the JSON that they were, so they keep their unknown members, absent members and digits.
 
 import { sqlColumnsKey } from '../../../../../wire/sql.ts'
+import { entriesOf } from '../../../../../wire/text/json-text.ts'
 import { sqlError } from '../../session/errors.ts'
 import { quoteName } from '../../session/lexer.ts'
 import {
@@ -10,6 +11,9 @@ import {
   constant,
   functionCall,
   integerOf,
+  isWrite,
+  itemRef,
+  listTransform,
   type Node,
   nodesOf,
   nullLiteral,
@@ -17,8 +21,10 @@ import {
   withoutLocations,
 } from '../syntax/nodes.ts'
 import { addNeed, depthMax, type Need } from './checks.ts'
+import { flattenLineage, type Lineage, lineageOf, setLineage, withLineage } from './lineage.ts'
 import type { Field, Origin } from './scope.ts'
 import { describeKinds, isScalar, type Shape, typeOf } from './shape.ts'
+import { hasTimes } from './times/time-fields.ts'
 
 /**
  * What a statement does with a value:
@@ -51,12 +57,16 @@ export class FieldConverter {
   readonly warnings = new Set<string>()
   /** Nested fields that the statement names, and that no record of the sample has. */
   readonly absent: Origin[] = []
-  /** The fields that the statement names. */
-  readonly named: Origin[] = []
+  /** The fields that the statement names, and for a column, how it spells that. */
+  readonly named: (Origin & { readonly written?: string | undefined })[] = []
+  /** The columns that the new values of an update read. */
+  readonly assignedFrom = new Set<string>()
+  readonly isWrite: boolean
   /** As {@link keyOf} gives them. An expression that contains a key must contain it in the same form. */
   private readonly groupKeys = new Set<string>()
 
   constructor(statement?: Node) {
+    this.isWrite = isWrite(statement ?? {})
     for (const { group_expressions: keys = [], select_list: items = [] } of nodesOf(statement))
       for (const key of keys as Node[]) {
         const name = String(key['column_names']).toLowerCase()
@@ -73,6 +83,47 @@ export class FieldConverter {
 
   /** Rewrites `node`, whose value is `field`. @returns what it is afterwards */
   convert(node: Node, field: Field, use: Use): Field | undefined {
+    setLineage(node, {})
+    const kept = this.convertField(node, field, use)
+    return kept === undefined ? lineageOf(node).field : setLineage(node, { field: kept })
+  }
+
+  /** Rewrites a visited expression to text, if it is a mix that is still JSON. */
+  mixedToText(node: Node): void {
+    const { field } = lineageOf(node)
+    if (field !== undefined && isMixedJson(field)) this.convert(node, field, 'compute')
+  }
+
+  /** Rewrites the objects and arrays inside a visited list or struct to structs and lists. */
+  convertInside(node: Node): Node {
+    const lineage = lineageOf(node)
+    const { field, items, members } = lineage
+    const isNested = ({ field }: Lineage): boolean =>
+      field !== undefined && /^(object|array)$/.test(typeOfField(field))
+    if (!flattenLineage(lineage).some(isNested)) return node
+    if (field !== undefined) this.convert(node, field, 'nested')
+    else if (items !== undefined) {
+      const item = this.convertInside(withLineage(itemRef(), items))
+      replace(node, list => listTransform(list, () => item))
+      setLineage(node, { items: lineageOf(item) })
+    } else if (members?.every(({ name }) => name !== '')) {
+      const parts = members.map(member => {
+        const value = functionCall(
+          'struct_extract',
+          { ...structuredClone(node), alias: '' },
+          constant(member.name),
+        )
+        return { name: member.name, expression: this.convertInside(withLineage(value, member)) }
+      })
+      replace(node, () => ({ ...functionCall('struct_pack'), arguments: parts }))
+      setLineage(node, {
+        members: parts.map(({ name, expression }) => ({ ...lineageOf(expression), name })),
+      })
+    }
+    return node
+  }
+
+  private convertField(node: Node, field: Field, use: Use): Field | undefined {
     if (use === 'json') return field.isJson ? field : undefined
     if (field.declared === 'column' && use !== 'nested' && use !== 'edit') return field
     const origins = field.origins()
@@ -80,9 +131,13 @@ export class FieldConverter {
     if (field.declared === 'column' && type !== 'array' && type !== 'object') return field
     if (field.isJson && isScalar(type)) {
       need(origins, 'type')
-      // DuckDB casts JSON to the type of the other operand, as it must for a time or a number in a string.
-      if (use === 'compare' && type === 'VARCHAR') withoutJsonNull(node)
-      else if (
+      // DuckDB casts JSON to the type of the other operand, as it must for a number in a string.
+      if (use === 'compare' && type === 'VARCHAR' && !hasTimes(field)) {
+        withoutJsonNull(node)
+        return undefined
+      }
+      if (type === 'VARCHAR') setLineage(node, { strings: { origins: field.origins } })
+      if (
         (use === 'digits' || use === 'text') &&
         /^(\w+INT|DOUBLE)$/.test(type) &&
         isInside(origins)
@@ -159,11 +214,11 @@ export class FieldConverter {
     return /^(object|array|mixed)$/.test(typeOf(...itemsOf(field.origins())))
   }
 
-  /** Rewrites `node`, an array, to a list of JSON values. @returns these */
-  toJsonList(node: Node, field: Field): Field {
+  /** Rewrites `node`, an array, to a list of JSON values. */
+  toJsonList(node: Node, field: Field): void {
     need(field.origins(), 'type')
     replace(node, json => cast(json, 'JSON[]'))
-    return this.itemsOf(field)
+    setLineage(node, { items: { field: this.itemsOf(field) } })
   }
 
   private itemsOf({ origins, declared }: Field): Field {
@@ -179,7 +234,11 @@ export class FieldConverter {
   }
 
   /** For a value that is grouped, or that is the key of a join or a set operation. */
-  group(field: Field | undefined): void {
+  group(lineage: Lineage | undefined): void {
+    for (const { field } of flattenLineage(lineage)) this.groupField(field)
+  }
+
+  private groupField(field: Field | undefined): void {
     this.output(field)
     if (field?.isJson !== true || /^([A-Z]|null)/.test(typeOfField(field))) return
     for (let { inference, shape } of field.origins()) {
@@ -218,6 +277,7 @@ export class FieldConverter {
     if (use === 'compare' && field.isJson) return
     if (use !== 'cast' && use !== 'digits') this.warnOfText(origins)
     if (field.isJson) toScalar(node, 'VARCHAR')
+    setLineage(node, { strings: { origins: field.origins } })
   }
 
   private toNested(node: Node, origins: readonly Origin[], use: Use): void {
@@ -227,6 +287,7 @@ export class FieldConverter {
         `the items of ${nameOf(origins)} become structs, in which an absent member is null`,
       )
     const structure = this.structureOf(origins, use, depthMax)
+    setLineage(node, structureLineage(structure, origins))
     replace(node, json => functionCall('json_transform', json, constant(structure)))
   }
 
@@ -247,6 +308,7 @@ export class FieldConverter {
     if (type === 'mixed') {
       if (use === 'keep' || use === 'edit') return '"JSON"'
       if (use === 'order' || use === 'compare') throw mixedError(origins)
+      if (origins.some(({ shape }) => shape.hasContainers)) return '"JSON"'
       this.warnOfText(origins)
       return '"VARCHAR"'
     }
@@ -256,10 +318,6 @@ export class FieldConverter {
     const names = [...new Set(members.flatMap(({ name, isPresent }) => (isPresent ? name : [])))]
     // The names of a struct must not be empty, and must differ in more than case.
     const isAmbiguous = new Set(['', ...names.map(name => name.toLowerCase())]).size <= names.length
-    if (isAmbiguous && use !== 'keep')
-      this.warnings.add(
-        `${nameOf(origins)} is JSON, because names in it are empty or differ only in case; read them with ->>`,
-      )
     if (isAmbiguous || names.length === 0 || origins.some(({ shape }) => shape.isMap))
       return '"JSON"'
     return `{${names.map(name => `${JSON.stringify(name)}:${inside(shape => shape.member(name))}`).join()}}`
@@ -273,6 +331,30 @@ export class FieldConverter {
 export const typeOfField = (field: Field): string =>
   typeOf(...field.origins().map(({ shape }) => shape))
 
+export const isMixedJson = (field: Field | undefined): boolean =>
+  field?.isJson === true && field.declared !== 'column' && typeOfField(field) === 'mixed'
+
+/** For the result of `json_transform`. */
+function structureLineage(structure: string, origins: readonly Origin[]): Lineage {
+  const inside = (inner: string, shapeOf: (shape: Shape) => Shape): Lineage =>
+    structureLineage(
+      inner,
+      origins.map(each => ({ ...each, shape: shapeOf(each.shape) })),
+    )
+  if (structure[0] === '[') return { items: inside(structure.slice(1, -1), shape => shape.items) }
+  if (structure[0] === '{') {
+    return {
+      members: Array.from(entriesOf(structure), ([name, inner]) => ({
+        name,
+        ...inside(inner, shape => shape.member(name)),
+      })),
+    }
+  }
+  const field = { origins: () => origins, isJson: structure === '"JSON"' }
+  if (field.isJson || typeOfField(field) === 'mixed') return { field }
+  return typeOfField(field) === 'VARCHAR' ? { strings: { origins: field.origins } } : {}
+}
+
 export function nameOf([origin]: readonly Origin[]): string {
   return `field ${origin?.shape.path} of ${quoteName(origin?.inference.relation.name.trim() ?? '')}`
 }
@@ -281,11 +363,14 @@ const kindsMessage = (origins: readonly Origin[]): string =>
   `${nameOf(origins)} has ${describeKinds(...origins.map(({ shape }) => shape))}`
 
 function mixedHint([origin]: readonly Origin[]): string {
+  if (origin?.shape.hasContainers) {
+    return 'read a member or an item of it, test it with json_type(), or cast it with ::text'
+  }
   const declare = origin?.inference.relation.file ? '' : `, or declare its type in ${sqlColumnsKey}`
   return `cast it with ::double, try_cast() or ::text${declare}`
 }
 
-const mixedError = (origins: readonly Origin[]): Error =>
+export const mixedError = (origins: readonly Origin[]): Error =>
   sqlError('dataException', `${kindsMessage(origins)}, so it has no type`, mixedHint(origins))
 
 const itemsOf = (origins: readonly Origin[]): Shape[] => origins.map(({ shape }) => shape.items)

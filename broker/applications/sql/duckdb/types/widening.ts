@@ -26,15 +26,25 @@ export class MisfitError extends Error {
   }
 }
 
-/** A field can be left out, and a column of text can take any value. */
-export function isTolerable({ shape, member }: Misfit): boolean {
-  if (member !== undefined) return shape.parent === undefined
-  return shape.parent?.parent === undefined && /^(VARCHAR|null)$/.test(typeOf(shape))
+/** A field that the statement does not name can be left out, and a column of text can take any scalar. */
+export function isTolerable(
+  { watched }: Inference,
+  { shape, member, json = '', isTime }: Misfit,
+): boolean {
+  if (member !== undefined) {
+    return (
+      shape.parent === undefined &&
+      !watched.has(member.toLowerCase()) &&
+      shape.spellingsOf(member).length === 0
+    )
+  }
+  const isText = shape.parent?.parent === undefined && /^(VARCHAR|null)$/.test(typeOf(shape))
+  return isText && !isTime && !/^[[{]/.test(json)
 }
 
 export function misfitError(
   inference: Inference,
-  { shape, member, json = '' }: Misfit,
+  { shape, member, json = '', isTime }: Misfit,
   location: string,
 ): LogloomError {
   const hint = `declare the columns in ${sqlColumnsKey}, or use --output, which reads all records first`
@@ -44,6 +54,14 @@ export function misfitError(
     const name = JSON.stringify(member.slice(0, 100))
     const message = `${owner} has the field ${name} at ${location}, which the result lacks`
     return sqlError('dataException', message, hint)
+  }
+  if (isTime) {
+    const message = `${nameOf([{ inference, shape }])} has the time ${json} at ${location}, in a format that its sample lacks`
+    return sqlError(
+      'dataException',
+      message,
+      'cast it with ::timestamptz, or compare text with ::text',
+    )
   }
   const type =
     { null: 'null', object: 'an object', array: 'an array' }[typeOf(shape)] ?? typeOf(shape)
@@ -86,6 +104,7 @@ export class Widening {
     inference.needs.clear()
     inference.grouped.clear()
     inference.watched.clear()
+    inference.lacksDateOrder = false
     return inference
   }
 

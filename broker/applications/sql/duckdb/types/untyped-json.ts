@@ -1,5 +1,5 @@
-// Warns where a statement treats JSON as if it had a type. Such JSON comes from `->`, from a cast, or from a field that
-// has passed through something that we do not follow, such as `list()` or a recursive CTE.
+// Rejects a statement that treats JSON as if it had a type, which would give a wrong result. Such JSON comes from `->`,
+// from a cast, or from a field whose lineage is unknown.
 
 import { sqlError } from '../../session/errors.ts'
 import { type Bound, isBoundJson } from './bound-plan.ts'
@@ -14,12 +14,8 @@ const textFunction = /^(len|length|strlen|upper|lower|contains)$/
 const acceptsJson =
   /json|^(->>?|[=<>!]+|__cast|logloom_\w+|list_value|struct_pack|row|typeof|hash)$/
 
-/** The nodes are those of the plan of `statement`. @throws SQL_ERROR in a write, except for an order */
-export function jsonWarningsOf(
-  nodes: readonly Bound[],
-  statement: string,
-  isWrite: boolean,
-): string[] {
+/** The nodes are those of the plan of `statement`. @throws SQL_ERROR */
+export function rejectUntypedJson(nodes: readonly Bound[], statement: string): void {
   let bytes: Buffer | undefined
   const sourceOf = ({
     query_location: from = 0,
@@ -33,10 +29,8 @@ export function jsonWarningsOf(
     /^$|->|json_extract|_headers/i.test(sourceOf(node))
       ? undefined
       : sourceOf(node)
-  const warnings: string[] = []
-  const report = (message: string, hint: string): void => {
-    if (isWrite) throw sqlError('dataException', message, hint)
-    warnings.push(`${message}; ${hint}`)
+  const report = (message: string, hint: string): never => {
+    throw sqlError('dataException', message, hint)
   }
   for (const node of nodes) {
     const [first, second] = node.children ?? []
@@ -46,8 +40,9 @@ export function jsonWarningsOf(
       (argFunction.test(name) && isBoundJson(second)) ||
       node.orders?.some?.(({ expression }) => isBoundJson(expression))
     )
-      warnings.push(
-        "JSON is ordered as text, in which 9 is after 10; cast it, as in (a->>'b')::double",
+      report(
+        'JSON would be ordered as text, in which 9 is after 10',
+        "cast it, as in (a->>'b')::double",
       )
     const isIndex = /^\$\[\d/.test(String(second?.value?.value))
     if (isIndex && accessOf(node) !== undefined)
@@ -73,5 +68,4 @@ export function jsonWarningsOf(
         )
     }
   }
-  return warnings
 }
