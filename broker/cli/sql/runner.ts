@@ -84,6 +84,7 @@ export class Runner {
   private async execute(text: string, signal: AbortSignal, path?: string): Promise<void> {
     const { o } = this
     const exported = path === undefined ? undefined : exportFormatOf(o.output as string)
+    const isCsv = exported === undefined ? o.csv === true : exported === 'csv'
     const line = progressLine(o)
     let progress: ProgressCount | undefined
     const timer = setInterval(() => {
@@ -94,6 +95,7 @@ export class Runner {
       asOf: o.asOf,
       isBulk: o.bulk,
       isExhaustive: path !== undefined,
+      textFormat: exported === 'json' ? 'json' : isCsv ? 'csv' : undefined,
       output: exported === 'parquet' ? { path: path as string, format: exported } : undefined,
       onProgress: ({ recordsRead: done, recordsTotal: total }) => {
         progress = { done, total: Math.max(done, total), unit: 'records' }
