@@ -12,7 +12,7 @@ export interface ImportedColumn {
 }
 
 export interface Import {
-  /** Creates and fills `TARGET` from `FILE`. */
+  /** Creates and fills `TARGET` from `FILE`. With inferred types, it also checks that they can read the records. */
   readonly text: string
   readonly columns: readonly ImportedColumn[]
   /** Whether all values can be stored, and the statement has only one meaning. */
@@ -91,7 +91,7 @@ export function randomImport(random: FuzzRandom, file: RandomFile): Import {
   const isAmbiguous = ({ source, type }: ImportedColumn): boolean =>
     source.kind === 'surrogate' || (type === undefined && hasEqualVersions(source))
   return {
-    text: isCreate ? text : `${create} ${text}`,
+    text: isCreate ? `${text}; from TARGET` : `${create} ${text}`,
     columns,
     isOrdinary: !columns.some(isAmbiguous),
   }

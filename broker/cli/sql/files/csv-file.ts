@@ -5,7 +5,7 @@ import { appendFile } from 'node:fs/promises'
 import { rawCsvField, withoutApostrophes } from '../../../../wire/text/csv.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { quoteString } from '../../../applications/sql/session/lexer.ts'
-import { isNumeric, nullHint } from './cell-forms.ts'
+import { nullHint } from './cell-forms.ts'
 import { type CsvColumn, isValue } from './csv-column.ts'
 import { type CsvRow, csvRowsOf } from './csv-rows.ts'
 import { type CsvOptions, isBlankLine, type Survey, type TypedColumn } from './csv-survey.ts'
@@ -33,12 +33,9 @@ export async function writeCsvCopy(
     !isExport &&
     header.line > 0 &&
     header.fields.slice(1).every(name => name?.startsWith(' ') === true)
-  // A totals row shows in its numbers, even if they are read as text.
-  const sums = columns.flatMap(({ type, column }, at) => {
-    const [candidate] = column.isTyped && column.placeholder === undefined ? column.candidates : []
-    const parse = type === 'VARCHAR' ? candidate?.notation.parse : undefined
-    return isNumeric(candidate?.type ?? type) ? [{ at, parse, last: 0, above: 0 }] : []
-  })
+  const sums = columns.flatMap(({ type }, at) =>
+    /^(BIGINT|DECIMAL|DOUBLE)/.test(type) ? [{ at, last: 0, above: 0 }] : [],
+  )
   let restored = 0
   const convert = (
     { fields }: CsvRow,
@@ -62,8 +59,7 @@ export async function writeCsvCopy(
       const values = columns.map(column => convert(row, column))
       for (const sum of sums) {
         sum.above += sum.last
-        const value = values[sum.at] ?? ''
-        sum.last = Number(sum.parse?.(value.replaceAll('"', '').trim()) ?? value) || 0
+        sum.last = Number(values[sum.at] ?? 0)
       }
       const line = `${values.join()}\n`
       lineLengthMax = Math.max(lineLengthMax, line.length)

@@ -125,7 +125,8 @@ export class CsvSource {
     const { column } = this.find(name)
     if (type === undefined) {
       const candidate = chooseCandidate(column, this.context(name))
-      const parse = (text: string): string | null => candidate?.notation.parse(text.trim()) ?? null
+      const parse = (text: string): string | null =>
+        candidate?.notation.parse(text.trim()) ?? (text.trim() || null)
       return {
         type: candidate?.type ?? 'VARCHAR',
         parse: candidate?.isPlain && !column.hasPadding ? undefined : parse,

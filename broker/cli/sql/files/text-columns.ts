@@ -47,7 +47,7 @@ async function findHiddenType(
     for (const { text, line } of chunk) {
       // These are codes and phone numbers.
       if (/^\s*(\+|0\d+[.,]?\d*\s*$)/.test(text)) return undefined
-      isIsoDate &&= /^(\d{4}-\d\d-\d\d|\D*)$/.test(text)
+      isIsoDate &&= /^(\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\dZ)?|\D*)$/.test(text)
       const plain = number(text)
       column.add(isValue(plain) ? plain : time(text), line)
       if (column.misfit !== undefined) return undefined

@@ -77,6 +77,7 @@ it.each([
 
 it.each([
   ['select v::text, * from FILE where id = 1', '1.1 1 1.10'],
+  ["select v, v || '' from FILE where id = 1 group by 1", '1.10 1.1'],
   ["select id from FILE where v = '1.10'", '2'],
   ["select 'v' || v, count(*) over () from FILE order by v desc limit 1", 'v10.9 4'],
   [
@@ -135,6 +136,7 @@ it.each([
   "create table T (v text); insert into T select * like 'v' from FILE",
   'create table T (v text[]); insert into T select list_transform([v], lambda x: x::text) from FILE',
   'create table T as from FILE',
+  'create table T as select to_json(f) as j from FILE',
 ])('rejects %s, which would change the text', async text => {
   await expect(run(versions, text)).rejects.toMatchObject(rejection(/column "v"/, '"v"::text'))
 })
@@ -189,6 +191,15 @@ it('orders codes as text, but no numbers beside a placeholder', async () => {
   await expect(run('n\n10\n9\nn/a\n', 'select min(n) from FILE')).rejects.toMatchObject(
     rejection(/line 4 /, "--null 'n/a'"),
   )
+})
+
+it.each([
+  "select count(*) from FILE where nullif(n, 'n/a') = 1234",
+  'select count(try_cast(n as int)) as n from FILE having n > 0',
+  "select count(*) from FILE where n = chr(110) || '/a'",
+  "select count(*) from FILE where n > 'a'",
+])('accepts %s for numbers beside a placeholder', async text => {
+  expect(await run('k;n\na;1.234\nb;n/a\n', text, { decimalSeparator: 'comma' })).toMatch(/^1( |$)/)
 })
 
 it('converts the cells of many chunks', async () => {

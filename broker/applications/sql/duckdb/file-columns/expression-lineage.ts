@@ -93,7 +93,7 @@ export class ExpressionLineage {
         return this.cast(node, visit(node['child']))
       case 'FUNCTION':
       case 'WINDOW':
-        return this.call(node, scope)
+        return this.call(node, { ...scope, prefersAliases: false })
       case 'STRUCT_EXTRACT':
       case 'ARRAY_EXTRACT':
       case 'ARRAY_SLICE': {
@@ -166,13 +166,21 @@ export class ExpressionLineage {
     operands: readonly Lineage[],
   ): Lineage {
     const all = { flows: operands.flatMap(({ flows }) => flows) }
-    const hasDate = nodes.some(node => /^\d{4}-\d\d-\d\d/.test(String(valueOf(node, this.values))))
-    const literals = operands.filter(({ type }) => type === 'stringLiteral')
-    if (hasDate || /LESS|GREATER|BETWEEN/.test(String(operator))) addUse(all, 'compare')
-    else if (literals.length < operands.length - 1) addEquality(operands)
-    else
+    const strings = nodes
+      .map(node => valueOf(node, this.values))
+      .filter(value => typeof value === 'string')
+    const hasNumber = nodes.some(({ literal }) =>
+      /INTEGER|NUMERIC/.test(String((literal as Node | undefined)?.['kind'])),
+    )
+    const isRange =
+      /LESS|GREATER|BETWEEN/.test(String(operator)) && strings.every(text => /\d/.test(text))
+    if (isRange || strings.some(text => /^\d{4}-\d\d-\d\d/.test(text))) addUse(all, 'compare')
+    else if (hasNumber) addUse(all, 'convert', 'DOUBLE')
+    else if (strings.length < operands.length - 1) addEquality(operands)
+    else {
       for (const flow of all.flows)
         addUse({ flows: [flow] }, flow.source.mayBeVersion ? 'textArgument' : 'match')
+    }
     return noLineage
   }
 
@@ -230,6 +238,7 @@ export class ExpressionLineage {
       addUse(rest, 'compute')
       return substringFunction.test(name) ? asText(node, noLineage) : noLineage
     }
+    if (/to_json$|^json_(group_)?(object|array)$/.test(name)) addUse(all, 'result')
     const value = takeValue(all)
     // The items are not followed into a lambda.
     if (nodes.some((each, i) => each.class === 'LAMBDA' && operands[i]?.type === 'text'))

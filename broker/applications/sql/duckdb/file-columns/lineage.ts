@@ -46,6 +46,8 @@ export interface Flow {
   readonly state: 'unchanged' | 'text' | 'value'
   /** Its position in the expression's value: lower-case member names, `#0` for an unnamed member, and {@link listItem}. */
   readonly path: readonly string[]
+  /** Whether the expression also returns strings that are from no file. */
+  readonly isMixed?: boolean
 }
 
 export interface Lineage {
@@ -90,7 +92,7 @@ export function takeValue(lineage: Lineage, kind: 'compute' | 'compare' = 'compu
 /** For a reference to it. Each column has its own notation, so a site can convert only one. */
 export function withSite({ flows, type }: Lineage, site: Site | undefined): Lineage {
   const isSingle = flows.every(
-    ({ source, path }) => source === flows[0]?.source && path.length === 0,
+    ({ source, path, isMixed }) => !isMixed && source === flows[0]?.source && path.length === 0,
   )
   const kept = isSingle
     ? flows.filter((flow, i) => flows.findIndex(({ state }) => state === flow.state) === i)
@@ -111,7 +113,10 @@ export function extract({ flows }: Lineage, name: string): Lineage {
 
 /** For operands that DuckDB casts to a common type, as in `UNION`, `CASE` and lists. */
 export function unify(operands: readonly Lineage[]): Lineage {
-  const flows = operands.flatMap(operand => operand.flows)
+  const isMixed = operands.some(each => /text/i.test(each.type ?? '') && each.flows.length === 0)
+  const flows = operands
+    .flatMap(each => each.flows)
+    .map(flow => (isMixed ? { ...flow, isMixed } : flow))
   const types = operands.map(({ type }) => type)
   const type = (['text', 'inferredText'] as const).find(each => types.includes(each))
   if (type === undefined) {
@@ -142,7 +147,7 @@ export function addEquality(operands: readonly Lineage[]): void {
   for (const flow of flows) {
     const { kind, isPlain, isExact } = flow.source
     let use: UseKind = 'compute'
-    if (isUntyped(flow.source)) use = mayBeText ? 'match' : 'compare'
+    if (isUntyped(flow.source)) use = mayBeText ? 'match' : 'compute'
     else if (kind === 'fraction' && isPlain && (hasText || hasVersions)) use = 'textArgument'
     else if (hasText && kind !== 'time' && !isExact) use = 'match'
     addUse({ flows: [flow] }, use)

@@ -9,6 +9,7 @@ import {
   type Node,
   nodesOf,
   pathOf,
+  replace,
   stringOf,
 } from '../syntax/nodes.ts'
 import { ExpressionLineage } from './expression-lineage.ts'
@@ -199,11 +200,15 @@ export class QueryLineage {
       aliases: columns,
     }
     for (const item of query['select_list'] as Node[]) columns.push(...this.item(item, scope))
-    addUse(
-      expressions.visitAll([query['where_clause'], query['having'], query['qualify']], scope),
-      'compute',
-    )
-    expressions.visitAll(query['group_expressions'], scope)
+    addUse(expressions.visitAll([query['where_clause'], query['qualify']], scope), 'compute')
+    addUse(expressions.visitAll(query['having'], { ...scope, prefersAliases: true }), 'compute')
+    for (const key of (query['group_expressions'] ?? []) as Node[]) {
+      // The item may get a conversion, and the others still need the column itself.
+      const { reference, flows = [] } = columns[(integerOf(key) ?? 0) - 1] ?? {}
+      if (reference !== undefined && flows.some(({ source }) => source.isExact === false))
+        replace(key, () => ({ ...reference }))
+      expressions.visit(key, scope)
+    }
     for (const { orders = [], ...modifier } of (query['modifiers'] ?? []) as Node[]) {
       expressions.visitAll(modifier, scope)
       for (const { expression: key } of orders as { expression: Node }[]) {

@@ -24,6 +24,8 @@ export interface LineageScope extends LineageTables {
   /** The innermost first. */
   readonly ctes: LineageTables['tables']
   readonly aliases?: LineageColumns
+  /** In `HAVING`, outside of aggregates. */
+  readonly prefersAliases?: boolean
   /** The column that `COLUMNS(…)` currently stands for. */
   readonly expanded?: Lineage
 }
@@ -63,6 +65,9 @@ export function resolveName(
     names.findIndex((name, i) => i >= names.length - 2 || !/^(memory|public)$/i.test(name)),
   )
   const [first, second] = qualified
+  const preferred =
+    start.prefersAliases && second === undefined && findNamed(start.aliases ?? [], first)
+  if (preferred && preferred.reference === undefined) return { ...preferred, isAlias: true }
   for (let scope: LineageScope | undefined = start; scope !== undefined; scope = scope.parent) {
     const table = findNamed(scope.tables, first)?.columns
     const own = findNamed(table ?? [], second)
