@@ -15,8 +15,9 @@ export function createCsvDetector(
     const at = line.indexOf(quote)
     // In a JSON object or array, the first quote follows a bracket.
     const valueStart = String.fromCharCode(line[line.indexOf(byte) + 1] ?? 0)
-    if (at < 0 || (at > 0 && line[at - 1] !== byte) || valueStart === '{' || valueStart === '[')
+    if (at < 0 || (at > 0 && line[at - 1] !== byte) || valueStart === '{' || valueStart === '[') {
       return undefined
+    }
     return line.filter(each => each === quote).length % 2 === 0
       ? 'has a quoted CSV field, whose quotes are stored'
       : 'ends inside a quoted CSV field, whose line break starts another record'

@@ -51,7 +51,7 @@ export async function openFiles(
   const files: Relation[] = []
   for (const { node, path, alias, insert, columns = [] } of references) {
     const reads = columns.map(column => {
-      const read = planRead(column, path, writes)
+      const read = planRead(column, path, { isWrite: writes, isWholeInsert: insert !== undefined })
       insertConversions(column, path, read, type =>
         unwrap(call('openParser', { path, name: column.name, type })),
       )
@@ -109,8 +109,9 @@ function wholeInsertOf(
     source?.['from_table'] !== table ||
     list.length > 1 ||
     !list.every(isAll)
-  )
+  ) {
     return undefined
+  }
   const listed = (statement['columns'] as string[]).map(name => name.toLowerCase())
   const byPosition = listed.length > 0 ? listed : undefined
   return {

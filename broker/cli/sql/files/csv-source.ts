@@ -66,8 +66,9 @@ export class CsvSource {
       const candidate = isText(column)
         ? undefined
         : chooseCandidate(column, this.context(name), true)
-      if (candidate?.type === undefined)
+      if (candidate?.type === undefined) {
         return { name, kind: 'text', isEmpty: (column.first ?? column.placeholder) === undefined }
+      }
       const { type, isPlain, isExact } = candidate
       const kind =
         type === 'BIGINT'
@@ -106,8 +107,9 @@ export class CsvSource {
       if (column.type !== 'VARCHAR') continue
       const cause = read?.isCompared ? await this.explain(name) : undefined
       if (cause?.isCertain) throw fileError(cause.message, cause.hint)
-      if (targets.has(index))
+      if (targets.has(index)) {
         columns[i] = { ...column, parse: (await this.parser(name, targets.get(index))).parse }
+      }
     }
     const table = await writeCsvCopy(file, copy, { options, survey, columns, types })
     if (title !== undefined) {
@@ -133,8 +135,9 @@ export class CsvSource {
       }
     }
     const parser = new CellParser(type)
-    for await (const cells of this.cells(name))
+    for await (const cells of this.cells(name)) {
       for (const { text, line } of cells) parser.add(text, line)
+    }
     return { type, parse: parser.finish(this.context(name)) }
   }
 
@@ -156,8 +159,9 @@ export class CsvSource {
       cellText(this.file.path, { ...(collision ?? example), name }),
     ]
     const hint = `choose its type: SELECT * REPLACE (${quoted}::text AS ${quoted}), or ::${column.candidates[0]?.type}`
-    if (collision !== undefined)
+    if (collision !== undefined) {
       throw fileError(`${cell}, which as a number equals "${collision.other}" above it`, hint)
+    }
     return [
       { message: `${cell}, which was read as a number, but may be a version or a code`, hint },
     ]

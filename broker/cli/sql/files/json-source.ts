@@ -49,8 +49,9 @@ export class JsonSource {
     })
     return Array.from(fields, ([name, forms]): FileColumn => {
       if (forms.has('string')) return { name, kind: forms.size === 1 ? 'text' : 'mixed' }
-      if (forms.has('other') || !(forms.has('fraction') || forms.has('respelled')))
+      if (forms.has('other') || !(forms.has('fraction') || forms.has('respelled'))) {
         return { name, isEmpty: forms.size === 0 }
+      }
       return {
         name,
         kind: 'fraction',
@@ -65,8 +66,9 @@ export class JsonSource {
   ): Promise<void> {
     for await (const chunk of recordsOf(this.file)) {
       for (const [line, object] of chunk) {
-        for (const [name, json] of entriesOf(object))
+        for (const [name, json] of entriesOf(object)) {
           visit(name, isNullValue(json, this.options) ? 'null' : json, line)
+        }
       }
     }
   }

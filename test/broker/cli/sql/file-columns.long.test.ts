@@ -202,6 +202,15 @@ it.each([
   expect(await run('k;n\na;1.234\nb;n/a\n', text, { decimalSeparator: 'comma' })).toMatch(/^1( |$)/)
 })
 
+it.each([
+  ['select min(code), min(code::int) from FILE', '007 7'],
+  ['select count(distinct code) from FILE where code = 7', '2'],
+  ['select code::int from (select distinct code from FILE)', '7 7'],
+  ['select code::int from FILE group by code', '7 7'],
+])('keeps the leading zeros for the other uses in %s', async (text, expected) => {
+  expect(await run('code\n007\n7\n', text)).toBe(expected)
+})
+
 it('converts the cells of many chunks', async () => {
   const text = "select sum(n), max(n || '') from FILE"
   expect(await run(`id;n\n${'a;1,5\nb;\n'.repeat(10_000)}`, text)).toBe('15000.0 1,5')

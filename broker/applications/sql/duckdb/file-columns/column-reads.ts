@@ -18,18 +18,24 @@ const needsValue = (use: ColumnUse): boolean => !needsText(use) && use.kind !== 
 const isDirect = ({ state }: ColumnUse): boolean => state === 'unchanged'
 
 /** @throws SQL_ERROR if a write would store other text than the file has */
-export function planRead(column: SourceColumn, path: string, isWrite: boolean): ColumnRead {
+export function planRead(
+  column: SourceColumn,
+  path: string,
+  { isWrite, isWholeInsert }: { isWrite: boolean; isWholeInsert: boolean },
+): ColumnRead {
   const { name, isExact } = column
   const uses = column.uses.filter(isDirect)
   const has = (wanted: ColumnUse['kind']): boolean => uses.some(({ kind }) => kind === wanted)
   const [type, otherType] = new Set(uses.flatMap(use => use.type ?? []))
   let isText = uses.some(needsText)
-  if (isUntyped(column))
-    isText ||= type !== undefined && (has('match') || has('result') || otherType !== undefined)
-  else if (isExact)
+  if (isUntyped(column)) {
+    // In a whole INSERT, conditions see the types of the target. Elsewhere, a conversion affects no other use.
+    const hasOtherUse = isWholeInsert ? has('match') : uses.some(({ kind }) => kind !== 'convert')
+    isText ||= type !== undefined && (hasOtherUse || otherType !== undefined)
+  } else if (isExact) {
     isText &&=
       !uses.some(needsValue) || uses.some(({ kind, site }) => kind === 'textArgument' && !site)
-  else if (isWrite && column.uses.some(use => use.state === 'value' && needsText(use))) {
+  } else if (isWrite && column.uses.some(use => use.state === 'value' && needsText(use))) {
     throw sqlError(
       'dataException',
       `column ${quoteName(name)} of ${path} is read as a ${valueName(column)} and then stored as text, which changes it`,
@@ -58,8 +64,9 @@ export function insertConversions(
 ): void {
   const converted: Site[] = []
   const convert = (site: Site, by: (operand: Node) => Node): void => {
-    if (!converted.some(({ node, name }) => node === site.node && name === site.name))
+    if (!converted.some(({ node, name }) => node === site.node && name === site.name)) {
       convertSite(site, by)
+    }
     converted.push(site)
   }
   const isTyped = !isUntyped(column)
@@ -67,13 +74,15 @@ export function insertConversions(
   for (const use of column.uses) {
     const { kind, site } = use
     if (!isText) {
-      if (kind === 'textArgument' && isDirect(use) && site)
+      if (kind === 'textArgument' && isDirect(use) && site) {
         convert(site, value => cast(value, 'VARCHAR'))
+      }
       continue
     }
     const needsCast = isTyped && isDirect(use)
-    if (needsCast ? !needsValue(use) : kind !== 'convert' || (isTyped && use.state === 'value'))
+    if (needsCast ? !needsValue(use) : kind !== 'convert' || (isTyped && use.state === 'value')) {
       continue
+    }
     const { id, type } = openParser(isTyped ? undefined : use.type)
     // DuckDB's own cast reads such text correctly.
     if (id === undefined && kind === 'convert' && (!needsCast || site === undefined)) continue

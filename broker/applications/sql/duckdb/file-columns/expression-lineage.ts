@@ -101,8 +101,9 @@ export class ExpressionLineage {
         const container = visit(parent)
         addUse(visit(children.slice(1)), 'compute')
         addUse({ flows: container.flows.filter(({ path }) => path.length === 0) }, 'textArgument')
-        if (node.type === 'ARRAY_SLICE')
+        if (node.type === 'ARRAY_SLICE') {
           return { flows: container.flows.filter(({ path }) => path.length > 0) }
+        }
         const isRow = container.flows[0]?.path[0]?.startsWith('#')
         return extract(
           container,
@@ -137,8 +138,9 @@ export class ExpressionLineage {
         visit(children)
         return noLineage
       case 'LAMBDA': {
-        if (node['syntax_type'] === 'SINGLE_ARROW')
+        if (node['syntax_type'] === 'SINGLE_ARROW') {
           return takeValue(visit([node['lhs'], node['expr']]))
+        }
         const parameters = [node['lhs'] as Node, ...argumentsOf(node['lhs'] as Node)]
         const columns = parameters.map(({ column_names }) => ({
           name: String(column_names),
@@ -155,8 +157,9 @@ export class ExpressionLineage {
 
   private cast(node: Node, operand: Lineage): Lineage {
     const target = node['type_expr'] as Node
-    for (const flow of operand.flows)
+    for (const flow of operand.flows) {
       addConversion(flow, String(flow.path.reduce(innerType, target)['type_name']))
+    }
     return isTextType(String(target['type_name'])) ? asText(node, operand) : noLineage
   }
 
@@ -178,15 +181,16 @@ export class ExpressionLineage {
     else if (hasNumber) addUse(all, 'convert', 'DOUBLE')
     else if (strings.length < operands.length - 1) addEquality(operands)
     else {
-      for (const flow of all.flows)
+      for (const flow of all.flows) {
         addUse({ flows: [flow] }, flow.source.mayBeVersion ? 'textArgument' : 'match')
+      }
     }
     return noLineage
   }
 
   private call(node: Node, scope: LineageScope): Lineage {
     const { arguments: _, partitions, orders, order_bys, arg_orders, ...clauses } = node
-    this.visitAll(partitions, scope)
+    addUse(this.visitAll(partitions, scope), 'match')
     addUse(this.visitAll([orders, order_bys, arg_orders], scope), 'compare')
     addUse(this.visitAll(Object.values(clauses), scope), 'compute')
     const name = String(node['function_name']).toLowerCase()
@@ -194,12 +198,14 @@ export class ExpressionLineage {
     const operands = nodes.map(operand => this.visit(operand, scope))
     // As in `version.trim()`.
     const receiver = resolveName(scope, pathOf(node).slice(0, -1))
-    if (pathOf(node).length > 1 && receiver.flows.length > 0)
+    if (pathOf(node).length > 1 && receiver.flows.length > 0) {
       operands.unshift(withSite(receiver, undefined))
+    }
     const [first = noLineage, second = noLineage] = operands
     const all = { flows: operands.flatMap(({ flows }) => flows) }
     const rest = { flows: all.flows.slice(first.flows.length) }
     const isList = all.flows.some(({ path }) => path[0] === listItem)
+    if (node['distinct'] === true) addUse(all, 'match')
     if (name === 'count') return noLineage
     if (name === 'ifnull') return unify(operands)
     if (name === 'if' || name === 'lag' || name === 'lead') {
@@ -218,8 +224,9 @@ export class ExpressionLineage {
       )
       return { flows: operands.flatMap((operand, i) => nest(operand, names[i] ?? '')) }
     }
-    if (/^(list|array_agg|list_value)$/.test(name))
+    if (/^(list|array_agg|list_value)$/.test(name)) {
       return { flows: nest(unify(operands), listItem) }
+    }
     if (name === 'unnest' && isList && operands.length === 1) return extract(first, listItem)
     if (selectingFunction.test(name)) {
       addUse(rest, 'compare')
@@ -241,8 +248,9 @@ export class ExpressionLineage {
     if (/to_json$|^json_(group_)?(object|array)$/.test(name)) addUse(all, 'result')
     const value = takeValue(all)
     // The items are not followed into a lambda.
-    if (nodes.some((each, i) => each.class === 'LAMBDA' && operands[i]?.type === 'text'))
+    if (nodes.some((each, i) => each.class === 'LAMBDA' && operands[i]?.type === 'text')) {
       addUse(value, 'text')
+    }
     return containerFunction.test(name) ? value : noLineage
   }
 }

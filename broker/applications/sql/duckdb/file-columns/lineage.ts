@@ -19,7 +19,7 @@ export interface Site {
 
 /**
  * - `text`, `textArgument`: needs the text, for a column or a cast, or for a function
- * - `match`: tests equality with a string, which works for both the text and the value
+ * - `match`: groups it or tests equality with a string, which works for both the text and the value
  * - `compute`, `compare`: needs the value; `compare` would silently accept text
  * - `convert`: casts or assigns it to a number or a time
  * - `result`: returns or stores it with its inferred type

@@ -205,12 +205,19 @@ export class QueryLineage {
     for (const key of (query['group_expressions'] ?? []) as Node[]) {
       // The item may get a conversion, and the others still need the column itself.
       const { reference, flows = [] } = columns[(integerOf(key) ?? 0) - 1] ?? {}
-      if (reference !== undefined && flows.some(({ source }) => source.isExact === false))
+      if (reference !== undefined && flows.some(({ source }) => source.isExact === false)) {
         replace(key, () => ({ ...reference }))
-      expressions.visit(key, scope)
+      }
+      addUse(expressions.visit(key, scope), 'match')
     }
-    for (const { orders = [], ...modifier } of (query['modifiers'] ?? []) as Node[]) {
-      expressions.visitAll(modifier, scope)
+    const modifiers = (query['modifiers'] ?? []) as Node[]
+    const isGrouped =
+      query['aggregate_handling'] === 'FORCE_AGGREGATES' ||
+      (query['group_expressions'] as Node[] | undefined)?.[0] !== undefined ||
+      modifiers.some(({ type }) => type === 'DISTINCT_MODIFIER')
+    for (const column of isGrouped ? columns : []) addUse(column, 'match')
+    for (const { orders = [], ...modifier } of modifiers) {
+      addUse(expressions.visitAll(modifier, scope), 'match')
       for (const { expression: key } of orders as { expression: Node }[]) {
         if (key.class === 'STAR') continue
         const output =
@@ -261,13 +268,15 @@ export class QueryLineage {
       }))
     }
     // As in `* LIKE 'a%'`.
-    if (star !== undefined && /~~|regexp/.test(String(item['function_name'])))
+    if (star !== undefined && /~~|regexp/.test(String(item['function_name']))) {
       return [toUnknown(expandStar(star, scope))]
+    }
     const lineage = asColumn(expressions.visit(item, scope))
     const mayBeStruct =
       lineage.flows.length === 0 || lineage.flows.some(({ state }) => state === 'value')
-    if (item['function_name'] === 'unnest' && !item.alias && mayBeStruct)
+    if (item['function_name'] === 'unnest' && !item.alias && mayBeStruct) {
       return [toUnknown([lineage])]
+    }
     const names = item['column_names'] as string[] | undefined
     return [
       {

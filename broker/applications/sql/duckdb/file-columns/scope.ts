@@ -82,8 +82,9 @@ export function resolveName(
       }
     }
     const alias = findNamed(scope.aliases ?? [], first)
-    if (alias !== undefined)
+    if (alias !== undefined) {
       return { ...qualified.slice(1).reduce<Lineage>(extract, alias), isAlias: true }
+    }
     unknown.push(...scope.columns.filter(isUnknown))
   }
   return { flows: unknown.flatMap(({ flows }) => flows) }

@@ -66,8 +66,9 @@ export async function recordUses(
   const actions = ((statement['actions'] ?? []) as { value: Node[] }[]).flatMap(
     ({ value }) => value,
   )
-  if (source !== undefined)
+  if (source !== undefined) {
     await nameCopiedColumns(statement, actions, target, queries.from(source as Node, outer))
+  }
   const others = ([source, from_table, using_clauses].flat().filter(Boolean) as Node[]).map(each =>
     queries.from(each, outer),
   )
@@ -111,8 +112,9 @@ async function nameCopiedColumns(
   if (
     tables.length > 1 ||
     columns.some(column => !column.name || findNamed(columns, column.name) !== column)
-  )
+  ) {
     return
+  }
   const targetNames = target.columns.map(({ name }) => name)
   // DuckDB reports a wrong number of columns.
   const valid = actions.filter(
@@ -150,16 +152,19 @@ function assignAll(
       for (const name of own) assign(target, name, column)
     } else if (first < 0 || i < first) assign(target, names[i], column)
     else if (i > last) assign(target, names[i + shift], column)
-    else
-      for (const name of names.slice(first, last + shift + 1))
+    else {
+      for (const name of names.slice(first, last + shift + 1)) {
         assign(target, name, toUnknown([column]))
+      }
+    }
   }
 }
 
 function assign(target: TypedRelation, name: string | undefined, lineage: Lineage): void {
   const column = findNamed(target.columns, name)
-  if (column === undefined || (target.isTypedByQuery && column.field))
+  if (column === undefined || (target.isTypedByQuery && column.field)) {
     return addUse(lineage, 'result')
+  }
   const { field } = column
   for (const flow of lineage.flows) {
     const type =
