@@ -48,7 +48,7 @@ const types = {
 } as const
 type Kind = keyof typeof types
 
-const jsonKinds = Object.keys(types) as Kind[]
+const jsonKinds = [...Object.keys(types), 'map', 'map', 'map', 'list', 'list'] as Kind[]
 const csvKinds = jsonKinds.filter(kind => !/map|list|surrogate/.test(kind))
 const characters = Array.from('aZ7 \t\n\r"\'\\,;|{[$%é😀\u0301\u0001\u007f\u2028\u202e\ufeff\uffff')
 const memberNames = ['a', 'b', 'B', 'c', 'd.e', 'f/~', 'é', '', '"', '7', 'constructor']

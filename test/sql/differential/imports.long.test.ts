@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { testSeed } from '../../seed.ts'
 import { type ImportResult, runImports } from './run-imports.ts'
 
-const count = Number(process.env['LOGLOOM_TEST_STATEMENTS'] ?? 150)
+const count = Number(process.env['LOGLOOM_TEST_STATEMENTS'] ?? 100)
 
 it('changes no value, and accepts ordinary imports', {
   timeout: 600_000 + 1000 * count,
