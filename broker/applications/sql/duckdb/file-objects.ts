@@ -2,7 +2,7 @@
 
 import { depthMax } from './types/checks.ts'
 import type { Field } from './types/scope.ts'
-import type { Shape } from './types/shape.ts'
+import { type Shape, typeOf } from './types/shape.ts'
 
 /** A map stays JSON, unless its column has arrays too: their indexes would start at 0. */
 export function becomesNestedType(field: Field): boolean {
@@ -10,6 +10,25 @@ export function becomesNestedType(field: Field): boolean {
   if (origins.some(({ inference }) => inference.relation.file === undefined)) return false
   const shapes = origins.flatMap(({ shape }) => [...withDescendants(shape, depthMax)])
   return shapes.some(({ kinds }) => kinds.has('array')) || !shapes.some(isSparse)
+}
+
+/** Whether it is an array of objects in a file. */
+export function hasFileObjects(field: Field | undefined): boolean {
+  const origins = field === undefined || field.declared ? [] : field.origins()
+  const isFile = origins.every(
+    ({ inference, shape }) => inference.relation.file && shape.kinds.has('array'),
+  )
+  return isFile && typeOf(...origins.map(({ shape }) => shape.items)) === 'object'
+}
+
+/** Whether the sample has an object, at any depth, that lacks a member of the others. */
+export function hasAbsentMembers(field: Field): boolean {
+  const shapes = field.origins().flatMap(({ shape }) => [...withDescendants(shape, depthMax)])
+  return shapes.some(({ members, objectCount }) =>
+    [...members.values()].some(
+      ({ isPresent, valueCount }) => isPresent && valueCount < objectCount,
+    ),
+  )
 }
 
 /** Whether its objects have at most half of its members on average, so that their names are data. */
@@ -22,5 +41,6 @@ function isSparse({ members, objectCount }: Shape): boolean {
 function* withDescendants(shape: Shape, depth: number): Generator<Shape> {
   yield shape
   if (depth === 0) return
+  if (shape.kinds.has('array')) yield* withDescendants(shape.items, depth - 1)
   for (const member of shape.members.values()) yield* withDescendants(member, depth - 1)
 }

@@ -1,6 +1,7 @@
 // What each of DuckDB's functions needs of a field that it gets as an argument.
 
 import { sqlError } from '../../session/errors.ts'
+import { hasFileObjects } from '../file-objects.ts'
 import {
   argumentsOf,
   cast,
@@ -156,6 +157,9 @@ function visitArguments(visitor: Visitor, call: Call, scope: Scope): Lineage | u
   return undefined
 }
 
+/** DuckDB allows no conversion between two nested calls of `unnest`. */
+const unnestOperands = new WeakSet<Node>()
+
 interface Call {
   readonly node: Node
   readonly name: string
@@ -171,6 +175,8 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | un
   const isExtended =
     visitor.isAssigned(node) && (concatFunction.test(name) || appendFunction.test(name))
   if (isExtended) visitor.markAssigned(operands.filter(each => each.class === 'FUNCTION'))
+  const isUnnest = /^un(nest|list)$/.test(name)
+  if (isUnnest) unnestOperands.add(operands[0] as Node)
   const isKey = operands.map(operand => converter.isGroupKey(operand))
   const fields = operands.map((operand, i) =>
     isLambda(operand, i) ? undefined : visitor.fieldOf(operand, scope),
@@ -191,8 +197,12 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | un
     }
     return {}
   }
+  const isFileUnnest =
+    isUnnest && operands.length === 1 && !unnestOperands.has(node) && hasFileObjects(field)
   const keepsItems =
-    (subsetFunction.test(name) || (transformFunction.test(name) && visitor.isAssigning)) &&
+    (isFileUnnest ||
+      subsetFunction.test(name) ||
+      (transformFunction.test(name) && visitor.isAssigning)) &&
     converter.hasNestedItems(field)
   if (keepsItems) converter.toJsonList(list, field as Field)
   for (const [i, operand] of operands.entries()) {

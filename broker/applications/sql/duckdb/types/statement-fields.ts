@@ -2,7 +2,7 @@
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
-import { becomesNestedType } from '../file-objects.ts'
+import { becomesNestedType, hasAbsentMembers } from '../file-objects.ts'
 import type { TypedRelation } from '../relations.ts'
 import {
   argumentsOf,
@@ -69,8 +69,23 @@ export function convertFields(statement: Node, options: FieldOptions): FieldConv
   const visitor = new StatementVisitor(options, new FieldConverter(statement))
   const columns = visitor.subquery(statement, { ...noSources, parent: undefined, ctes: new Map() })
   for (const { field } of columns) visitor.converter.output(field)
-  if (options.keepsTypes && !isWrite(statement))
+  if (options.keepsTypes && !isWrite(statement)) {
     visitor.convertResult(statement, columns, becomesNestedType)
+    for (const { name, field } of columns) {
+      if (
+        name === '' ||
+        !field ||
+        field.declared ||
+        !becomesNestedType(field) ||
+        !hasAbsentMembers(field)
+      )
+        continue
+      visitor.converter.warnings.add(
+        `the objects of ${nameOf(field.origins())} become structs, in which an absent member is null; ` +
+          `cast it with ::json to keep them`,
+      )
+    }
+  }
   if (options.isTextOutput) {
     replaceColumns(statement, columns, (value, { field }) => {
       if (field && !field.declared && !isInside(field.origins()))
