@@ -225,8 +225,10 @@ export interface FileRequest {
 export interface FileColumn {
   readonly name: string
   /** `mixed` is JSON strings among other values. Absent if no use affects how it is read. */
-  readonly kind?: 'text' | 'mixed' | 'integer' | 'fraction' | 'time' | 'boolean'
+  readonly kind?: 'text' | 'mixed' | 'nested' | 'integer' | 'fraction' | 'time' | 'boolean'
   readonly isEmpty?: boolean
+  /** Whether it has JSON strings that hold no documents, so that a JSON column must not parse them. */
+  readonly isJsonString?: boolean
   /** Whether DuckDB's cast of each cell's text gives its value. */
   readonly isPlain?: boolean
   /** Whether DuckDB's cast of each value gives the cell's text. */

@@ -8,7 +8,7 @@ import { type CsvOptions, notationContext } from './csv-survey.ts'
 import { isNullValue, namesMax, recordsOf, textOf } from './json-file.ts'
 import type { Parser, TextFile } from './text-file.ts'
 
-type Form = 'string' | 'integer' | 'fraction' | 'respelled' | 'other'
+type Form = 'string' | 'encoded' | 'nested' | 'integer' | 'fraction' | 'respelled' | 'other'
 
 export class JsonSource {
   readonly file: TextFile
@@ -20,7 +20,7 @@ export class JsonSource {
     this.options = options
   }
 
-  /** Only strings and fractions get a kind: other values have the same text in any statement. */
+  /** Integers and booleans get no kind, since they have the same text in any statement. */
   describe(): Promise<FileColumn[]> {
     return (this.columns ??= this.survey())
   }
@@ -48,7 +48,15 @@ export class JsonSource {
       if (json !== 'null') fields.get(name)?.add(formOf(json))
     })
     return Array.from(fields, ([name, forms]): FileColumn => {
-      if (forms.has('string')) return { name, kind: forms.size === 1 ? 'text' : 'mixed' }
+      if (forms.has('string') || forms.has('encoded')) {
+        const isText = [...forms].every(form => form === 'string' || form === 'encoded')
+        return {
+          name,
+          kind: isText ? 'text' : 'mixed',
+          isJsonString: isText && !forms.has('encoded'),
+        }
+      }
+      if (forms.has('nested')) return { name, kind: 'nested', isPlain: true, isExact: true }
       if (forms.has('other') || !(forms.has('fraction') || forms.has('respelled'))) {
         return { name, isEmpty: forms.size === 0 }
       }
@@ -74,9 +82,13 @@ export class JsonSource {
   }
 }
 
-/** `respelled` is a fraction that DuckDB may print differently, and `other` includes numbers that no DOUBLE holds. */
+/**
+ * `encoded` is a string that may hold a JSON document, `respelled` a fraction that DuckDB may print differently, and
+ * `other` includes numbers that no DOUBLE holds.
+ */
 function formOf(json: string): Form {
-  if (json[0] === '"') return 'string'
+  if (json[0] === '"') return /^"(\s|\\[nrt])*[[{]/.test(json) ? 'encoded' : 'string'
+  if (json[0] === '{' || json[0] === '[') return 'nested'
   const value = Number(json)
   if (/^-?\d+$/.test(json)) return Number.isSafeInteger(value) ? 'integer' : 'other'
   if (!Number.isFinite(value) || exceedsDouble(json)) return 'other'

@@ -35,6 +35,9 @@ async function run(content: string, text: string, options: CsvOptions = {}): Pro
   const query = text.replace(/\bT\b/g, `t${tables++}`).replaceAll('FILE', `'${path}'`)
   try {
     const results = await resultsOf(new SqlSession(sql.request, files), query)
+    warnings.push(
+      ...results.flatMap(result => result.warnings.filter(each => each.includes('absent'))),
+    )
     return [...(results.at(-1)?.rows.flat() ?? []), ...warnings].join(' ')
   } finally {
     await files.reset()
@@ -166,7 +169,7 @@ it.each([
   ['a,$9.5\nb,$10', 'select sum(x)', /line 2 .* "\$9.5"/, '"x"::DECIMAL(18,1)', '19.5'],
   ['a,$9.5\nb,$10', 'select max(x)', /line 2 .* "\$9.5"/, '"x"::DECIMAL(18,1)', '10.0'],
   ['a,2\nb,１．５', 'select sum(x * 2)', /line 3 .* "１．５"/, '"x"::DECIMAL(18,1)', '7.0'],
-  ['a,31 Jan 2026\nb,3 Feb 2026', 'select max(month(x))', /line 2 /, '"x"::DATE', '2'],
+  ['a,31 Jan 2026\nb,3 Feb 2026', 'select max(x)', /line 2 /, '"x"::DATE', '2026-02-03'],
   [
     'a,31 Jan 2026\nb,3 Feb 2026',
     "select count_if(x >= '2026-02-01')",
@@ -209,6 +212,35 @@ it.each([
   ['select code::int from FILE group by code', '7 7'],
 ])('keeps the leading zeros for the other uses in %s', async (text, expected) => {
   expect(await run('code\n007\n7\n', text)).toBe(expected)
+})
+
+const records =
+  '{"s":"5","o":{"v":1.5},"l":[{"a":1}]}\n{"s":"true","o":{"v":2,"w":1},"l":[{"b":2}]}'
+
+it.each([
+  ['create table T (v text); insert into T select o.v from FILE; from T', '1.5 2'],
+  [
+    "create table T (v text); insert into T from (select o['v'] from FILE where o.v > 1); from T",
+    '1.5 2',
+  ],
+  ['create table T (j json); insert into T select s from FILE; from T', '"5" "true"'],
+  [
+    'create table T as select unnest(l) as i from FILE; select _value from T',
+    '{"i":{"a":1}} {"i":{"b":2}}',
+  ],
+  [
+    'create table T as select i from FILE, unnest(l) u(i) where i.a = 1; select _value from T',
+    '{"i":{"a":1}}',
+  ],
+  ['select sum(a), sum(b) from (select unnest(unnest(l)) from FILE)', '1 2'],
+  ['select sum(a), sum(b) from (select i.* from FILE, unnest(l) u(i))', '1 2'],
+])('keeps the values of a JSON file in %s', async (text, expected) => {
+  expect(await run(records, text)).toBe(expected)
+})
+
+it('warns if a declared struct adds members to the objects of a file', async () => {
+  const text = 'create table T (o struct(v double, w int)); insert into T select o from FILE'
+  expect(await run(records, text)).toMatch(/column "o" .* absent member "w"/)
 })
 
 it('converts the cells of many chunks', async () => {

@@ -24,7 +24,7 @@ export function planRead(
   { isWrite, isWholeInsert }: { isWrite: boolean; isWholeInsert: boolean },
 ): ColumnRead {
   const { name, isExact } = column
-  const uses = column.uses.filter(isDirect)
+  const uses = column.kind === 'nested' ? [] : column.uses.filter(isDirect)
   const has = (wanted: ColumnUse['kind']): boolean => uses.some(({ kind }) => kind === wanted)
   const [type, otherType] = new Set(uses.flatMap(use => use.type ?? []))
   let isText = uses.some(needsText)
@@ -73,6 +73,17 @@ export function insertConversions(
   const isText = read.type === 'VARCHAR' || (!isTyped && read.type === undefined)
   for (const use of column.uses) {
     const { kind, site } = use
+    if (kind === 'json' && isDirect(use) && site) {
+      convert(site, text => functionCall('to_json', text))
+    }
+    if (column.kind === 'nested') {
+      // Without a cast of the extraction itself, an integer among fractions would get a decimal point.
+      const isOnlyText = column.uses.every(
+        each => each.site !== site || /^(text|match)$/.test(each.kind),
+      )
+      if (kind === 'text' && isOnlyText && site) convert(site, value => cast(value, 'VARCHAR'))
+      continue
+    }
     if (!isText) {
       if (kind === 'textArgument' && isDirect(use) && site) {
         convert(site, value => cast(value, 'VARCHAR'))

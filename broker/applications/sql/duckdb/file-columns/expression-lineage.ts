@@ -105,10 +105,15 @@ export class ExpressionLineage {
           return { flows: container.flows.filter(({ path }) => path.length > 0) }
         }
         const isRow = container.flows[0]?.path[0]?.startsWith('#')
-        return extract(
+        const { flows } = extract(
           container,
           stringOf(key) ?? (isRow ? `#${Number(integerOf(key)) - 1}` : listItem),
         )
+        return {
+          flows: flows.map(flow =>
+            flow.isMember ? { ...flow, site: flow.site ?? { node } } : flow,
+          ),
+        }
       }
       case 'ARRAY_CONSTRUCTOR':
         return { flows: nest(unify(children.map(visit)), listItem) }

@@ -22,6 +22,7 @@ export interface Site {
  * - `match`: groups it or tests equality with a string, which works for both the text and the value
  * - `compute`, `compare`: needs the value; `compare` would silently accept text
  * - `convert`: casts or assigns it to a number or a time
+ * - `json`: assigns a JSON string to a JSON column
  * - `result`: returns or stores it with its inferred type
  */
 export type UseKind =
@@ -31,6 +32,7 @@ export type UseKind =
   | 'compute'
   | 'compare'
   | 'convert'
+  | 'json'
   | 'result'
 
 export interface ColumnUse extends Pick<Flow, 'site' | 'state'> {
@@ -48,6 +50,8 @@ export interface Flow {
   readonly path: readonly string[]
   /** Whether the expression also returns strings that are from no file. */
   readonly isMixed?: boolean
+  /** Whether it is a value inside a `nested` column. Its site is where it is extracted. */
+  readonly isMember?: boolean
 }
 
 export interface Lineage {
@@ -91,6 +95,12 @@ export function takeValue(lineage: Lineage, kind: 'compute' | 'compare' = 'compu
 
 /** For a reference to it. Each column has its own notation, so a site can convert only one. */
 export function withSite({ flows, type }: Lineage, site: Site | undefined): Lineage {
+  if (flows.every(({ source }) => source.kind === 'nested')) {
+    return {
+      type,
+      flows: flows.map(flow => (flow.isMember ? { ...flow, site: flow.site ?? site } : flow)),
+    }
+  }
   const isSingle = flows.every(
     ({ source, path, isMixed }) => !isMixed && source === flows[0]?.source && path.length === 0,
   )
@@ -108,7 +118,13 @@ export function extract({ flows }: Lineage, name: string): Lineage {
   const inner = flows.filter(
     ({ path, state }) => path[0] === name.toLowerCase() || state === 'value',
   )
-  return { flows: inner.map(flow => ({ ...flow, path: flow.path.slice(1) })) }
+  const members = flows
+    .filter(
+      ({ source, path, state }) =>
+        source.kind === 'nested' && path.length === 0 && state === 'unchanged',
+    )
+    .map(flow => ({ ...flow, site: undefined, isMember: true }))
+  return { flows: [...inner.map(flow => ({ ...flow, path: flow.path.slice(1) })), ...members] }
 }
 
 /** For operands that DuckDB casts to a common type, as in `UNION`, `CASE` and lists. */

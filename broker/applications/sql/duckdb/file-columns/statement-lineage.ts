@@ -174,6 +174,7 @@ function assign(target: TypedRelation, name: string | undefined, lineage: Lineag
     const isLocal = !flow.source.isPlain && !isUntyped(flow.source)
     if (isInferred && type === 'VARCHAR' && isLocal) addUse({ flows: [flow] }, 'compute')
     else if (flow.state === 'value' && /\bVARCHAR\b/.test(type)) addUse({ flows: [flow] }, 'text')
+    else if (type === 'JSON' && flow.source.isJsonString) addUse({ flows: [flow] }, 'json')
     else addConversion(flow, type)
   }
 }

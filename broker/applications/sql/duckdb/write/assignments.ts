@@ -67,7 +67,7 @@ export class Assignments {
       const isInferred = field !== undefined && target.definition === undefined
       const origin = isUntyped === true ? 'untyped' : isInferred ? 'inferred' : 'declared'
       const mayRound = field !== undefined && !isInferred && !readsFile
-      const converter = new Converter({ name, type, origin, mayRound, warn: warnOnce })
+      const converter = new Converter({ name, type, origin, mayRound, readsFile, warn: warnOnce })
       this.byColumn.set(name.toLowerCase(), converter)
     }
   }

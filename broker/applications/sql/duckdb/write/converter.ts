@@ -20,6 +20,7 @@ export interface Destination {
   /** A field that has no type yet takes that of the value. */
   readonly origin: 'declared' | 'inferred' | 'untyped'
   readonly mayRound: boolean
+  readonly readsFile: boolean
   readonly warn: (id: string, warning: string) => void
 }
 
@@ -173,6 +174,15 @@ export class Converter {
         members.set(member, item(value, childOf(from, name, i), to.typeForEntry(member)))
       else if (value !== 'null')
         this.reject(json, `its member ${quoteName(name ?? `${i + 1}`)} would be lost`)
+    }
+    const { name: column, readsFile, warn } = this.destination
+    if (readsFile && members.size < to.entryNames.length) {
+      const absent = to.entryNames.find(name => !members.has(name)) ?? ''
+      warn(
+        `absent ${column}`,
+        `column ${quoteName(column)} has a struct type, so the absent member ${quoteName(absent)} was stored as ` +
+          'null; a column of type JSON keeps objects as they are',
+      )
     }
     return `{${to.entryNames.map(name => `${quoted(name)}:${members.get(name) ?? 'NULL'}`).join()}}`
   }
