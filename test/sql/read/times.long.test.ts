@@ -33,7 +33,9 @@ let sql: TestSql
 
 async function createTable(name: string, values: readonly object[]): Promise<void> {
   await client.admin().createTable(name)
-  await Promise.all(values.map((value, i) => client.table(name).put(String(1000 + i), value)))
+  await Promise.all(
+    values.map((value, i) => client.table(name).put(String(1000 + i), JSON.stringify(value))),
+  )
 }
 
 beforeAll(async () => {
@@ -94,6 +96,7 @@ it.each([
   "substr(slash, 6, 2) > '02'",
   'substr(slash, 6, 2) = 3',
   "slash[1:10] = '2026-03-01'",
+  "named = '20260301'",
   "clock > '12:45'",
   'extract(hour from ts) = 14',
   'ts - utc = interval 1 hour',

@@ -248,6 +248,15 @@ describe('a record outside the sample', () => {
     await expect(sql.run('select count(a.o) from cased')).rejects.toThrow(/"[oO]" and "[oO]"/)
   })
 
+  it('has an object where the others have a string', async () => {
+    await table(
+      'rare',
+      Array.from({ length: 3100 }, (_, i) => (i === 2999 ? '{"a":{"n":1}}' : '{"a":"x"}')),
+    )
+    expect(await shown("select count(a->>'n') from rare")).toBe('1')
+    expect(await shown('select count(a.n) from rare')).toBe('1')
+  })
+
   it('has a field inside one that the sample lacks', async () => {
     const values = Array.from(
       { length: 1100 },

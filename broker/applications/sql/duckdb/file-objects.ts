@@ -1,7 +1,7 @@
 // Decides which objects and arrays of a JSON file become structs and lists in `CREATE TABLE … AS` and in Parquet.
 
 import { depthMax } from './types/checks.ts'
-import type { Field } from './types/scope.ts'
+import type { Field } from './types/lineage.ts'
 import { type Shape, typeOf } from './types/shape.ts'
 
 /** A map stays JSON, unless its column has arrays too: their indexes would start at 0. */

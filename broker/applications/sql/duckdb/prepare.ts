@@ -62,9 +62,9 @@ export async function prepare(
   const { relations, converter } = rewritten
   const files = relations.flatMap(({ file, inference }) => (file && inference) ?? [])
   if (files.some(inference => widening.searchFirst(inference, {}))) return undefined
-  const findsDateOrder = ({ inference }: TypedRelation): boolean =>
-    inference?.lacksDateOrder === true && widening.searchFirst(inference, {}, searchRecordsMax)
-  if (relations.some(findsDateOrder)) return undefined
+  const isWidened = ({ inference }: TypedRelation): boolean =>
+    inference?.needsSearch === true && widening.searchFirst(inference, {}, searchRecordsMax)
+  if (relations.some(isWidened)) return undefined
 
   let { text } = rewritten
   let plan: Plan | undefined

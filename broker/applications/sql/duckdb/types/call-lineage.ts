@@ -8,9 +8,10 @@ import {
   mergeLineages,
   mergeStrings,
   plainJson,
+  type ScopeColumn,
   unknownStrings,
 } from './lineage.ts'
-import { findColumn, type ScopeColumn } from './scope.ts'
+import { findColumn } from './scope.ts'
 
 /** Their result has some of the items of their first argument. */
 const sublistFunction =

@@ -22,12 +22,12 @@ import {
   transformFunction,
 } from './call-lineage.ts'
 import { compareItems } from './comparisons.ts'
-import type { ExpressionVisitor as Visitor } from './expressions.ts'
-import { type Lineage, lineageOf, setLineage } from './lineage.ts'
-import { type Field, innerScope, resolve, type Scope } from './scope.ts'
+import { type Field, type Lineage, lineageOf, setLineage } from './lineage.ts'
+import { innerScope, resolve, type Scope } from './scope.ts'
 import { replaceBySortKey, sortDistinctValues, sortInCall, sortInClauses } from './sort-keys.ts'
 import { convertToTime, hasTimes } from './times/time-fields.ts'
 import { isInside, nameOf, typeOfField, type Use } from './typed-fields.ts'
+import type { Visitor } from './visitor.ts'
 
 const jsonFunction = /^(->>$|json|(to|from|row_to|array_to)_json)/
 const jsonExtraction = /^(->>|json_(extract\w*|value|exists|keys|type|array_length))$/

@@ -12,16 +12,16 @@ import {
   selectFrom,
 } from '../syntax/nodes.ts'
 import { canonicalCall } from './canonical-json.ts'
-import type { ExpressionVisitor } from './expressions.ts'
-import { lineageOf, mergeLineages, setLineage, withLineage } from './lineage.ts'
-import { findColumn, type Scope, type ScopeColumn } from './scope.ts'
+import { lineageOf, mergeLineages, type ScopeColumn, setLineage, withLineage } from './lineage.ts'
+import { findColumn, type Scope } from './scope.ts'
 import { jsonKeyCall, needsSortKey, sortKey } from './sort-keys.ts'
 import { compareTimes, isEquality, replaceByTimeKeys } from './times/compare-times.ts'
 import { isInside, isMixedJson } from './typed-fields.ts'
+import type { Visitor } from './visitor.ts'
 
 /** For a comparison, `BETWEEN` or `IN`. */
 export function visitComparison(
-  visitor: ExpressionVisitor,
+  visitor: Visitor,
   node: Node,
   operands: readonly Node[],
   scope: Scope,
@@ -66,7 +66,7 @@ export function visitComparison(
 
 /** For `IN`, `ANY` and `ALL` with a subquery that has these columns. */
 export function visitQuantified(
-  visitor: ExpressionVisitor,
+  visitor: Visitor,
   node: Node,
   columns: readonly ScopeColumn[],
   scope: Scope,
@@ -92,7 +92,7 @@ export function visitQuantified(
 }
 
 /** For a function that searches `list` for `value`. Both have been visited. */
-export function compareItems(visitor: ExpressionVisitor, list: Node, value: Node): void {
+export function compareItems(visitor: Visitor, list: Node, value: Node): void {
   const item = withLineage(itemRef(), lineageOf(list).items)
   if (
     lineageOf(list).items !== undefined &&

@@ -20,23 +20,17 @@ import { visitCall } from './calls.ts'
 import { isNestedLiteral, visitComparison, visitQuantified } from './comparisons.ts'
 import {
   eitherOf,
+  type Field,
   flattenLineage,
   type Lineage,
   lineageOf,
   mergeLineages,
+  type ScopeColumn,
   setLineage,
   unknownStrings,
 } from './lineage.ts'
 import { columnAt } from './order-by.ts'
-import {
-  type Field,
-  findTable,
-  referenceTo,
-  resolve,
-  type Scope,
-  type ScopeColumn,
-  unknownColumns,
-} from './scope.ts'
+import { findTable, referenceTo, resolve, type Scope, unknownColumns } from './scope.ts'
 import { isScalar } from './shape.ts'
 import { readAllColumns, visitStar } from './stars.ts'
 import { convertToIso } from './times/time-fields.ts'
@@ -325,9 +319,13 @@ export class ExpressionVisitor {
   /** A string may have JSON in it, unless the path asks for the string itself. */
   visitJsonOperand(node: Node, scope: Scope, path: Node | undefined): void {
     const field = this.fieldOf(node, scope)
-    if (field === undefined || field.declared === 'column') return
-    if (path !== undefined && this.textOf(path) !== '$' && typeOfField(field) === 'VARCHAR')
+    if (field?.declared === 'column' || path === undefined || this.textOf(path) === '$') return
+    if (field !== undefined && typeOfField(field) === 'VARCHAR')
       this.converter.convert(node, field, 'compute')
+    // The field may be an object in records outside the sample.
+    for (const { inference, shape } of lineageOf(node).strings?.origins() ?? []) {
+      inference.needsSearch ||= shape.formats.hasNonJson
+    }
   }
 }
 

@@ -34,8 +34,8 @@ export class Inference {
   readonly grouped = new Set<Shape>()
   /** In lower case, the names that it has resolved elsewhere because they are no columns. */
   readonly watched = new Set<string>()
-  /** Whether it compares dates of which none so far shows if the day or the month is first. */
-  lacksDateOrder = false
+  /** Whether it would fail with what the sample shows, such as only ambiguous dates. */
+  needsSearch = false
   isSampled = false
   /** Changes whenever a type does. */
   version = 0

@@ -2,8 +2,38 @@
 // whole rows, and a string is known to be a time.
 
 import type { Node } from '../syntax/nodes.ts'
-import type { Field, Origin, ScopeColumn } from './scope.ts'
+import type { Inference } from './inference.ts'
+import type { Shape } from './shape.ts'
 import type { StringFormats } from './times/string-formats.ts'
+
+/** One place in the records of a relation. */
+export interface Origin {
+  readonly inference: Inference
+  readonly shape: Shape
+}
+
+/** What an expression is known to be: a value of a record, which has not been converted to its inferred type yet. */
+export interface Field {
+  /** Several after a `UNION` or `COALESCE`. A declared relation is sampled only if they are asked for. */
+  readonly origins: () => readonly Origin[]
+  /** Otherwise it is VARCHAR. */
+  readonly isJson: boolean
+  /** Whether it is a column that is declared as JSON, or a value inside one. */
+  readonly declared?: 'column' | 'inside' | undefined
+}
+
+export interface ScopeColumn extends Lineage {
+  readonly name: string
+  /** For a column of a relation. */
+  readonly type?: string
+  readonly origin?: Origin | undefined
+  /** Whether it may be absent: see {@link someOf}. */
+  readonly isCandidate?: boolean
+  /** For a column of a result, what computes it. */
+  readonly expression?: Node | undefined
+  /** For a column of USING that has become ON: the column that its name means, and those that `*` omits. */
+  readonly joinKey?: { readonly reference: Node; readonly hidden: readonly Node[] } | undefined
+}
 
 /** A value of type VARCHAR that comes from stored strings. */
 export interface Strings {

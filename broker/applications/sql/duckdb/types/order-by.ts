@@ -10,17 +10,17 @@ import {
   selectFrom,
   star,
 } from '../syntax/nodes.ts'
-import type { ExpressionVisitor } from './expressions.ts'
-import { withLineage } from './lineage.ts'
-import { findColumn, type Scope, type ScopeColumn, unknownColumns } from './scope.ts'
+import { type ScopeColumn, withLineage } from './lineage.ts'
+import { findColumn, type Scope, unknownColumns } from './scope.ts'
 import { replaceBySortKey } from './sort-keys.ts'
 import { typeOfField } from './typed-fields.ts'
+import type { Visitor } from './visitor.ts'
 
 type Order = Node & { expression: Node }
 
 /** @param columns those of the query's result */
 export function visitOrderBy(
-  visitor: ExpressionVisitor,
+  visitor: Visitor,
   query: Node,
   scope: Scope,
   columns: readonly ScopeColumn[],

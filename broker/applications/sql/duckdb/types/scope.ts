@@ -2,38 +2,7 @@
 // Where it cannot be sure, it finds nothing.
 
 import { columnRef, type Node } from '../syntax/nodes.ts'
-import type { Inference } from './inference.ts'
-import { type Lineage, mergeLineages } from './lineage.ts'
-import type { Shape } from './shape.ts'
-
-/** One place in the records of a relation. */
-export interface Origin {
-  readonly inference: Inference
-  readonly shape: Shape
-}
-
-/** What an expression is known to be: a value of a record, which has not been converted to its inferred type yet. */
-export interface Field {
-  /** Several after a `UNION` or `COALESCE`. A declared relation is sampled only if they are asked for. */
-  readonly origins: () => readonly Origin[]
-  /** Otherwise it is VARCHAR. */
-  readonly isJson: boolean
-  /** Whether it is a column that is declared as JSON, or a value inside one. */
-  readonly declared?: 'column' | 'inside' | undefined
-}
-
-export interface ScopeColumn extends Lineage {
-  readonly name: string
-  /** For a column of a relation. */
-  readonly type?: string
-  readonly origin?: Origin | undefined
-  /** Whether it may be absent: see {@link someOf}. */
-  readonly isCandidate?: boolean
-  /** For a column of a result, what computes it. */
-  readonly expression?: Node | undefined
-  /** For a column of USING that has become ON: the column that its name means, and those that `*` omits. */
-  readonly joinKey?: { readonly reference: Node; readonly hidden: readonly Node[] } | undefined
-}
+import { mergeLineages, type ScopeColumn } from './lineage.ts'
 
 /** Stands for any number of columns with any names. */
 export const unknownColumns: ScopeColumn = { name: '\0' }

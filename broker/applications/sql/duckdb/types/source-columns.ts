@@ -8,8 +8,14 @@ import { isFileScan } from '../file-scans.ts'
 import type { TypedRelation } from '../relations.ts'
 import { type Node, nodesOf, selectOf, star } from '../syntax/nodes.ts'
 import { render } from '../syntax/tree.ts'
-import { innerStrings, type Lineage, type Strings, unknownStrings } from './lineage.ts'
-import type { Origin, ScopeColumn } from './scope.ts'
+import {
+  innerStrings,
+  type Lineage,
+  type Origin,
+  type ScopeColumn,
+  type Strings,
+  unknownStrings,
+} from './lineage.ts'
 import { timeLengthMax } from './times/parse-time.ts'
 import { StringFormats } from './times/string-formats.ts'
 import { typeOfField } from './typed-fields.ts'

@@ -11,18 +11,17 @@ import {
   stringOf,
 } from '../syntax/nodes.ts'
 import { addNeed } from './checks.ts'
-import type { ExpressionVisitor } from './expressions.ts'
-import { lineageOf } from './lineage.ts'
+import { lineageOf, type ScopeColumn } from './lineage.ts'
 import {
   findColumn,
   findTable,
   referenceTo,
   resolve,
   type Scope,
-  type ScopeColumn,
   someOf,
   unknownColumns,
 } from './scope.ts'
+import type { Visitor } from './visitor.ts'
 
 type Columns = readonly ScopeColumn[]
 
@@ -34,7 +33,7 @@ export function readAllColumns(columns: Columns): void {
 }
 
 /** @returns its columns */
-export function visitStar(visitor: ExpressionVisitor, star: Node, scope: Scope): Columns {
+export function visitStar(visitor: Visitor, star: Node, scope: Scope): Columns {
   const table = (star['relation_name'] ?? '') as string
   const replaced = (star['replace_list'] ?? []) as { key: string; value: Node }[]
   const excluded = ((star['exclude_list'] ?? []) as string[]).map(name => ({ name }))

@@ -19,25 +19,25 @@ import {
 } from '../syntax/nodes.ts'
 import { type ExpressionContext, ExpressionVisitor } from './expressions.ts'
 import {
+  type Field,
   flattenLineage,
   type Lineage,
   lineageOf,
   mergeLineages,
   plainJson,
+  type ScopeColumn,
   withLineage,
 } from './lineage.ts'
 import { columnAt, visitOrderBy } from './order-by.ts'
 import {
   combined,
   commonNames,
-  type Field,
   findColumn,
   innerScope,
   joined,
   noSources,
   renamed,
   type Scope,
-  type ScopeColumn,
   type Sources,
   someOf,
   tableOf,

@@ -21,8 +21,15 @@ import {
   withoutLocations,
 } from '../syntax/nodes.ts'
 import { addNeed, depthMax, type Need } from './checks.ts'
-import { flattenLineage, type Lineage, lineageOf, setLineage, withLineage } from './lineage.ts'
-import type { Field, Origin } from './scope.ts'
+import {
+  type Field,
+  flattenLineage,
+  type Lineage,
+  lineageOf,
+  type Origin,
+  setLineage,
+  withLineage,
+} from './lineage.ts'
 import { describeKinds, isScalar, type Shape, typeOf } from './shape.ts'
 import { hasTimes } from './times/time-fields.ts'
 

@@ -4,15 +4,8 @@
 import { sqlError } from '../../session/errors.ts'
 import { quoteName } from '../../session/lexer.ts'
 import { comparison, conjunction, type Node, replace } from '../syntax/nodes.ts'
-import { mergeLineages } from './lineage.ts'
-import {
-  commonNames,
-  findColumn,
-  joined,
-  referenceTo,
-  type ScopeColumn,
-  type Sources,
-} from './scope.ts'
+import { mergeLineages, type ScopeColumn } from './lineage.ts'
+import { commonNames, findColumn, joined, referenceTo, type Sources } from './scope.ts'
 import { hasTimes, needsTimeKey } from './times/time-fields.ts'
 import { isMixedJson } from './typed-fields.ts'
 

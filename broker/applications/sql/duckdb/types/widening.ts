@@ -56,7 +56,7 @@ export function misfitError(
     return sqlError('dataException', message, hint)
   }
   if (isTime) {
-    const message = `${nameOf([{ inference, shape }])} has the time ${json} at ${location}, in a format that its sample lacks`
+    const message = `${nameOf([{ inference, shape }])} has the time ${json} at ${location}, in a new format`
     return sqlError(
       'dataException',
       message,
@@ -104,7 +104,7 @@ export class Widening {
     inference.needs.clear()
     inference.grouped.clear()
     inference.watched.clear()
-    inference.lacksDateOrder = false
+    inference.needsSearch = false
     return inference
   }
 

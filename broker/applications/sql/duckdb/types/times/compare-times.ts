@@ -11,7 +11,7 @@ import {
   replace,
 } from '../../syntax/nodes.ts'
 import { lineageOf, mergeLineages, type Strings } from '../lineage.ts'
-import { parseTime } from './parse-time.ts'
+import { parseAbbreviatedTime, parseTime } from './parse-time.ts'
 import {
   findDateOrder,
   formatsOf,
@@ -88,7 +88,11 @@ export function replaceByTimeKeys(all: readonly Node[], isEqual: boolean, textOf
   // A key is an identifier, and its lookup needs the exact text.
   if (fields.length === 0 || (isEqual && fields.some(({ isKey }) => isKey))) return false
   const texts = operands.flatMap(operand => textOf(operand) ?? [])
-  const times = texts.flatMap(text => parseTime(text) ?? [])
+  const times = texts.flatMap(text => {
+    const isAbbreviated =
+      /^[\d.]{8,}$/.test(text) && parseAbbreviatedTime(text) && fields.some(isRequired)
+    return (isAbbreviated ? parseAbbreviatedTime(text) : parseTime(text)) ?? []
+  })
   if (texts.length === operands.length - 1) {
     if (times.length === 0 || fields.some(isText)) return false
   } else {
@@ -96,7 +100,11 @@ export function replaceByTimeKeys(all: readonly Node[], isEqual: boolean, textOf
     const areStrings = fields.length + texts.length === operands.length
     const isTime = (each: Strings): boolean =>
       mayBeTimes(each) && (areStrings || (hasTimes(each) && !each.isComputed))
-    if (lineages.some(({ isText }) => isText) || !fields.some(isTime) || fields.some(isText))
+    if (
+      lineages.some(each => each.isText || each.isJson) ||
+      !fields.some(isTime) ||
+      fields.some(isText)
+    )
       return false
   }
   const merged = mergeLineages(lineages).strings

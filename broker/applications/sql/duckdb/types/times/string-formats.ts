@@ -51,6 +51,11 @@ export class StringFormats {
     return this.timeCount > 0 && !this.isText
   }
 
+  /** Whether some strings are evidently no JSON objects or arrays. */
+  get hasNonJson(): boolean {
+    return [...this.others].some(text => !/^\s*[[{]/.test(text))
+  }
+
   /** Whether a string that is not a time is the exception. */
   get isMostlyTimes(): boolean {
     return this.timeCount > Math.min(this.otherCount, repetitionsMax * this.others.size)

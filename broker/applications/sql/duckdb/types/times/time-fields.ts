@@ -40,7 +40,7 @@ export function findDateOrder(strings: Strings | undefined): DateOrder | undefin
   const [order, other] = (['dmy', 'mdy'] as const).filter(each => hasTrait(strings, each))
   if (strings !== undefined && order === undefined && hasTrait(strings, 'either')) {
     checkFormats(strings, 'type')
-    for (const { inference } of strings.origins()) inference.lacksDateOrder = true
+    for (const { inference } of strings.origins()) inference.needsSearch = true
   }
   return other === undefined ? order : undefined
 }
