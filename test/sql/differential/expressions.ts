@@ -82,8 +82,9 @@ const instantOf = (text: string): number => instantsByText.get(text) as number
 
 /** Times are ordered by their instants, and other text by its UTF-8 bytes. */
 export function compare(a: Value, b: Value): number {
-  if (instantsByText.has(a) && instantsByText.has(b))
+  if (instantsByText.has(a) && instantsByText.has(b)) {
     return instantOf(a as string) - instantOf(b as string)
+  }
   if (typeof a === 'string' && typeof b === 'string')
     return Buffer.compare(Buffer.from(a), Buffer.from(b))
   return (a as number) < (b as number) ? -1 : (a as number) > (b as number) ? 1 : 0

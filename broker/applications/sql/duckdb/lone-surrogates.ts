@@ -15,8 +15,9 @@ export function hasSurrogateEscape(bytes: Buffer, from: number, to: number): boo
       bytes[at] === backslash &&
       bytes[++at] === 0x75 &&
       ((bytes[at + 1] as number) | 0x20) === 0x64
-    )
+    ) {
       return true
+    }
   }
   return false
 }

@@ -120,18 +120,20 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
   const relations = await declareRelations(job.relations, declaration)
   let converter = new FieldConverter()
   if (tree === undefined) {
-    if ((await errorTypeOf(text)) === 'not implemented')
+    if ((await errorTypeOf(text)) === 'not implemented') {
       rejectUntypedFields(relations, declaration.names)
+    }
     converter.warnings.add('in a PIVOT with IN (SELECT …), DuckDB guesses the types of files')
     return { text, relations, converter }
   }
   const changes = [
     await translateSyntax(job, tree, relations),
     await rewrite(tree, async () => {
-      if (job.hasFiles)
+      if (job.hasFiles) {
         relations.push(
           ...(await declareRelations(await openFiles(job, tree, relations), declaration)),
         )
+      }
       const keepsTypes = (createsTable && job.keepsJson !== true) || job.output !== undefined
       const fileColumns = job.hasFiles ? await describeFiles(tree) : new Map()
       const isTextOutput = job.textFormat === 'csv' && !createsTable

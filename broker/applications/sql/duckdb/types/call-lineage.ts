@@ -45,28 +45,33 @@ export function resultLineage(
       ],
     }
   }
-  if (name === 'list_zip')
+  if (name === 'list_zip') {
     return { items: { members: all.flatMap(({ items }) => (items ? { ...items, name: '' } : [])) } }
+  }
   if (name === 'map') return { values: second?.items }
   if (/^(map_values|map_extract|element_at)$/.test(name)) return { items: first.values }
-  if (name === 'flatten' || (/^un(nest|list)$/.test(name) && second === undefined))
+  if (name === 'flatten' || (/^un(nest|list)$/.test(name) && second === undefined)) {
     return first.items
+  }
   if (itemFunction.test(name)) return partLineage(first, operands[1] ?? {})
   if (valueFunction.test(name) || (sublistFunction.test(name) && first.items)) return first
   if (/^(min|max)$/.test(name)) return second ? { items: first } : first
   if (argFunction.test(name)) return third ? { items: first } : first
   if (/^(least|greatest)$/.test(name)) return mergeLineages(all)
-  if (transformFunction.test(name))
+  if (transformFunction.test(name)) {
     return { items: lineageOf(operands[1]?.['expr'] as Node | undefined) }
+  }
   if (concatFunction.test(name) && all.some(({ items }) => items)) return mergeLineages(all)
-  if (appendFunction.test(name))
+  if (appendFunction.test(name)) {
     return {
       items: mergeLineages(
         name.endsWith('prepend') ? [first, second?.items] : [first.items, second],
       ),
     }
-  if (/^(->>|json_extract(_string|_path(_text)?)?)$/.test(name))
+  }
+  if (/^(->>|json_extract(_string|_path(_text)?)?)$/.test(name)) {
     return jsonPathLineage(first, operands[1] ?? {}, /(>|string|text)$/.test(name))
+  }
   if (/^(json|to_json|json_(object|array|merge_patch|group_\w+))$/.test(name)) return plainJson
   const strings = textFunction.test(name) ? mergeStrings(all.map(each => each.strings)) : undefined
   return strings && { strings: { ...strings, isUnchecked: true, isComputed: true } }

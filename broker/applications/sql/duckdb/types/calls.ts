@@ -59,11 +59,12 @@ export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | u
   // As in `tags.len()`.
   const receiver = pathOf(node).slice(0, -1)
   const { field, strings, items } = resolve(scope, receiver)?.column ?? {}
-  if ((field ?? strings ?? items) !== undefined)
+  if ((field ?? strings ?? items) !== undefined) {
     replace(node, call => ({
       ...functionCall(call['function_name'] as string),
       arguments: [{ expression: columnRef(...receiver) }, ...((call['arguments'] ?? []) as Node[])],
     }))
+  }
   const [list, aggregate = {}] = argumentsOf(node)
   if (
     /^(list_|array_)?aggr(egate)?$/.test(String(node['function_name'])) &&
@@ -110,8 +111,9 @@ function convertArguments(visitor: Visitor, { node, name, operands }: Call): voi
   const isSearch = searchFunction.test(name) && lineageOf(first).items !== undefined
   for (const operand of operands) {
     const { strings, field, isJson } = lineageOf(operand)
-    if (node['distinct'] === true || isSearch || setFunction.test(name))
+    if (node['distinct'] === true || isSearch || setFunction.test(name)) {
       visitor.converter.group(lineageOf(operand))
+    }
     if (timeFunction.test(name)) convertToTime(operand, strings)
     if (numericFunction.test(name) && strings?.origins().length && !hasTimes(strings)) {
       throw sqlError(

@@ -42,8 +42,9 @@ export function visitComparison(
   const use = hasNested ? 'nested' : isEqual ? 'compute' : hasNonText ? 'compare' : 'order'
   let hasJson = false
   for (const [i, field] of fields.entries()) {
-    if (field === undefined || (hasJsonString && field.isJson && isInside(field.origins())))
+    if (field === undefined || (hasJsonString && field.isJson && isInside(field.origins()))) {
       continue
+    }
     if (isEqual && fields.every(isMixedJson)) converter.group({ field })
     hasJson = converter.convert(operands[i] as Node, field, use)?.isJson === true || hasJson
   }
@@ -54,9 +55,9 @@ export function visitComparison(
     for (const operand of operands) replace(operand, by)
   }
   if (hasJson && isEqual && !hasNonText) replaceAll(value => canonicalCall(cast(value, 'JSON'), {}))
-  else if ((hasJson || merged.isJson) && !isEqual && !hasNonText)
+  else if ((hasJson || merged.isJson) && !isEqual && !hasNonText) {
     replaceAll(value => jsonKeyCall(cast(value, 'JSON'), {}))
-  else if (isContainer && !isEqual && operands.some(each => each['function_name'] !== 'row')) {
+  } else if (isContainer && !isEqual && operands.some(each => each['function_name'] !== 'row')) {
     if (needsSortKey(merged)) replaceAll(value => sortKey(value, merged))
   } else {
     for (const operand of nonText) setLineage(operand, { ...lineageOf(operand), isNonText: true })
@@ -80,8 +81,9 @@ export function visitQuantified(
   const items = values.map((_, i) => withLineage(positionRef(i + 1), columns[i]))
   for (const [i, item] of items.entries()) {
     const pair = [values[i] as Node, item]
-    for (const each of pair.every(each => lineageOf(each).field?.isJson) ? [] : pair)
+    for (const each of pair.every(each => lineageOf(each).field?.isJson) ? [] : pair) {
       converter.mixedToText(each)
+    }
     replaceByTimeKeys(pair, isEqual, each => visitor.textOf(each))
   }
   if (items.every(item => item.class === 'POSITIONAL_REFERENCE')) return

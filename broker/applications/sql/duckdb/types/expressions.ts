@@ -200,8 +200,9 @@ export class ExpressionVisitor {
       readAllColumns(members ?? [])
       return setLineage(node, members?.includes(unknownColumns) ? {} : { members })
     }
-    if (column.origin !== undefined)
+    if (column.origin !== undefined) {
       this.converter.named.push({ ...column.origin, written: names[length - 1] })
+    }
     if (this.isAssigning) this.converter.assignedFrom.add(column.name)
     if (length === names.length) {
       if (column.joinKey !== undefined) replace(node, () => referenceTo(scope, column))
@@ -320,8 +321,9 @@ export class ExpressionVisitor {
   visitJsonOperand(node: Node, scope: Scope, path: Node | undefined): void {
     const field = this.fieldOf(node, scope)
     if (field?.declared === 'column' || path === undefined || this.textOf(path) === '$') return
-    if (field !== undefined && typeOfField(field) === 'VARCHAR')
+    if (field !== undefined && typeOfField(field) === 'VARCHAR') {
       this.converter.convert(node, field, 'compute')
+    }
     // The field may be an object in records outside the sample.
     for (const { inference, shape } of lineageOf(node).strings?.origins() ?? []) {
       inference.needsSearch ||= shape.formats.hasNonJson

@@ -34,8 +34,9 @@ export function visitOrderBy(
     first?.expression.class === 'STAR' &&
     first.expression['expr'] === undefined &&
     orders.length === 1
-  if (isAll && !columns.includes(unknownColumns))
+  if (isAll && !columns.includes(unknownColumns)) {
     orders = columns.map((_, i) => ({ ...first, expression: constant(i + 1) }))
+  }
   const outputs = orders.map(({ expression }) => columnAt(columns, expression))
   // These can be ordered only by the columns of their result, so an outer query computes the keys.
   const needsOuterQuery =
@@ -59,8 +60,9 @@ export function visitOrderBy(
     const type = field === undefined || field.declared === 'column' ? 'null' : typeOfField(field)
     const isConverted =
       field !== undefined && type !== 'null' && !(isAll && type === 'mixed' && field.isJson)
-    if (isConverted)
+    if (isConverted) {
       visitor.converter.convert(key, field, isAll && type !== 'mixed' ? 'keep' : 'order')
+    }
     if (!replaceBySortKey(key) && !isConverted) return false
     replace(expression, () => key)
     return true
@@ -86,7 +88,8 @@ export function visitOrderBy(
 export function columnAt(columns: readonly ScopeColumn[], key: Node): ScopeColumn | undefined {
   const [name, ...rest] = (key['column_names'] ?? []) as string[]
   const position = integerOf(key)
-  if (position === undefined)
+  if (position === undefined) {
     return name && rest.length === 0 ? findColumn(columns, name) : undefined
+  }
   return columns.slice(0, position).includes(unknownColumns) ? undefined : columns[position - 1]
 }

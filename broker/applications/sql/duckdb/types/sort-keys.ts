@@ -100,9 +100,9 @@ export function sortInClauses(call: Node, name: string): boolean {
     const lineage = lineageOf(key)
     // With WITHIN GROUP, the key is also the value.
     const isValue = /^(quantile|percentile|mode)/.test(name) && call.class === 'FUNCTION'
-    if (hasRange || (isValue && name !== 'mode' && needsSortKey(lineage)))
+    if (hasRange || (isValue && name !== 'mode' && needsSortKey(lineage))) {
       convertToTime(key, lineage.strings)
-    else if (!isValue) replaceBySortKey(key)
+    } else if (!isValue) replaceBySortKey(key)
   }
   return false
 }
@@ -117,8 +117,9 @@ export function sortDistinctValues(node: Node, name: string): void {
   const direction = constant(order?.type === 'DESCENDING' ? 'desc' : 'asc')
   const nulls = constant(/FIRST/.test(String(order?.['null_order'])) ? 'nulls first' : 'nulls last')
   replace(node, () => sorted(list, { items: lineageOf(value) }, direction, nulls))
-  if (name === 'string_agg')
+  if (name === 'string_agg') {
     replace(node, items => functionCall('list_aggregate', items, constant(name), separator))
+  }
 }
 
 const sorted = (list: Node, lineage: Lineage, ...options: Node[]): Node =>
@@ -143,8 +144,9 @@ export function sortInCall(node: Node, name: string): void {
     replace(node, call => withCall(call, `arg_${name}`, first, sortKey(first), ...rest))
   } else if (/^(least|greatest)$/.test(name)) {
     const items = mergeLineages(operands.map(lineageOf))
-    if (needsSortKey(items))
+    if (needsSortKey(items)) {
       replace(node, () => extreme(functionCall('list_value', ...operands), { items }))
+    }
   } else if (/^(median|quantile(_disc)?)$/.test(name) && needsSortKey(lineage)) {
     const value = rowUnlessNull(first, [sortKey(first), first])
     const second = (each: Node): Node => functionCall('struct_extract_at', each, constant(2))
@@ -156,10 +158,11 @@ export function sortInCall(node: Node, name: string): void {
   ) {
     if (name.endsWith('grade_up')) replaceBySortKey(first)
     else if (!name.endsWith('sort')) replace(node, () => extreme(first, lineage))
-    else
+    else {
       replace(node, () =>
         sorted(first, lineage, ...(name.includes('reverse') ? [constant('desc')] : []), ...rest),
       )
+    }
   }
 }
 
@@ -173,10 +176,11 @@ function toJsonKey(json: string, depth: number): string {
   const inner = (part: string): string => (depth === 0 ? part : toJsonKey(part.trim(), depth - 1))
   if (json[0] === '"') return `a${toStringKey(JSON.parse(json) as string, {})}\0`
   if (json[0] === '[') return `f${Array.from(elementsOf(json), inner).join('')}\0`
-  if (json[0] === '{')
+  if (json[0] === '{') {
     return `g${Array.from(entriesOf(json), ([name, value]) => `${name}\0${inner(value)}`)
       .sort()
       .join('')}\0`
+  }
   const number = plainDecimal(json, digitsMax, digitsMax)
   if (number === undefined) return json === 'null' ? 'h' : `${json[0] === '-' ? 'b ' : 'e'}${json}`
   const [whole = '', fraction = ''] = number.replace('-', '').split('.')

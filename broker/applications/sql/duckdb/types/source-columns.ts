@@ -101,8 +101,9 @@ export async function describeFiles(statement: Node): Promise<Map<Node, ScopeCol
 
 /** For a value whose type is declared. */
 function typeLineage(type: DuckDBType, strings: Strings = unknownStrings): Lineage {
-  if (type.typeId === DuckDBTypeId.VARCHAR)
+  if (type.typeId === DuckDBTypeId.VARCHAR) {
     return type.alias === 'JSON' ? { isJson: true, content: strings } : { strings }
+  }
   if (type.typeId === DuckDBTypeId.MAP) return { values: typeLineage(type.valueType) }
   if (type.typeId === DuckDBTypeId.LIST || type.typeId === DuckDBTypeId.ARRAY) {
     return { items: typeLineage(type.valueType, innerStrings(strings)) }

@@ -73,8 +73,9 @@ export function visitStar(visitor: Visitor, star: Node, scope: Scope): Columns {
       .map(each => each['column_names'] as string[])
       .map(([name, column]) => ({ catalog: '', schema: '', table: name, column })),
   ]
-  if (star['columns'] !== true)
+  if (star['columns'] !== true) {
     return omitted.every(each => each && columns.includes(each)) ? selected : someOf(selected)
+  }
   const pattern = stringOf((star['expr'] ?? {}) as Node) ?? ''
   const names = /^[\w|^$]*$/.test(pattern) ? new RegExp(pattern, 'i') : /^/
   const candidates = selected.filter(({ name }) => names.test(name))

@@ -88,8 +88,9 @@ export function convertFields(statement: Node, options: FieldOptions): FieldConv
   }
   if (options.isTextOutput) {
     replaceColumns(statement, columns, (value, { field }) => {
-      if (field && !field.declared && !isInside(field.origins()))
+      if (field && !field.declared && !isInside(field.origins())) {
         visitor.converter.mixedToText(value)
+      }
     })
   }
   visitor.checkSpellings(isWrite(statement))
@@ -178,8 +179,9 @@ class StatementVisitor implements ExpressionContext {
   convertResult(query: Node, columns: Columns, isChosen: (field: Field) => boolean): void {
     replaceColumns(query, columns, (value, { field }) => {
       if (field === undefined || field.declared === 'column') return
-      if (/^(object|array)$/.test(typeOfField(field)) && isChosen(field))
+      if (/^(object|array)$/.test(typeOfField(field)) && isChosen(field)) {
         this.converter.convert(value, field, 'keep')
+      }
     })
   }
 
@@ -265,8 +267,9 @@ class StatementVisitor implements ExpressionContext {
     for (const side of [table['left'], table['right']] as Node[]) {
       const hasUsing =
         table['ref_type'] === 'NATURAL' || (table['using_columns'] as string[] | undefined)?.length
-      if (hasUsing && side.type === 'SUBQUERY')
+      if (hasUsing && side.type === 'SUBQUERY') {
         side.alias ||= `logloom subquery ${this.aliasCount++}`
+      }
     }
     const left = this.from(table['left'] as Node, scope)
     const right = this.from(table['right'] as Node, innerScope(scope, left))
@@ -341,8 +344,9 @@ class StatementVisitor implements ExpressionContext {
             ? [name, 'ordinality'].slice(0, Math.max(1, aliases.length))
             : undefined)
         const lineageAt = (i: number): Lineage | undefined => {
-          if (row !== undefined)
+          if (row !== undefined) {
             return mergeLineages((table['values'] as Node[][]).map(each => lineageOf(each[i])))
+          }
           if (name.startsWith('json')) return names?.[i] === 'value' ? plainJson : undefined
           return name === 'unnest' && i === 0
             ? lineageOf(argumentsOf(table['function'] as Node)[0]).items
@@ -413,7 +417,8 @@ function replaceColumns(
     replace_list.push({ key: name, value })
     return { ...lineageOf(value), name }
   })
-  if (replace_list.length > 0)
+  if (replace_list.length > 0) {
     replace(query, node => selectFrom([{ ...star(), replace_list }], node))
+  }
   return converted
 }

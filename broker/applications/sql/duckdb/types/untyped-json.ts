@@ -39,11 +39,12 @@ export function rejectUntypedJson(nodes: readonly Bound[], statement: string): v
       (orderFunction.test(name) && isBoundJson(first)) ||
       (argFunction.test(name) && isBoundJson(second)) ||
       node.orders?.some?.(({ expression }) => isBoundJson(expression))
-    )
+    ) {
       report(
         'JSON would be ordered as text, in which 9 is after 10',
         "cast it, as in (a->>'b')::double",
       )
+    }
     const isIndex = /^\$\[\d/.test(String(second?.value?.value))
     if (isIndex && accessOf(node) !== undefined)
       report(

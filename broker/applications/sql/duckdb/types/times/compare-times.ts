@@ -56,8 +56,9 @@ export function compareTimes(node: Node, operands: readonly Node[], textOf: Text
     isRequired: isRequired(strings),
   }
   const compare = (type: string, left: Node, right: Node): Node => {
-    if (left !== value && right !== value)
+    if (left !== value && right !== value) {
       return comparison(type, timeKeyCall(left, options), timeKeyCall(right, options))
+    }
     const bound = textOf(left === value ? right : left) as string
     const sign = cast(compareTimeCall(structuredClone(value), { ...options, bound }), 'DOUBLE')
     return left === value
@@ -104,8 +105,9 @@ export function replaceByTimeKeys(all: readonly Node[], isEqual: boolean, textOf
       lineages.some(each => each.isText || each.isJson) ||
       !fields.some(isTime) ||
       fields.some(isText)
-    )
+    ) {
       return false
+    }
   }
   const merged = mergeLineages(lineages).strings
   // Ambiguous times in the same format are equal if their text is.

@@ -48,8 +48,9 @@ const otherLanguage = /^[0-3]?\d\.? (de )?\p{L}{3,10}\.? (de )?(19|20)\d\d$/u
 /** @returns undefined if the whole string is not a date or a time */
 export function parseTime(text: string, order?: DateOrder): ParsedTime | undefined {
   const iso = isoTime.exec(text)
-  if (iso !== null)
+  if (iso !== null) {
     return { date: iso[1] as string, clock: `${iso[2]}${iso[3] ?? ''}`, offsetMinutes: 0 }
+  }
   if (text.length > timeLengthMax || !/\d\d/.test(text)) return undefined
   const plain = text
     .trim()
@@ -82,9 +83,9 @@ export function parseTime(text: string, order?: DateOrder): ParsedTime | undefin
   const clock = `${pad(hour24)}:${minute}:${second}${`.${fraction}`.replace(/\.?0*$/, '')}`
   let offsetMinutes = utc === undefined ? undefined : 0
   let { problem } = day
-  if (sign !== undefined)
+  if (sign !== undefined) {
     offsetMinutes = Number(`${sign}1`) * (60 * Number(hours) + Number(minutes))
-  else if (utc === undefined && zone !== undefined) {
+  } else if (utc === undefined && zone !== undefined) {
     offsetMinutes = 60 * (zoneHours[zone.trim()] ?? 0)
     if (offsetMinutes === 0) problem = 'has a time zone without an offset'
   }

@@ -79,8 +79,9 @@ export function rejectTimesInColumns(
 
 /** Rewrites the operand of a cast to a format that DuckDB reads correctly. */
 export function convertToIso(node: Node, strings: Strings): void {
-  if (hasTrait(strings, 'nonIso'))
+  if (hasTrait(strings, 'nonIso')) {
     replace(node, text => isoTimeCall(text, { order: findDateOrder(strings) }))
+  }
 }
 
 /** Rewrites strings that are times to the narrowest type that holds them all. */
