@@ -48,6 +48,14 @@ export function resultLineage(
   if (name === 'list_zip') {
     return { items: { members: all.flatMap(({ items }) => (items ? { ...items, name: '' } : [])) } }
   }
+  if (name === 'map_entries')
+    return { items: { members: [{ name: 'key' }, { ...first.values, name: 'value' }] } }
+  if (name === 'map_from_entries') return { values: first.items?.members?.[1] }
+  if (name.endsWith('reduce'))
+    return mergeLineages([
+      third ?? first.items,
+      lineageOf(operands[1]?.['expr'] as Node | undefined),
+    ])
   if (name === 'map') return { values: second?.items }
   if (/^(map_values|map_extract|element_at)$/.test(name)) return { items: first.values }
   if (name === 'flatten' || (/^un(nest|list)$/.test(name) && second === undefined)) {

@@ -42,9 +42,10 @@ const containerFunction = /^(list|array_agg|list_value|struct_pack|row)$/
 /** Their result has some of the items of their first argument. */
 const subsetFunction = /^((list_|array_)?filter|(list|array)_(reverse|slice)|array_pop_\w+)$/
 const orderFunction = /^(min|max|least|greatest|median|(approx_|reservoir_)?quantile\w*)$/
-const searchFunction = /^((list_|array_)?contains|(list|array)_(has|position|indexof))$/
+const searchFunction =
+  /^((list_|array_)?contains|(list|array)_(has(_any|_all)?|position|indexof)|&&|@>|<@)$/
 const setFunction =
-  /^((list|array)_(distinct|unique|intersect|has_\w+)|mode|histogram|approx_count_distinct)$/
+  /^((list|array)_(distinct|unique|intersect)|mode|histogram|approx_count_distinct)$/
 const timeFunction = new RegExp(
   '^([-+]|date_?(trunc|part|diff|sub|add)|time_bucket|timezone|strftime|age|epoch(_[mun]s)?|last_day|julian|' +
     '(iso)?year|quarter|month(name)?|week(day|ofyear)?|yearweek|day(name|of\\w+)?|isodow|hour|minute|' +
@@ -126,7 +127,9 @@ function convertArguments(visitor: Visitor, { node, name, operands }: Call): voi
       replace(operand, json => functionCall('json_extract_string', json, constant('$')))
     }
   }
-  if (isSearch && second !== undefined) compareItems(visitor, first, second)
+  const searchesList = /_any|_all|[&@]/.test(name)
+  if (isSearch && searchesList === (lineageOf(second).items !== undefined))
+    compareItems(visitor, operands)
 }
 
 /** @returns the lineage of the result, if it has rewritten the call itself */

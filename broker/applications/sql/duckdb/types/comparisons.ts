@@ -93,14 +93,16 @@ export function visitQuantified(
   replace((node['subquery'] as Node)['node'] as Node, query => selectFrom(items, query))
 }
 
-/** For a function that searches `list` for `value`. Both have been visited. */
-export function compareItems(visitor: Visitor, list: Node, value: Node): void {
-  const item = withLineage(itemRef(), lineageOf(list).items)
-  if (
-    lineageOf(list).items !== undefined &&
-    replaceByTimeKeys([item, value], true, each => visitor.textOf(each))
-  ) {
-    replace(list, items => listTransform(items, () => item))
+/** For a function that searches a list for a value, or for the items of another list. Both have been visited. */
+export function compareItems(visitor: Visitor, operands: readonly Node[]): void {
+  const values = operands.map(operand => {
+    const { items } = lineageOf(operand)
+    return items === undefined ? operand : withLineage(itemRef(), items)
+  })
+  if (!replaceByTimeKeys(values, true, each => visitor.textOf(each))) return
+  for (const [i, operand] of operands.entries()) {
+    if (values[i] !== operand)
+      replace(operand, list => listTransform(list, () => values[i] as Node))
   }
 }
 
