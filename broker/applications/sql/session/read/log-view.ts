@@ -229,7 +229,10 @@ export class LogView {
     const reader = await this.readerOf(table, signal)
     progress.recordsTotal += keys?.length ?? table.recordsEstimate
     let pages = keys === undefined ? reader.all() : reader.byKey(keys)
-    if (isSample === true) pages = reader.sample(last ?? first ?? Infinity, last !== undefined)
+    if (isSample === true && keys === undefined) {
+      const limit = last ?? first
+      pages = limit === undefined ? reader.current() : reader.sample(limit, last !== undefined)
+    }
     for await (const rows of interleave([pages], 1)) {
       progress.recordsRead += rows.length
       if (rows.length > 0) yield { rows }

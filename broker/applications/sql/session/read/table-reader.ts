@@ -129,6 +129,15 @@ export class TableReader {
     yield (await this.lookup({ limit: Math.min(limit, tableLimits.pageRowsMax), reverse })).rows
   }
 
+  /** All current rows, whatever the position is. */
+  async *current(): Rows {
+    for (let fields: Frame | undefined = {}; fields !== undefined; ) {
+      const { more, rows } = await this.lookup(fields)
+      yield rows
+      fields = more && { from: keyAfter((rows.at(-1) as Row).key) }
+    }
+  }
+
   private readonly isUnchanged = (row: Row): boolean => row.revision < this.source.end
 
   private async lookup(fields: Frame): Promise<Lookup> {
