@@ -327,6 +327,9 @@ it('matches a declared name without case, and reports an inferred one with sever
   expect(await shown('select userid, o.a from carts order by _key')).toBe('1,2; null,null; 3,null')
   await table('spelled', ['{"Total":1}', '{"total":20}'])
   await expect(sql.run('select sum(total) from spelled')).rejects.toThrow(/"Total" and "total"/)
+  await expect(sql.run('select r.total from (select s r from spelled s)')).rejects.toThrow(
+    /spellings/,
+  )
   await table('trades', ['{"e":1,"E":20}'])
   expect(await shown('select e from trades')).toMatch(/^1 ! .*"e" and "E"/)
   await expect(sql.run('select "E" from trades')).rejects.toThrow(/spellings/)

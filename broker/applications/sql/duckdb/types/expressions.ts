@@ -212,12 +212,20 @@ export class ExpressionVisitor {
       const path = names.slice(length).map(name => constant(name))
       return setLineage(
         node,
-        path.reduce<Lineage>((outer, key) => partLineage(outer, key) ?? {}, column),
+        path.reduce<Lineage>((outer, key) => this.part(outer, key), column),
       )
     }
     const children = [columnRef(...names.slice(0, -1)), constant(names.at(-1) as string)]
     replace(node, () => ({ class: 'OPERATOR', type: 'STRUCT_EXTRACT', children }))
     return this.extract(node, scope)
+  }
+
+  /** A member of a whole row names a column of its relation. */
+  private part(outer: Lineage, key: Node): Lineage {
+    const part: Partial<ScopeColumn> = partLineage(outer, key) ?? {}
+    if (part.origin !== undefined)
+      this.converter.named.push({ ...part.origin, written: stringOf(key) })
+    return part
   }
 
   private extract(node: Node, scope: Scope): Field | undefined {
@@ -237,7 +245,7 @@ export class ExpressionVisitor {
         )
         replace(node, () => functionCall('json_extract', parent, key))
       }
-      return setLineage(node, partLineage(outer, key))
+      return setLineage(node, this.part(outer, key))
     }
     const name = stringOf(key)
     const inner =

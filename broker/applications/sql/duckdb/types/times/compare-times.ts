@@ -6,12 +6,13 @@ import {
   comparison,
   conjunction,
   constant,
+  functionCall,
   isNull,
   type Node,
   replace,
 } from '../../syntax/nodes.ts'
 import { lineageOf, mergeLineages, type Strings } from '../lineage.ts'
-import { parseAbbreviatedTime, parseTime } from './parse-time.ts'
+import { parseAbbreviatedTime, parseTime, toTimeKey } from './parse-time.ts'
 import {
   findDateOrder,
   formatsOf,
@@ -25,6 +26,9 @@ import { compareTimeCall, timeKeyCall } from './time-functions.ts'
 
 /** The value of a string literal or a string parameter. */
 type TextOf = (node: Node) => string | undefined
+
+const utcTime = String.raw`\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d(\.\d+)?(Z|\+00:00)?`
+const secondLength = 'YYYY-MM-DDTHH:MM:SS'.length
 
 export const isEquality = (type: unknown): boolean => !/LESS|GREATER|BETWEEN/.test(String(type))
 
@@ -61,9 +65,20 @@ export function compareTimes(node: Node, operands: readonly Node[], textOf: Text
     }
     const bound = textOf(left === value ? right : left) as string
     const sign = cast(compareTimeCall(structuredClone(value), { ...options, bound }), 'DOUBLE')
-    return left === value
-      ? comparison(type, sign, constant(0))
-      : comparison(type, constant(0), sign)
+    const ordered = (a: Node, b: Node): Node =>
+      left === value ? comparison(type, a, b) : comparison(type, b, a)
+    const time = parseTime(bound)
+    const isCheap = value.class === 'COLUMN_REF' || value['function_name'] === 'json_extract_string'
+    if (!isCheap || !time?.date || time.problem !== undefined) return ordered(sign, constant(0))
+    // DuckDB compares the most common format by itself, which is several times as fast.
+    const second = toTimeKey(time).slice(0, secondLength)
+    const start = (): Node => functionCall('left', structuredClone(value), constant(secondLength))
+    const when_expr = conjunction('AND', [
+      functionCall('regexp_full_match', structuredClone(value), constant(utcTime)),
+      comparison('COMPARE_NOTEQUAL', start(), constant(second)),
+    ])
+    const case_checks = [{ when_expr, then_expr: ordered(start(), constant(second)) }]
+    return { class: 'CASE', type: 'CASE_EXPR', case_checks, else_expr: ordered(sign, constant(0)) }
   }
   const [first, second, third] = operands as [Node, Node, Node?]
   replace(node, ({ type = '' }) =>
