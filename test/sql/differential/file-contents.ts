@@ -110,9 +110,7 @@ function randomCell(random: FuzzRandom, kind: Kind, options: CsvOptions, isCsv: 
     Object.fromEntries(
       some(() => [random.pick(memberNames), random.pick([string('\0'), 1, 2.5, null, {}])]),
     )
-  const [month, day] = [random.pick([1, 2, 11]), random.pick([1, 3, 28])]
-  const midnight = Date.UTC(2026, month - 1, day)
-  const isoDate = new Date(midnight).toISOString().slice(0, 10)
+  const midnight = new Date(Date.UTC(2026, random.pick([0, 1, 10]), random.pick([1, 3, 28])))
   switch (kind) {
     case 'version':
       return asText(random.pick(['1.1', '1.10', '1.9', '2', '2.0', '3.12']))
@@ -133,21 +131,31 @@ function randomCell(random: FuzzRandom, kind: Kind, options: CsvOptions, isCsv: 
       const text = random.pick(isCsv ? ['true', 'TRUE', 'False'] : ['true', 'false'])
       return { text, value: /true/i.test(text) }
     }
-    case 'date': {
-      const local = options.dateOrder === 'dmy' ? `${day}/${month}` : `${month}/${day}`
-      const texts = [isoDate, `${local}/2026`, `${day}.${month}.2026`, `2026/${month}/${day}`]
-      return { text: random.pick(texts), value: midnight }
-    }
-    case 'time': {
-      const clock = random.pick(['08:00:00Z', '00:30:00+02:00', '23:59:59.250-05:30', '12:00Z'])
-      return {
-        text: isoDate + random.pick(['T', ' ']) + clock,
-        value: Date.parse(`${isoDate}T${clock}`),
-      }
-    }
+    case 'date':
+      return randomDate(random, options, midnight)
+    case 'time':
+      return randomTime(random, midnight)
     case 'map':
       return asJson(random.oneIn(4) ? { inner: map() } : map())
-    case 'list':
+    default:
       return asJson(some(map))
   }
+}
+
+function randomDate(random: FuzzRandom, { dateOrder }: CsvOptions, midnight: Date): FileCell {
+  const [month, day] = [midnight.getUTCMonth() + 1, midnight.getUTCDate()]
+  const local = dateOrder === 'dmy' ? `${day}/${month}` : `${month}/${day}`
+  const texts = [
+    midnight.toISOString().slice(0, 10),
+    `${local}/2026`,
+    `${day}.${month}.2026`,
+    `2026/${month}/${day}`,
+  ]
+  return { text: random.pick(texts), value: midnight.getTime() }
+}
+
+function randomTime(random: FuzzRandom, midnight: Date): FileCell {
+  const date = midnight.toISOString().slice(0, 10)
+  const clock = random.pick(['08:00:00Z', '00:30:00+02:00', '23:59:59.250-05:30', '12:00Z'])
+  return { text: date + random.pick(['T', ' ']) + clock, value: Date.parse(`${date}T${clock}`) }
 }

@@ -51,7 +51,8 @@ export class CellParser {
     const candidate = chooseCandidate(column, context)
     if (candidate === undefined && ambiguous !== undefined) {
       throw fileError(
-        `${context.at(ambiguous)}, which is ambiguous, because line ${column.misfit?.line} has another notation than the lines above it`,
+        `${context.at(ambiguous)}, which is ambiguous, because line ${column.misfit?.line} ` +
+          'has another notation than the lines above it',
         'write all values of the column in one notation',
       )
     }

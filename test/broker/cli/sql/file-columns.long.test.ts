@@ -104,11 +104,13 @@ it.each([
     '{"v":["1.1"],"n":1.1}',
   ],
   [
-    "create table T (v text primary key); insert into T values ('1.1'), ('1.10'); delete from T using FILE where T.v = f.v and id = 1; from T",
+    "create table T (v text primary key); insert into T values ('1.1'), ('1.10'); " +
+      'delete from T using FILE where T.v = f.v and id = 1; from T',
     '1.10',
   ],
   [
-    "create table T (id int, v text primary key); insert into T values (0, '1.1'); merge into T using FILE using (v) when matched then update when not matched then insert; from T order by id",
+    "create table T (id int, v text primary key); insert into T values (0, '1.1'); " +
+      'merge into T using FILE using (v) when matched then update when not matched then insert; from T order by id',
     '1 1.1 2 1.10 3 10.9 4 2',
   ],
   [

@@ -38,7 +38,8 @@ export function planRead(
   } else if (isWrite && column.uses.some(use => use.state === 'value' && needsText(use))) {
     throw sqlError(
       'dataException',
-      `column ${quoteName(name)} of ${path} is read as a ${valueName(column)} and then stored as text, which changes it`,
+      `column ${quoteName(name)} of ${path} is read as a ${valueName(column)} ` +
+        `and then stored as text, which changes it`,
       `cast it where it is first used: ${quoteName(name)}::text keeps the file's text, and another type its value`,
     )
   }
@@ -101,8 +102,10 @@ export function insertConversions(
       const name = quoteName(column.name)
       throw sqlError(
         'dataException',
-        `column ${name} of ${path} is used both as text and as a ${valueName(column)}, in a place where it cannot be converted`,
-        `select it with a cast for each use in a subquery, as in ${name}::text and ${name}::${type}; --null reads a placeholder as null`,
+        `column ${name} of ${path} is used both as text and as a ${valueName(column)}, ` +
+          'in a place where it cannot be converted',
+        `select it with a cast for each use in a subquery, as in ${name}::text and ${name}::${type}; ` +
+          '--null reads a placeholder as null',
       )
     }
     convert(site, text => {

@@ -243,7 +243,7 @@ export class ExpressionLineage {
     if (isList && name === '||') return unify(operands)
     if (isFormat || textFunction.test(name)) {
       addUse(all, 'textArgument')
-      return asText(node, /trim$/.test(name) ? first : noLineage)
+      return asText(node, name.endsWith('trim') ? first : noLineage)
     }
     if (!isList && (substringFunction.test(name) || textReadingFunction.test(name))) {
       addUse(first, 'textArgument')

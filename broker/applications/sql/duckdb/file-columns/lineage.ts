@@ -46,7 +46,7 @@ export interface Flow {
   readonly site: Site | undefined
   /** Whether the statement has already taken the text or the value on the way here. */
   readonly state: 'unchanged' | 'text' | 'value'
-  /** Its position in the expression's value: lower-case member names, `#0` for an unnamed member, and {@link listItem}. */
+  /** Its position in the value: lower-case member names, `#0` for an unnamed member, and {@link listItem}. */
   readonly path: readonly string[]
   /** Whether the expression also returns strings that are from no file. */
   readonly isMixed?: boolean
