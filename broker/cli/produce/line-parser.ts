@@ -36,7 +36,7 @@ interface KeyOptions {
 /** Hint for files with CR-only line endings. */
 export const crLineEndingsHint = String.raw`if lines end with CR, convert them: tr '\r' '\n' < FILE`
 
-const csvHint = `-K does not parse CSV: import it with logloom sql "create table NAME as from 'FILE.csv'"`
+const csvHint = `-K does not parse CSV: import it with logloom sql "CREATE TABLE name AS FROM 'FILE.csv'"`
 const fieldsShown = 10
 const fieldLength = 40
 /** Longer lines are not analyzed for JSON syntax errors. */
