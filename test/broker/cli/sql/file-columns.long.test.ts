@@ -234,7 +234,7 @@ it.each([
     'create table T as select i from FILE, unnest(l) u(i) where i.a = 1; select _value from T',
     '{"i":{"a":1}}',
   ],
-  ['select sum(a), sum(b) from (select unnest(unnest(l)) from FILE)', '1 2'],
+  ['select sum(a), sum(b) from (select unnest(l, recursive := true) from FILE)', '1 2'],
   ['select sum(a), sum(b) from (select i.* from FILE, unnest(l) u(i))', '1 2'],
 ])('keeps the values of a JSON file in %s', async (text, expected) => {
   expect(await run(records, text)).toBe(expected)

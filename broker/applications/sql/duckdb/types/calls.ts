@@ -162,9 +162,6 @@ function visitArguments(visitor: Visitor, call: Call, scope: Scope): Lineage | u
   return undefined
 }
 
-/** DuckDB allows no conversion between two nested calls of `unnest`. */
-const unnestOperands = new WeakSet<Node>()
-
 interface Call {
   readonly node: Node
   readonly name: string
@@ -180,8 +177,6 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | un
   const isExtended =
     visitor.isAssigned(node) && (concatFunction.test(name) || appendFunction.test(name))
   if (isExtended) visitor.markAssigned(operands.filter(each => each.class === 'FUNCTION'))
-  const isUnnest = /^un(nest|list)$/.test(name)
-  if (isUnnest) unnestOperands.add(operands[0] as Node)
   const isKey = operands.map(operand => converter.isGroupKey(operand))
   const fields = operands.map((operand, i) =>
     isLambda(operand, i) ? undefined : visitor.fieldOf(operand, scope),
@@ -203,7 +198,7 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | un
     return {}
   }
   const isFileUnnest =
-    isUnnest && operands.length === 1 && !unnestOperands.has(node) && hasFileObjects(field)
+    /^un(nest|list)$/.test(name) && operands.length === 1 && hasFileObjects(field)
   const keepsItems =
     (isFileUnnest ||
       subsetFunction.test(name) ||
