@@ -136,10 +136,11 @@ function randomCell(random: FuzzRandom, kind: Kind, options: CsvOptions, isCsv: 
     case 'time':
       return randomTime(random, midnight)
     case 'map':
-      return asJson(random.oneIn(4) ? { inner: map() } : map())
-    default:
-      return asJson(some(map))
+    case 'list':
+      break
   }
+  if (kind === 'list') return asJson(some(map))
+  return asJson(random.oneIn(4) ? { inner: map() } : map())
 }
 
 function randomDate(random: FuzzRandom, { dateOrder }: CsvOptions, midnight: Date): FileCell {
