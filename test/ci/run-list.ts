@@ -21,7 +21,7 @@ export const runList: TestList = {
       backends: 'etcd-store kafka-loglet s3-store versions zookeeper-session',
       'broker/applications':
         'leases/faults streams/conformance tables/table-model verifiable/proof zookeeper/differential',
-      'broker/cli': 'admin/health',
+      'broker/cli': 'admin/health sql/file-columns',
       'broker/cluster': 'decommission five-nodes handover members repair/repair storage',
       'broker/engine': 'check-store checkpoint-crash',
       'broker/gateway': 'bad-input',
@@ -37,8 +37,9 @@ export const runList: TestList = {
       grafana: 'values',
       loglets: 'crash-points file/crash-points',
       reliability: 'supply-chain',
-      sql: `clients/libraries clients/node-postgres differential/events differential/round-trip
-        postgres/differential postgres/translation read/schemas read/types write-model write-values writes`,
+      sql: `clients/libraries clients/node-postgres differential/events differential/imports
+        differential/round-trip postgres/differential postgres/translation read/schemas read/times read/types
+        write-model write-values writes`,
     }),
   },
   chaos: {
