@@ -336,3 +336,21 @@ it('matches a declared name without case, and reports an inferred one with sever
   expect(await shown('select sum(coalesce(total, total_1)) from spelled')).toBe('21')
   await expect(sql.run('delete from spelled where total is null')).rejects.toThrow(/spellings/)
 })
+
+it.each([
+  ['unnested', 'create table unnested as select unnest(items) as i from t'],
+  ['joined', 'create table joined as select i from t, unnest(items) u(i) where i.q > 0'],
+  ['inserted', 'create table inserted (i json); insert into inserted select unnest(items) from t'],
+])('adds no members to the items that it stores in %s', async (name, text) => {
+  await sql.run(text)
+  expect(await shown(`select _value from ${name} order by i.q`)).toBe(
+    '{"i":{"q":1,"p":2.5}}; {"i":{"q":3}}',
+  )
+})
+
+it('stores the members of unnested items as columns', async () => {
+  await sql.run('create table starred as select i.* from t, unnest(items) u(i)')
+  await sql.run('insert into starred select unnest(i) from (select unnest(items) as i from t)')
+  await sql.run('insert into starred select unnest(items).q, unnest(items).p from t')
+  expect(await shown('select sum(q), sum(p) from starred')).toBe('12,7.5')
+})

@@ -12,13 +12,13 @@ export function becomesNestedType(field: Field): boolean {
   return shapes.some(({ kinds }) => kinds.has('array')) || !shapes.some(isSparse)
 }
 
-/** Whether it is an array of objects in a file. */
-export function hasFileObjects(field: Field | undefined): boolean {
+/** Whether it is an array of objects that is in a file or gets stored. As structs, they would gain null members. */
+export function unnestsAsJson(field: Field | undefined, isStored: boolean): boolean {
   const origins = field === undefined || field.declared ? [] : field.origins()
-  const isFile = origins.every(
-    ({ inference, shape }) => inference.relation.file && shape.kinds.has('array'),
+  const isArray = origins.every(
+    ({ inference, shape }) => (isStored || inference.relation.file) && shape.kinds.has('array'),
   )
-  return isFile && typeOf(...origins.map(({ shape }) => shape.items)) === 'object'
+  return isArray && typeOf(...origins.map(({ shape }) => shape.items)) === 'object'
 }
 
 /** Whether the sample has an object, at any depth, that lacks a member of the others. */

@@ -137,7 +137,8 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
       const keepsTypes = (createsTable && job.keepsJson !== true) || job.output !== undefined
       const fileColumns = job.hasFiles ? await describeFiles(tree) : new Map()
       const isTextOutput = job.textFormat === 'csv' && !createsTable
-      converter = convertFields(tree, { relations, values, keepsTypes, isTextOutput, fileColumns })
+      const options = { relations, values, keepsTypes, isTextOutput, fileColumns }
+      converter = convertFields(tree, { ...options, keepsJson: job.keepsJson === true })
       hideEmptyNeedles(tree, values)
       await unquoteOperands(tree, job)
     }),

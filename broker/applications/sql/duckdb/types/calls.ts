@@ -1,7 +1,7 @@
 // What each of DuckDB's functions needs of a field that it gets as an argument.
 
 import { sqlError } from '../../session/errors.ts'
-import { hasFileObjects } from '../file-objects.ts'
+import { unnestsAsJson } from '../file-objects.ts'
 import {
   argumentsOf,
   cast,
@@ -197,10 +197,12 @@ function visitOperands(visitor: Visitor, call: Call, scope: Scope): Lineage | un
     }
     return {}
   }
-  const isFileUnnest =
-    /^un(nest|list)$/.test(name) && operands.length === 1 && hasFileObjects(field)
+  const isJsonUnnest =
+    /^un(nest|list)$/.test(name) &&
+    operands.length === 1 &&
+    unnestsAsJson(field, converter.isStored)
   const keepsItems =
-    (isFileUnnest ||
+    (isJsonUnnest ||
       subsetFunction.test(name) ||
       (transformFunction.test(name) && visitor.isAssigning)) &&
     converter.hasNestedItems(field)

@@ -58,6 +58,8 @@ export interface FieldOptions {
   readonly values: readonly SqlParameter[]
   /** Whether the result's types are kept, as by Parquet. The objects and arrays of files are then structs and lists. */
   readonly keepsTypes: boolean
+  /** Whether it is the query of a `CREATE TABLE … AS`, described as it will be written. */
+  readonly keepsJson: boolean
   /** Whether the result is written as text, as in CSV, so that the strings of a mix must have no quotes. */
   readonly isTextOutput: boolean
   /** By table reference, the columns of the files that DuckDB reads itself. */
@@ -66,7 +68,7 @@ export interface FieldOptions {
 
 /** Rewrites the statement, and notes in each relation's inference what its scans must check. */
 export function convertFields(statement: Node, options: FieldOptions): FieldConverter {
-  const visitor = new StatementVisitor(options, new FieldConverter(statement))
+  const visitor = new StatementVisitor(options, new FieldConverter(statement, options.keepsJson))
   const columns = visitor.subquery(statement, { ...noSources, parent: undefined, ctes: new Map() })
   for (const { field } of columns) visitor.converter.output(field)
   if (options.keepsTypes && !isWrite(statement)) {

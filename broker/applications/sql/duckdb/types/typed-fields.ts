@@ -69,11 +69,14 @@ export class FieldConverter {
   /** The columns that the new values of an update read. */
   readonly assignedFrom = new Set<string>()
   readonly isWrite: boolean
+  /** Whether the statement's values are stored, so that its objects must not gain members. */
+  readonly isStored: boolean
   /** As {@link keyOf} gives them. An expression that contains a key must contain it in the same form. */
   private readonly groupKeys = new Set<string>()
 
-  constructor(statement?: Node) {
+  constructor(statement?: Node, keepsJson = false) {
     this.isWrite = isWrite(statement ?? {})
+    this.isStored = this.isWrite || keepsJson
     for (const { group_expressions: keys = [], select_list: items = [] } of nodesOf(statement))
       for (const key of keys as Node[]) {
         const name = String(key['column_names']).toLowerCase()
