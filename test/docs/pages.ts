@@ -18,12 +18,15 @@ export interface Page {
   readonly blocks: readonly Block[]
 }
 
-export const pages: readonly Page[] = [
-  'README.md',
-  ...readdirSync(join(rootDirectory, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter(name => name.endsWith('.md'))
-    .map(name => `docs/${name}`),
-].map(name => ({ name, blocks: blocksOf(readFileSync(join(rootDirectory, name), 'utf8')) }))
+/** The pages of the checkout in `root`. */
+export function readPages(root: string = rootDirectory): readonly Page[] {
+  return [
+    'README.md',
+    ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+      .filter(name => name.endsWith('.md'))
+      .map(name => `docs/${name}`),
+  ].map(name => ({ name, blocks: blocksOf(readFileSync(join(root, name), 'utf8')) }))
+}
 
 function blocksOf(page: string): readonly Block[] {
   return [...page.matchAll(/^( *)```(\w*)\n([^]*?)^\1```$/gm)].map(match => {

@@ -17,37 +17,16 @@ import { promisify } from 'node:util'
 import { build, transform } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
-import { pages as allPages, type Page } from './pages.ts'
+import { readPages } from './pages.ts'
+import { sampleCompilerOptions, sampleFileName, samplesOf } from './samples.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const address = 'localhost:5640'
 const lastLine = 'end of sample'
 
-interface Sample {
-  readonly name: string
-  readonly language: string
-  readonly text: string
-  readonly file: string | undefined
-}
-
-const pages = allPages
+const pages = readPages()
   .map(page => ({ page: page.name, samples: samplesOf(page) }))
   .filter(({ samples }) => samples.length > 0)
-
-function samplesOf({ name, blocks }: Page): readonly Sample[] {
-  const samples = blocks.filter(({ language }) => /^(js|ts|jsx|tsx|html)$/.test(language))
-  const first = samples[0]?.text ?? ''
-  return samples.map(({ language, text, line, file }) => {
-    const isComplete =
-      language === 'html' || file !== undefined || /from '(logloom|kafkajs)/.test(text)
-    return {
-      name: `${name}:${line}`,
-      language,
-      file,
-      text: isComplete ? text : `${first}\n${text}`,
-    }
-  })
-}
 
 /** The expected output, from the comments after `console.log(…)`. */
 function printedBy(text: string): readonly RegExp[] {
@@ -154,22 +133,13 @@ it('all samples type-check', async () => {
   const typed = pages.flatMap(({ samples }) =>
     samples.filter(({ language }) => language !== 'html'),
   )
-  const files = typed.map(({ name, language, text, file: named }) => {
-    const file = named ?? `${name.replaceAll(/\W/g, '-')}.${language}`
-    writeFileSync(join(project, file), text)
+  const files = typed.map(sample => {
+    const file = sampleFileName(sample)
+    writeFileSync(join(project, file), sample.text)
     return file
   })
   const compilerOptions = {
-    strict: true,
-    useUnknownInCatchVariables: false,
-    checkJs: true,
-    noEmit: true,
-    target: 'esnext',
-    module: 'esnext',
-    moduleResolution: 'bundler',
-    moduleDetection: 'force',
-    jsx: 'react-jsx',
-    lib: ['esnext', 'dom'],
+    ...sampleCompilerOptions,
     types: [`${root}node_modules/@types/node`],
   }
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }))

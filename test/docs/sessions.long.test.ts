@@ -15,7 +15,7 @@ import { freePort } from '../../bench/free-port.ts'
 import { startBroker } from '../../broker/index.ts'
 import { hasChromium, openBrowser } from '../browser/chromium.ts'
 import { rootDirectory } from '../repo/sources.ts'
-import { type Page, pages } from './pages.ts'
+import { type Page, readPages } from './pages.ts'
 import { Shell } from './shell.ts'
 
 interface Command {
@@ -85,6 +85,7 @@ async function shellFor(
 }
 
 const browserGuide = 'docs/guides/browsers.md'
+const pages = readPages()
 const withSessions = pages.filter(({ blocks }) =>
   blocks.some(({ language }) => language === 'console'),
 )

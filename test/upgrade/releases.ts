@@ -34,15 +34,24 @@ export function releaseCommit(version: ReleaseName): string {
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
 
-/** Runs `work` with a release. The first call in a checkout builds it. */
+export function isReleaseName(name: string): name is ReleaseName {
+  return Object.hasOwn(commits, name)
+}
+
+/** The folder with a release's sources and its `dist/`. The first call in a checkout builds it. */
+export function buildRelease(version: ReleaseName): string {
+  // Inside `node_modules`, the release finds its packages and vitest loads it without transforming it.
+  const folder = join(root, 'node_modules/.cache', `release-${commits[version]}`)
+  if (!existsSync(folder)) build(commits[version], folder)
+  return folder
+}
+
+/** Runs `work` with a release. */
 export async function withRelease<T>(
   version: ReleaseName,
   work: (release: Release) => Promise<T>,
 ): Promise<T> {
-  // Inside `node_modules`, the release finds its packages and vitest loads it without transforming it.
-  const folder = join(root, 'node_modules/.cache', `release-${commits[version]}`)
-  if (!existsSync(folder)) build(commits[version], folder)
-  return work(await releaseIn(folder))
+  return work(await releaseIn(buildRelease(version)))
 }
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */

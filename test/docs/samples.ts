@@ -1,0 +1,44 @@
+// The code samples of the manual, as complete modules.
+
+import type { Page } from './pages.ts'
+
+export interface Sample {
+  readonly name: string
+  readonly language: string
+  readonly text: string
+  readonly file: string | undefined
+}
+
+/** The options with which samples must type-check. */
+export const sampleCompilerOptions = {
+  strict: true,
+  useUnknownInCatchVariables: false,
+  checkJs: true,
+  noEmit: true,
+  target: 'esnext',
+  module: 'esnext',
+  moduleResolution: 'bundler',
+  moduleDetection: 'force',
+  jsx: 'react-jsx',
+  lib: ['esnext', 'dom'],
+} as const
+
+/** A sample that imports neither logloom nor kafkajs continues the first sample of its page. */
+export function samplesOf({ name, blocks }: Page): readonly Sample[] {
+  const samples = blocks.filter(({ language }) => /^(js|ts|jsx|tsx|html)$/.test(language))
+  const first = samples[0]?.text ?? ''
+  return samples.map(({ language, text, line, file }) => {
+    const isComplete =
+      language === 'html' || file !== undefined || /from '(logloom|kafkajs)/.test(text)
+    return {
+      name: `${name}:${line}`,
+      language,
+      file,
+      text: isComplete ? text : `${first}\n${text}`,
+    }
+  })
+}
+
+export function sampleFileName({ name, language, file }: Sample): string {
+  return file ?? `${name.replaceAll(/\W/g, '-')}.${language}`
+}
