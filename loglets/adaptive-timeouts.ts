@@ -5,7 +5,7 @@
 // so its failure is detected as quickly as with a fixed timeout.
 
 import { majority } from './majority.ts'
-import { type CallOptions, type Message, type Net, NetError, type NodeId } from './ports/net.ts'
+import { type CallOptions, type Message, NetError, type NodeId, type RpcNet } from './ports/net.ts'
 import type { Clock } from './ports/ports.ts'
 import { runAfter } from './ports/timers.ts'
 
@@ -54,7 +54,7 @@ export class AdaptiveTimeouts {
 
   /** Like `net.call`, where `timeoutMs` is the least timeout. Not for long polls. */
   call(
-    net: Net,
+    net: RpcNet,
     node: NodeId,
     verb: string,
     request: Message,

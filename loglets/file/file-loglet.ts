@@ -36,9 +36,9 @@ export interface DiskGuard {
   /** Called when the disk has refused a write. Returns an error to report instead. */
   onNoSpace(): Error | undefined
   /** The size at which a file is complete on this disk, if that is less than `segment.bytes`. */
-  fileBytesMax(): number
+  fileBytesMax?(): number
   /** Called after files were deleted. Never rejects. */
-  onFreed(): Promise<void>
+  onFreed?(): Promise<void>
   /** Frees the space that was reserved for the seal and for repairs. */
   releaseReserve(): Promise<void>
   /** Called when a file is missing. Rejects if the whole disk is, since the file may come back. */
@@ -371,7 +371,7 @@ export class FileLoglet implements Loglet {
       }
       if (removed > 0) {
         await disk.syncDir(directory)
-        await this.parts.guard?.onFreed()
+        await this.parts.guard?.onFreed?.()
       }
     }
     return this.trimmed as Position

@@ -255,7 +255,7 @@ export class FileLogletProvider implements LogletProvider {
         directory,
         id,
         segmentBytes,
-        fileBytesMax: this.options.guard?.fileBytesMax() ?? Infinity,
+        fileBytesMax: this.options.guard?.fileBytesMax?.() ?? Infinity,
         backlogBytesMax,
         syncIntervalMs,
         onDurable: (next, sealed) => watch.merge(next, sealed),

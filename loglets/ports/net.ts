@@ -83,6 +83,9 @@ export interface Net {
   handleStream(verb: string, handler: StreamHandler): () => void
 }
 
+/** A {@link Net} for code that uses no streams. Applications implement it for the Paxos metastore. */
+export type RpcNet = Pick<Net, 'self' | 'call' | 'handle'> & Partial<Net>
+
 /**
  * No reply arrived. UNREACHABLE: the request was not sent. TIMEOUT and BROKEN: it may have been executed, or may be
  * executed later.

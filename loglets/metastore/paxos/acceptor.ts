@@ -13,7 +13,7 @@
 // `stranger` (this node is not a voter), `open` (response to a read or learn).
 
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
-import type { Message, Net } from '../../ports/net.ts'
+import type { Message, RpcNet } from '../../ports/net.ts'
 import { nodeClock } from '../../ports/node-clock.ts'
 import type { Clock, Disk } from '../../ports/ports.ts'
 import { type CancelTimer, runAfter } from '../../ports/timers.ts'
@@ -44,7 +44,7 @@ export const paxosVerbs = {
 } as const
 
 export interface AcceptorOptions {
-  readonly net: Net
+  readonly net: RpcNet
   readonly disk: Disk
   /** Default: the system's. */
   readonly clock?: Clock

@@ -10,7 +10,7 @@ import { setMaxListeners } from 'node:events'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { AdaptiveTimeouts } from '../../adaptive-timeouts.ts'
 import { majority } from '../../majority.ts'
-import type { Message, Net } from '../../ports/net.ts'
+import type { Message, RpcNet } from '../../ports/net.ts'
 import type { Clock, Random } from '../../ports/ports.ts'
 import {
   type ClusterMetaStore,
@@ -34,7 +34,7 @@ import {
 } from './record.ts'
 
 export interface PaxosMetaStoreOptions {
-  readonly net: Net
+  readonly net: RpcNet
   readonly clock: Clock
   readonly random: Random
   /** The acceptor of this node; it also learns the decisions. */

@@ -218,3 +218,22 @@ describe('the writer', () => {
     }
   })
 })
+
+it('works with a disk guard that has only the methods of release 0.9.1', async () => {
+  const guard = {
+    admit: () => undefined,
+    onNoSpace: () => undefined,
+    releaseReserve: () => Promise.resolve(),
+    checkMounted: () => Promise.resolve(),
+  }
+  const guarded = new FileLogletProvider({
+    disk: nodeDisk(dir),
+    root: 'loglets',
+    clock: nodeClock,
+    guard,
+  })
+  const loglet = await guarded.create(id, params(1 << 20))
+  for (let n = 0; n < 4; n++) await loglet.append([entry(n, 600_000)])
+  expect(await loglet.prefixTrim(3 as Position)).toBe(3)
+  await loglet.close()
+})
