@@ -54,6 +54,7 @@ const fixedParts: TestList = {
         produce-many security-snapshots subscription-sets`,
     }),
   },
+  guard: { files: longFiles({ upgrade: 'programs/planted-breaks' }), guard: '0.9.1' },
   applications: {
     files: longFiles({
       'broker/applications': `large-heads leases/scale streams/conformance-cluster tables/cluster

@@ -28,7 +28,7 @@ const calledByTests: Readonly<Record<string, string>> = {
 /** These read their arguments, but have no checks of their own to list. */
 const tools = [
   // Runners, and parsers of options.
-  /^(ci\/main|fuzz\/run|reliability\/(soak|suite)|acceptance\/options)$/,
+  /^((ci|upgrade\/programs)\/main|fuzz\/run|reliability\/(soak|suite)|acceptance\/options)$/,
   // Child processes of other tests.
   /^(broker\/cli\/one-file|broker\/cluster\/echo-node|reliability\/bystander|kafka\/compare\/run)$/,
   // Writers of fixtures and pictures.

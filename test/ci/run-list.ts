@@ -1,6 +1,7 @@
 // The stages of `.ci/run`: the same tests and seeds for each commit. Move a test here from full-list.ts once it has
 // caught a bug.
 
+import { lastRelease } from '../upgrade/releases.ts'
 import { divideTestFiles } from './quick-list.ts'
 import { clients, longFiles, type TestList } from './stage.ts'
 
@@ -56,6 +57,7 @@ export const runList: TestList = {
         'resume-tokens rolling-upgrade stored-buckets stored-layouts stored-loglets stored-recovery',
     }),
   },
+  guard: { guard: lastRelease },
   compatibility: {
     programs: [clients('kafka', 'compare', 'kcat', 'java'), clients('zookeeper', 'kazoo')],
   },

@@ -1,5 +1,7 @@
 // What the two test lists consist of: the stages of `.ci/run` and the parts of `.ci/full`.
 
+import type { ReleaseName } from '../upgrade/releases.ts'
+
 /** Its steps run in the order of these fields. */
 export interface Stage {
   /** An npm script. `test` runs the files of quick-list.ts. */
@@ -14,6 +16,8 @@ export interface Stage {
     readonly files: readonly string[]
   }
   readonly programs?: readonly Program[]
+  /** A release whose tests and types the compatibility guard checks against this build. */
+  readonly guard?: ReleaseName
   /** How many files or programs run at once. Default: 2. */
   readonly workers?: number
 }

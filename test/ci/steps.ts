@@ -5,8 +5,10 @@ import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { inspect } from 'node:util'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { withDirectory } from '../acceptance/broker-process.ts'
+import type { ReleaseName } from '../upgrade/releases.ts'
 import { type Stage, toolsDirectory } from './stage.ts'
 
 export interface Counts {
@@ -37,7 +39,7 @@ const outputLengthMax = 100_000
 const vitest = ['node', 'node_modules/vitest/vitest.mjs', 'run'] as const
 
 export async function runStage(stage: Stage): Promise<Counts> {
-  const { script, onNode, files, longer, programs = [], workers = 2 } = stage
+  const { script, onNode, files, longer, programs = [], guard, workers = 2 } = stage
   const env = { VITEST_MAX_WORKERS: String(workers) }
   const counts: Counts[] = []
   if (script === 'check') counts.push(await runCommand(['npm', 'run', 'check']))
@@ -52,6 +54,7 @@ export async function runStage(stage: Stage): Promise<Counts> {
   await forEachConcurrent(programs, workers, async ([module, ...args]) => {
     counts.push(await runCommand(['node', `dist/test/${module}.js`, ...args]))
   })
+  if (guard !== undefined) counts.push(await runGuardStep(guard))
   return sumCounts(counts)
 }
 
@@ -110,6 +113,16 @@ function runTests(
       : { testResults: [] }
     return countTests(report, paths, code)
   })
+}
+
+/** An error counts as one failure, so that the later stages still run. */
+async function runGuardStep(release: ReleaseName): Promise<Counts> {
+  try {
+    const { runGuard } = await import('../upgrade/programs/guard.ts')
+    return await runGuard({ release })
+  } catch (error) {
+    return { passed: 0, failed: [`the guard for ${release}: ${inspect(error)}`], skipped: [] }
+  }
 }
 
 /** Counts as one test. Its output is printed at the end, because others run beside it. */
