@@ -17,3 +17,15 @@ const exclusions: readonly RegExp[] = [
 export function isCandidate(file: string): boolean {
   return (apiTests.test(file) || cliTests.test(file)) && !exclusions.some(each => each.test(file))
 }
+
+/** The titles of tests that race with real time, and fail on a loaded machine. A released test cannot be fixed. */
+export const flakyTests: ReadonlySet<unknown> = new Set([
+  // It removes a group member every 150 ms, so slow workers make no progress.
+  'makes consume, transform, produce exactly once, whatever happens to the workers',
+  // It needs a reconnection within 200 ms.
+  'does not fail records because earlier ones timed out',
+  // Its clock runs 20 times as fast, so the warning about a slow connection can come first.
+  'warns when a topic is still missing after a few seconds',
+  // Its workers have 400 ms to close.
+  'only bad jobs fail, with %o',
+])

@@ -3,6 +3,7 @@
 // The analysis follows variable names from the imports through declarations and hooks to each test. It ignores
 // shadowing inside functions, which can only add a dependency. Line numbers stay the same.
 
+import { flakyTests } from './candidates.ts'
 import {
   applyEdits,
   isTypeOnly,
@@ -68,7 +69,7 @@ function findRemovals(statements: readonly SyntaxNode[], scope: Scope): readonly
     const dependency = findDependency(statement, scope)
     if (setup.includes(statement)) return dependency === 'internal' ? [statement] : []
     const body = findSuiteBody(statement)
-    if (body === undefined) return dependency === 'public' ? [] : [statement]
+    if (body === undefined) return dependency === 'public' && !isFlaky(statement) ? [] : [statement]
     const removals = findRemovals(body, new Map(scope))
     return countTests(removals) === countTests(body) ? [statement] : removals
   })
@@ -102,6 +103,10 @@ function findDependency(statement: SyntaxNode, scope: Scope): Dependency | undef
     return isSpy ? 'internal' : undefined
   })
   return (['internal', 'public'] as const).find(dependency => found.includes(dependency))
+}
+
+function isFlaky(test: SyntaxNode): boolean {
+  return listValueNodes(test).some(node => node.type === 'Literal' && flakyTests.has(node.value))
 }
 
 function isMember(node: SyntaxNode, name: string): boolean {

@@ -18,10 +18,12 @@ export interface Result {
   readonly failure: string | undefined
 }
 
+/** The name of a failing check, and a part of its message, so that another failure is not accepted. */
+export type Check = readonly [name: string, message: string]
+
 export interface AcceptedDifference {
   readonly reason: string
-  /** The names of the checks that fail, each with a part of its message, so that another failure is not accepted. */
-  readonly checks: readonly (readonly [name: string, message: string])[]
+  readonly checks: readonly Check[]
 }
 
 export interface Verdict extends Counts {

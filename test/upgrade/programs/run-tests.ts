@@ -85,7 +85,6 @@ export default { ...base, test: { ...base.test, ...${JSON.stringify(test)}, repo
 
 function readResults(copy: string, files: readonly string[]): readonly Result[] {
   const read = (name: string): unknown => JSON.parse(readFileSync(join(copy, name), 'utf8'))
-  cpSync(join(copy, 'report.json'), `/tmp/guard/report-${Date.now()}.json`) // DEBUG
   const { testResults } = read('report.json') as Report
   const results: Result[] = (read('errors.json') as string[]).map(failure => ({
     name: 'unhandled error',
