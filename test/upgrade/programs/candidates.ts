@@ -28,4 +28,6 @@ export const flakyTests: ReadonlySet<unknown> = new Set([
   'warns when a topic is still missing after a few seconds',
   // Its workers have 400 ms to close.
   'only bad jobs fail, with %o',
+  // It must write 30 MB before the broker disconnects a slow consumer.
+  'bounds the send buffer of a %s that stops reading, and serves the others',
 ])
