@@ -24,6 +24,12 @@ const columns = {
   short: ['1/31/26', '2/3/26', '10/1/26'],
   gaps: [early, 'n/a', late],
   line: ['2026-01-31 08:00 start', '2026-01-31 12:30 run', '2026-01-31 14:00 end'],
+  day: ['2026-01-15', '2026-02-01', '2026-03-01'],
+  dotted: ['2026.01.15', '2026.02.01', '2026.03.01'],
+  year: ['1999', '2001-05-01', '2002-03-01'],
+  german: ['3. März 2026', '1. April 2026', '5. Mai 2026'],
+  duration: ['1:10:00', '12:00:00', '36:00:00'],
+  part: ['1001-1-2', '1001-1-3', '1001-01-02'],
   qty: ['5', '12', '1500'],
 }
 
@@ -104,7 +110,18 @@ it.each([
   "date_trunc('month', named) = '2026-03-01'",
   "unclear = '03/01/2026'",
   "short = '10/1/26'",
+  "day not between '2026-01' and '2026-03'",
+  "day > '2026-03'",
+  "dotted >= '2026.03'",
+  "left(slash, 7) > '2026-02'",
+  "left(day, 7) between '2026-03' and '2026-03'",
+  "year >= '2002-01-01'",
+  "duration > '30:00'",
+  "clock >= '13'",
+  "id = 3 and ts > '0' and ts >= strftime(date '2026-01-05', '%Y')",
+  "german = '5. Mai 2026'",
   // As text.
+  "part = '1001-01-02'",
   "ts::text < '2026-01-31T10:00'",
   "ts like '%T09%'",
   "line > '2026-01-31 13:00'",
@@ -196,4 +213,24 @@ it('orders ordinary text with a date in it as text', async () => {
     titles.map(title => ({ title })),
   )
   expect(await shown('select title from films order by 1')).toBe(titles.join(' '))
+})
+
+it.each([
+  ['names', ['April 2026', 'Black Friday', 'May 2026', 'Welcome']],
+  ['people', ['1/2/34', 'Ann', 'Bob']],
+  ['streets', ['12 Main 2001', '4 Oak Street', 'Unit 5']],
+  ['months', ['May 2026', 'June 2026', 'N/A', 'Never', 'TBD']],
+  ['zones', [early, middle, late]],
+])('pages through %s in the order of ORDER BY', async (name, values) => {
+  await createTable(
+    name,
+    [...values, ...values].map(x => ({ x })),
+  )
+  const pages: string[] = []
+  for (let i = 0; i <= values.length; i++) {
+    pages.push(
+      await shown(`select x from ${name} where x > '${pages.at(-1) ?? ''}' order by x limit 1`),
+    )
+  }
+  expect(pages).toEqual([...values, ''])
 })

@@ -50,9 +50,11 @@ export function compareTimes(node: Node, operands: readonly Node[], textOf: Text
     replaceByTimeKeys(operands, isEquality(node.type), textOf)
     return
   }
+  const usesKey = hasTimes(strings) && !strings.isComputed && !isRequired(strings)
+  const hasMonth = hasTimes(strings) && bounds.some(bound => /^\d{4}[-/.]\d\d$/.test(bound))
   const isTime = bounds.some(bound => parseTime(bound))
     ? !isText(strings)
-    : bounds.join('') !== '' && isRequired(strings)
+    : bounds.join('') !== '' && (isRequired(strings) || usesKey || hasMonth)
   if (!isTime) return
   const options = {
     order: findDateOrder(strings),
@@ -64,7 +66,10 @@ export function compareTimes(node: Node, operands: readonly Node[], textOf: Text
       return comparison(type, timeKeyCall(left, options), timeKeyCall(right, options))
     }
     const bound = textOf(left === value ? right : left) as string
-    const sign = cast(compareTimeCall(structuredClone(value), { ...options, bound }), 'DOUBLE')
+    const sign = cast(
+      compareTimeCall(structuredClone(value), { ...options, bound, usesKey }),
+      'DOUBLE',
+    )
     const ordered = (a: Node, b: Node): Node =>
       left === value ? comparison(type, a, b) : comparison(type, b, a)
     const time = parseTime(bound)
@@ -125,13 +130,16 @@ export function replaceByTimeKeys(all: readonly Node[], isEqual: boolean, textOf
     }
   }
   const merged = mergeLineages(lineages).strings
+  const isStoredName = (text: string): boolean =>
+    /\p{L}{3}/u.test(text) && formatsOf(merged).some(formats => formats.times.has(text))
   // Ambiguous times in the same format are equal if their text is.
   const allowsAmbiguous =
     isEqual &&
     !lineages.some(({ isNonText }) => isNonText) &&
     (times.length === 0
       ? new Set(fields.map(each => hasTrait(each, 'unambiguous'))).size === 1
-      : !hasTrait(merged, 'unambiguous') && times.every(({ order, problem }) => order ?? problem))
+      : texts.every(isStoredName) ||
+        (!hasTrait(merged, 'unambiguous') && times.every(({ order, problem }) => order ?? problem)))
   for (const operand of operands) {
     const order = findDateOrder(lineageOf(operand).strings) ?? findDateOrder(merged)
     const isCompared = times.length > 0 || hasTimes(merged)

@@ -39,6 +39,8 @@ const clockAndZone = new RegExp(
 const weekday = /^(mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? /i
 const yearFirst = /^(\d{4})(?:([-/])(\d\d?|[a-z]{3})\2(\d\d?)|([.:])(\d\d)\5(\d\d))$/i
 const yearLast = /^(\d\d?)([-/.])(\d\d?)\2([12]\d{3}|9999)$/
+/** Versions and ids such as `2.1.1000` and `1001-1-2`: a one-digit part beside an unlikely year. */
+const identifier = /^(?=.*\b\d\b)(?!.*\b(1[6-9]|2[01]|99)\d\d\b)[-.\d]+$/
 const dayAndName = /^(?:(\d\d?)(?:st|nd|rd|th|\.)?[-/ ])?([a-z]{3,9})\.?,?[-/ ](\d{4})$/i
 const nameAndDay = /^([a-z]{3,9})\.?[-/ ](\d\d?)(?:st|nd|rd|th)?,?[-/ ](\d{4})$/i
 const shortYear =
@@ -76,7 +78,9 @@ export function parseTime(text: string, order?: DateOrder): ParsedTime | undefin
   const rest = plain.slice(0, match.index) + year
   const day: ParsedTime | undefined =
     rest === '' ? { date: '', clock: '' } : (parseDate(rest, order) ?? parseIncompleteDate(rest))
-  if (day === undefined || Number(hour) > (meridiem ? 12 : 24)) return undefined
+  // Without a date, it may be a duration.
+  const hourMax = meridiem ? 12 : rest === '' ? 99 : 24
+  if (day === undefined || Number(hour) > hourMax) return undefined
   // `10:00-11:00` is a range.
   if (rest === '' && (sign ?? zone) !== undefined) return undefined
   const hour24 = meridiem ? (Number(hour) % 12) + (/p/i.test(meridiem) ? 12 : 0) : Number(hour)
@@ -93,6 +97,7 @@ export function parseTime(text: string, order?: DateOrder): ParsedTime | undefin
 }
 
 function parseDate(text: string, order: DateOrder | undefined): ParsedTime | undefined {
+  if (identifier.test(text)) return undefined
   const plain = text.replace(weekday, '').replace(/^(\d{4})年(\d\d?)月(\d\d?)日$/, '$1-$2-$3')
   const [, year, , month, day, , paddedMonth, paddedDay] = yearFirst.exec(plain) ?? []
   if (year !== undefined) return validDate(year, month ?? paddedMonth, day ?? paddedDay)

@@ -15,6 +15,8 @@ export type TimeTrait = 'date' | 'clock' | 'zone' | 'unambiguous' | 'nonIso' | D
 const placeholdersMax = 3
 /** A string that is not a time counts at most this often, since a placeholder can be frequent. */
 const repetitionsMax = 10
+const placeholder =
+  /^(\W*|#?n\/?a[nt]?|null|nil|none|unknown|undefined|never|tb[ad]|pending|invalid date|[-0: ]+)$/i
 const sortablePrefix = /^(\d{4}[-/.]\d\d[-/.]\d\d([T ]\d\d:[\d:.,]+|$)|\d\d:[\d:.]+$)/
 const isoTime = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?(Z|[+-]\d\d(:?\d\d)?| \w+\/.+)?)?)?$/
 const digitMark = '#'.charCodeAt(0)
@@ -24,7 +26,11 @@ export class StringFormats {
   readonly traits = new Set<TimeTrait>()
   /** The layout of all times so far, if they have the same one and sort correctly as text. Otherwise it is empty. */
   layout: string | undefined
+  /** The observed strings that are times. */
+  readonly times = new Set<string>()
   private timeCount = 0
+  /** The number of distinct strings that are neither times nor usual placeholders. */
+  private wordCount = 0
   private otherCount = 0
   private readonly others = new Set<string>()
 
@@ -32,11 +38,14 @@ export class StringFormats {
     const time = parseTime(text)
     if (time === undefined) {
       if (text === '' || parseAbbreviatedTime(text) !== undefined) return
-      this.others.add(text.slice(0, timeLengthMax))
+      const start = text.slice(0, timeLengthMax)
+      if (!this.others.has(start) && !placeholder.test(start)) this.wordCount++
+      this.others.add(start)
       this.otherCount++
       return
     }
     this.timeCount++
+    this.times.add(text)
     for (const trait of listTraits(text, time)) this.traits.add(trait)
     const layout = sortableLayout(text)
     this.layout = (this.layout ?? layout) === layout ? layout : ''
@@ -44,7 +53,7 @@ export class StringFormats {
 
   /** Whether it is ordinary text, in which a time is the exception. */
   get isText(): boolean {
-    return this.others.size > placeholdersMax && !this.isMostlyTimes
+    return this.hasFewTimes || (this.others.size > placeholdersMax && !this.isMostlyTimes)
   }
 
   get hasTimes(): boolean {
@@ -58,7 +67,15 @@ export class StringFormats {
 
   /** Whether a string that is not a time is the exception. */
   get isMostlyTimes(): boolean {
-    return this.timeCount > Math.min(this.otherCount, repetitionsMax * this.others.size)
+    return (
+      !this.hasFewTimes &&
+      this.timeCount > Math.min(this.otherCount, repetitionsMax * this.others.size)
+    )
+  }
+
+  /** Compares distinct values, for a field of a few names of which one is `May 2026`. */
+  private get hasFewTimes(): boolean {
+    return this.times.size > 0 && this.wordCount >= Math.max(2, this.times.size)
   }
 
   /** Whether the JSON string at `[from, to)` adds no trait, and with `checksLayout`, also keeps the layout. */

@@ -40,7 +40,7 @@ function readTime(text: string, options: TimeOptions): ParsedTime | undefined {
   if (
     time === undefined &&
     options.isRequired &&
-    !/^(-?infinity|\d{4}-\d\d-\d\d([T ][\d:.]+Z?)?|)$/.test(text)
+    !/^(-?infinity|\d{4}|\d{4}-\d\d-\d\d([T ][\d:.]+Z?)?|)$/.test(text)
   ) {
     throw timeError(text, 'is compared with a time, but is not one')
   }
@@ -63,26 +63,37 @@ export const isoTimeCall = defineTextFunction<TimeOptions>('logloom_iso_time', o
   return time === undefined ? text : toIsoTime(time)
 })
 
-/** Gives -1, 0 or 1. Unlike with keys, a value that is not a time is compared with `bound` as that is written. */
-export const compareTimeCall = defineTextFunction<TimeOptions & { readonly bound: string }>(
-  'logloom_compare_time',
-  options => {
-    const { bound } = options
-    // Such as `2026`, or `2026-02-31` for the end of a month.
-    const isPrefix = /^(\d{4}([-/][-/\dT :.]*)?[~z\uffff]?)?$/.test(bound)
-    const limit = readTime(bound, {
-      ...options,
-      isRequired: options.isRequired === true && !isPrefix,
-    })
-    const key = limit ? toTimeKey(limit) : bound.replaceAll('/', '-').replace(' ', 'T')
-    const compare = (a: string, b: string): string => (a < b ? '-1' : a > b ? '1' : '0')
-    return text => {
-      const time = readTime(text, options)
-      if (time === undefined) return text === '' && options.isRequired ? null : compare(text, bound)
-      if (limit !== undefined && (limit.date === '') !== (time.date === '')) {
-        throw timeError(text, `cannot be compared with '${bound}', because only one has a date`)
-      }
-      return compare(toTimeKey(time), key)
+interface BoundOptions extends TimeOptions {
+  readonly bound: string
+  /** Whether a value that is not a time is compared with the key of `bound`, as in ORDER BY, or with its text. */
+  readonly usesKey: boolean
+}
+
+/** Such as `2026/02`, `2026-02-31` for the end of a month, or `0` for a first page. */
+const prefix = /^(\d{0,4}|\d{4}[-/.](\d\d([-/.][\dT :.]*)?)?)[~z\uffff]?$/
+
+/** The start of a time in the notation of keys. Undefined for a whole time, and for other text. */
+function toPrefixKey(text: string): string | undefined {
+  if (!prefix.test(text) || parseTime(text) !== undefined) return undefined
+  return text.slice(0, 8).replace(/[/.]/g, '-') + text.slice(8).replace(' ', 'T')
+}
+
+/** Gives -1, 0 or 1. A prefix is before the times that start with it. */
+export const compareTimeCall = defineTextFunction<BoundOptions>('logloom_compare_time', options => {
+  const { bound, usesKey } = options
+  const prefixKey = toPrefixKey(bound)
+  const limit = prefixKey === undefined ? readTime(bound, options) : undefined
+  const key = limit ? toTimeKey(limit) : (prefixKey ?? bound)
+  const compare = (a: string, b: string): string => (a < b ? '-1' : a > b ? '1' : '0')
+  return text => {
+    if (text === '' && options.isRequired) return null
+    const start = prefixKey === undefined ? undefined : toPrefixKey(text)
+    if (start !== undefined) return compare(start, key)
+    const time = readTime(text, options)
+    if (time === undefined) return compare(text, usesKey ? key : bound)
+    if (limit !== undefined && (limit.date === '') !== (time.date === '')) {
+      throw timeError(text, `cannot be compared with '${bound}', because only one has a date`)
     }
-  },
-)
+    return compare(toTimeKey(time), key)
+  }
+})
