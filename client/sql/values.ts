@@ -29,6 +29,12 @@ function parameterOf(value: unknown, index: number): SqlParameter {
   const invalid = (reason: string, hint: string): LogloomError =>
     invalidRequest(`sql: $${index + 1} ${reason}`, { field: 'values', hint })
   if (value === undefined) throw invalid('is undefined', 'pass null for NULL')
+  if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) {
+    throw invalid(
+      'contains a lone surrogate, which UTF-8 cannot represent',
+      'use text.toWellFormed()',
+    )
+  }
   if (value === null || ['string', 'number', 'boolean'].includes(typeof value))
     return value as SqlParameter
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? value : String(value)

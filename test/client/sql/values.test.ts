@@ -82,3 +82,8 @@ it('finds a write anywhere in a text, but not inside a name', () => {
   expect(mayWrite('with w as (INSERT into t values (1) returning *) from w')).toBe(true)
   expect(mayWrite('select created_at, updates from t')).toBe(false)
 })
+
+it('rejects a parameter that would be stored with U+FFFD', () => {
+  expect(() => parametersOf(['cut \ud83d'])).toThrow('lone surrogate')
+  expect(parametersOf(['\u{1f600}'])).toEqual(['\u{1f600}'])
+})

@@ -234,3 +234,18 @@ it.each([
   }
   expect(pages).toEqual([...values, ''])
 })
+
+it('compares a time that is extracted from text', async () => {
+  const times = [early, early, middle, middle, late]
+  await createTable(
+    'logs',
+    times.map((ts, id) => ({ id, line: `${ts} event ${id}` })),
+  )
+  for (const part of [
+    "regexp_extract(line, '^[^ ]+')",
+    "split(line, ' ')[1]",
+    "split_part(line, ' ', 1)",
+  ]) {
+    expect(await shown(`select id from logs where ${part} > $1`), part).toBe('4')
+  }
+})

@@ -20,7 +20,10 @@ const itemFunction =
   /^(list_(first|last|any_value|min|max|mode|element)|(list|array|struct)_extract|map_extract_value)$/
 const valueFunction = /^(any_value|arbitrary|first|last|(first|last|nth)_value|mode|median|nullif)$/
 const textFunction =
-  /^(\|\||concat(_ws)?|[lr]?trim|substr(ing)?|left|replace|upper|lower|split_part|list_slice|regexp_replace)$/
+  /^(\|\||concat(_ws)?|[lr]?trim|(regexp_)?replace|translate|upper|lower|format|printf)$/
+const substringFunction = /^(substr(ing)?|left|right|split_part|list_slice|regexp_extract)$/
+const splitFunction =
+  /^((str_|string_)?split(_regex)?|(string|regexp_split)_to_array|regexp_extract_all)$/
 export const transformFunction = /^((list|array)_(transform|apply)|apply)$/
 export const concatFunction = /^(\|\||(list|array)_(con)?cat)$/
 export const appendFunction = /^(list|array)_(append|prepend|push_back|push_front)$/
@@ -81,8 +84,12 @@ export function resultLineage(
     return jsonPathLineage(first, operands[1] ?? {}, /(>|string|text)$/.test(name))
   }
   if (/^(json|to_json|json_(object|array|merge_patch|group_\w+))$/.test(name)) return plainJson
-  const strings = textFunction.test(name) ? mergeStrings(all.map(each => each.strings)) : undefined
-  return strings && { strings: { ...strings, isUnchecked: true, isComputed: true } }
+  const isPart = substringFunction.test(name) || splitFunction.test(name)
+  // With a list of names, `regexp_extract` returns a struct.
+  if ((!isPart && !textFunction.test(name)) || third?.items) return undefined
+  const strings = mergeStrings(all.map(each => each.strings))
+  const result = strings && { strings: { ...strings, isUnchecked: true, isComputed: true, isPart } }
+  return result && splitFunction.test(name) ? { items: result } : result
 }
 
 /** For `outer[key]` and `outer.key`, unless `outer` is a field. */

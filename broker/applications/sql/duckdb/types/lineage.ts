@@ -45,6 +45,8 @@ export interface Strings {
   readonly isUnchecked?: boolean | undefined
   /** Whether a text function has changed them. */
   readonly isComputed?: boolean | undefined
+  /** Whether they are substrings, which may be times even in ordinary text, such as a log line. */
+  readonly isPart?: boolean
   /** Whether it is `_key` or a primary key. */
   readonly isKey?: boolean | undefined
 }

@@ -53,7 +53,7 @@ export function compareTimes(node: Node, operands: readonly Node[], textOf: Text
   const usesKey = hasTimes(strings) && !strings.isComputed && !isRequired(strings)
   const hasMonth = hasTimes(strings) && bounds.some(bound => /^\d{4}[-/.]\d\d$/.test(bound))
   const isTime = bounds.some(bound => parseTime(bound))
-    ? !isText(strings)
+    ? !isText(strings) || strings.isPart === true
     : bounds.join('') !== '' && (isRequired(strings) || usesKey || hasMonth)
   if (!isTime) return
   const options = {
