@@ -109,7 +109,12 @@ export class Transaction {
   ): void {
     const context = this.#contextOf(table)
     checkOptions(txPutOptions, options)
-    this.#write(context, putOf(encodeKey(key), context.codec.encodeValue(value), options), options)
+    this.#write(
+      context,
+      putOf(encodeKey(key), context.codec.encodeValue(value), options),
+      options,
+      value,
+    )
   }
 
   /** Like {@link put}, for a delete. */
@@ -239,8 +244,13 @@ export class Transaction {
     return queue.acknowledgeWith([...records], ack => send({ ack }))
   }
 
-  #write<V, K>(context: TableContext<V, K>, write: Write, options: DeleteOptions): void {
-    this.#attempt.write(context, write, requirementOf(context, write.key, options))
+  #write<V, K>(
+    context: TableContext<V, K>,
+    write: Write,
+    options: DeleteOptions,
+    input?: unknown,
+  ): void {
+    this.#attempt.write(context, write, input, requirementOf(context, write.key, options))
   }
 
   #contextOf<V, K>(table: Table<V, K, never>): TableContext<V, K> {

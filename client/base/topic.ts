@@ -6,6 +6,7 @@
 import { checkTopicName, LogloomError } from '../../wire/index.ts'
 import { applySchema, serializeWithSchema } from '../schema/schema-codec.ts'
 import type { StandardSchema } from '../schema/standard-schema.ts'
+import { checkWriteBack, type WriteBack } from '../schema/write-back.ts'
 import { checkOptions, type KnownOptions } from './check-options.ts'
 import { invalidRequest } from './failures.ts'
 import { bytesOf } from './plain-bytes.ts'
@@ -115,6 +116,7 @@ function topicWithSchema<T>(
   const schemas = { topic: name, writer, reader, storesInput }
   const deserialize = (bytes: Uint8Array): T => applySchema(name, reader, parseJson(bytes))
   schemaDeserializers.add(deserialize)
+  if (reader !== writer) writeBackChecks.set(deserialize, values => checkWriteBack(name, values))
   return { name, serialize: value => serializeWithSchema(schemas, value), deserialize }
 }
 
@@ -158,6 +160,8 @@ export function hasSchema({ deserialize }: Topic<unknown, never>): boolean {
   return schemaDeserializers.has(deserialize)
 }
 
+/** By `deserialize`, for topics with an output schema. A bundle without `topic` then omits the check. */
+export const writeBackChecks = new WeakMap<object, (values: WriteBack) => void>()
 const schemaDeserializers = new WeakSet<object>()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 

@@ -52,11 +52,22 @@ export class Attempt {
     if (this.#views.has(topic)) this.view(topic)
   }
 
-  /** @throws CONFLICT; INVALID_REQUEST if the value has a rounded number of the row that was read */
-  write<V, K>({ name, codec }: TableContext<V, K>, write: Write, condition?: Requirement): void {
+  /**
+   * @param input the value before it was encoded
+   * @throws CONFLICT; INVALID_REQUEST if a field of the row that was read would be rounded or transformed again
+   */
+  write<V, K>(
+    { name, codec }: TableContext<V, K>,
+    write: Write,
+    input: unknown,
+    condition?: Requirement,
+  ): void {
     const view = this.view(name)
     const stored = view.seen(write.key)
-    if (stored && write.value) codec.checkNumbers(stored, write.value)
+    if (stored && write.value) {
+      codec.checkWriteBack(stored, input, write.value)
+      codec.checkNumbers(stored, write.value)
+    }
     view.write(write, condition)
   }
 

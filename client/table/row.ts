@@ -8,7 +8,14 @@ import { tableLimits } from '../../wire/tables.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
-import { hasSchema, type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
+import {
+  hasSchema,
+  type PlainValue,
+  serializePlain,
+  type Topic,
+  topicName,
+  writeBackChecks,
+} from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
 import { type DecodeOptions, type Decoder, decoderOf, decodingError } from '../reader/decoder.ts'
 import { roundedNumber } from './lossy-numbers.ts'
@@ -108,6 +115,21 @@ export class RowCodec<V, K> {
       field: 'value',
       hint: "nothing was written; store such numbers as strings, or change the row with as: 'text' or in SQL",
     })
+  }
+
+  /** Like {@link checkNumbers}. @throws INVALID_REQUEST if a transform would repeat */
+  checkWriteBack({ value }: RawRow, input: unknown, written: Uint8Array): void {
+    const decode = this.#decoder.value
+    const check = writeBackChecks.get(decode)
+    if (check === undefined) return
+    let read: unknown
+    try {
+      read = decode(value)
+    } catch {
+      // The row is not an output of this schema. It was read through another handle, as in a migration.
+      return
+    }
+    check({ read, input, output: decode(written) })
   }
 
   /** The value of a row that was written as `value` and encoded as `bytes`. A schema may have transformed it. */

@@ -163,7 +163,7 @@ export class Table<V = string, K = string, in Input = V> {
         if (value === undefined)
           return { row: await attempt.get(this.#context, key), written: undefined }
         const bytes = codec.encodeValue(value)
-        attempt.write(this.#context, putOf(key, bytes, options))
+        attempt.write(this.#context, putOf(key, bytes, options), value)
         return { row, written: { value: codec.writtenValue(value, bytes) } }
       },
       commit: async ({ row, written }) => {

@@ -70,3 +70,29 @@ it('a read names the field that the schema rejects', async () => {
   await expect(client.table(orders).get('k')).rejects.toMatchObject(error)
   await expect(client.read(orders, { from: 0 }).batches().next()).rejects.toMatchObject(error)
 })
+
+it('a read-modify-write does not transform a stored field again', async () => {
+  const client = await connect()
+  await client.admin().createTable('orders')
+  const table = client.table(orders)
+  await table.put('k', { cents: 5 })
+  const annotate = (order = { cents: 0 }) => ({ ...order, note: 'paid' })
+  await expect(table.update('k', annotate)).rejects.toThrow(/twice: value\.cents/)
+  await expect(
+    client.transaction(async tx => tx.put(table, 'k', annotate((await tx.get(table, 'k'))?.value))),
+  ).rejects.toThrow(/twice: value\.cents/)
+  await client.table(topic('orders', schema.extend({ cents: z.number() }))).update('k', annotate)
+  const updated = await table.update('k', order => ({ ...order, cents: 6 }))
+  expect(updated?.value).toEqual({ cents: 600, note: 'paid' })
+})
+
+it('a transaction replaces a row that the schema cannot read', async () => {
+  const client = await connect()
+  await client.admin().createTable('orders')
+  await client.table('orders').put('k', '5')
+  await client.transaction(async tx => {
+    const row = await tx.get(client.table('orders'), 'k')
+    tx.put(client.table(orders), 'k', { cents: Number(row?.value) })
+  })
+  expect((await client.table(orders).get('k'))?.value).toEqual({ cents: 500 })
+})
