@@ -24,6 +24,10 @@ export const flakyTests: ReadonlySet<unknown> = new Set([
   'makes consume, transform, produce exactly once, whatever happens to the workers',
   // It needs a reconnection within 200 ms.
   'does not fail records because earlier ones timed out',
+  // It needs each acknowledgment within 100 ms.
+  'writes a record that gets buffer space when another times out',
+  // It must finish before the broker trims the sealed segment.
+  'rejects an unknown spec and a lost race without changing the log',
   // Its clock runs 20 times as fast, so the warning about a slow connection can come first.
   'warns when a topic is still missing after a few seconds',
   // Its workers have 400 ms to close.

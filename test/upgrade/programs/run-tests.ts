@@ -75,7 +75,8 @@ function writeConfig(copy: string, checkout: string, files: readonly string[]): 
   const config = `import { writeFileSync } from 'node:fs'
 import base from './vitest.config.ts'
 if (base.test.env.AWS_EC2_METADATA_DISABLED !== 'true') throw new Error('the release probes cloud metadata')
-const onTestRunEnd = (_, errors) => writeFileSync('errors.json', JSON.stringify(errors.map(each => each.message)))
+const format = error => [error.message, error.VITEST_TEST_PATH, error.VITEST_TEST_NAME].join(': ')
+const onTestRunEnd = (_, errors) => writeFileSync('errors.json', JSON.stringify(errors.map(format)))
 const reporters = ['json', { onTestRunEnd }]
 const server = { deps: { external: [/\\/dist\\//] } }
 export default { ...base, test: { ...base.test, ...${JSON.stringify(test)}, reporters, server } }
