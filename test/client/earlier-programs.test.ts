@@ -28,8 +28,7 @@ it('passes tx.ack to forEach', () => {
 })
 
 it('uses the result of a TokenSource as a string, although it may return null', () => {
-  const resolve = async (source: TokenSource) =>
-    typeof source === 'string' ? source : await source()
+  const resolve = async (source: TokenSource) => (typeof source === 'string' ? source : source())
   expectTypeOf(resolve).returns.resolves.toEqualTypeOf<string>()
   expectTypeOf<() => Promise<string | null>>().toExtend<TokenSource>()
   expectTypeOf<() => null>().toExtend<TokenSource>()

@@ -146,7 +146,7 @@ describe('a topic with a schema for its output', () => {
     .object({ password: z.string(), cents, at: z.date() })
     .transform(({ password, ...rest }) => ({
       hash: sha256(password),
-      salt: `${randomUUID()}`,
+      salt: sha256(randomUUID()),
       ...rest,
     }))
   const store = z.object({
