@@ -34,7 +34,7 @@ export const runList: TestList = {
       'broker/start': 'incomplete-store',
       browser: 'browser chat console',
       client: 'package producer/retries reader/as-of',
-      docs: 'samples sessions',
+      docs: 'samples',
       grafana: 'values',
       loglets: 'crash-points file/crash-points',
       reliability: 'supply-chain',
@@ -79,6 +79,8 @@ export const runList: TestList = {
     files: longFiles({
       'broker/gateway': 'stalled-consumer stalled-stream',
       client: 'close-time',
+      // A slow connection adds a warning to the output that it compares.
+      docs: 'sessions',
       wire: 'async/time-slice',
     }),
   },

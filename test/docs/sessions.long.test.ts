@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { build } from 'esbuild'
 import { describe, expect, it, type TestContext, vi } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
-import { startBroker } from '../../broker/index.ts'
+import { startBrokerProcess } from '../acceptance/broker-process.ts'
 import { hasChromium, openBrowser } from '../browser/chromium.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { type Page, readPages } from './pages.ts'
@@ -73,12 +73,12 @@ async function shellFor(
 ): Promise<{ shell: Shell; port: number }> {
   const folder = mkdtempSync(join(tmpdir(), 'logloom-sessions-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-  const broker = startsBroker
-    ? undefined
-    : await startBroker({ data: join(folder, 'data'), port: 0 })
-  onTestFinished(() => broker?.close())
-  const port =
-    broker?.port ?? (await freePort([1, 2, 3, 4, 5, 6, 100, 101, 102, 103, 104, 105, 106]))
+  // In this process, a broker would wait for vitest to transform the modules that it loads on demand.
+  const broker = startsBroker ? undefined : await startBrokerProcess({ data: join(folder, 'data') })
+  onTestFinished(async () => void (await broker?.kill('SIGKILL')))
+  const port = broker
+    ? Number(new URL(broker.url).port)
+    : await freePort([1, 2, 3, 4, 5, 6, 100, 101, 102, 103, 104, 105, 106])
   const shell = new Shell(folder, port)
   onTestFinished(() => shell.end())
   return { shell, port }
