@@ -195,8 +195,8 @@ it('updates, deletes and upserts by time, and stores the same strings', async ()
 })
 
 it('uses the formats of records outside the sample', async () => {
-  const usual = { a: middle, o: { b: '' }, c: '01/02/2026' }
-  const unusual = { a: late, o: { b: '2026/01/31 14:00' }, c: '01/31/2026' }
+  const usual = { a: middle, o: { b: '' }, c: '01/02/2026', d: null }
+  const unusual = { a: late, o: { b: '2026/01/31 14:00' }, c: '01/31/2026', d: late }
   await createTable(
     'large',
     Array.from({ length: 1100 }, (_, i) => (i === 550 ? unusual : usual)),
@@ -204,6 +204,9 @@ it('uses the formats of records outside the sample', async () => {
   expect(await shown('select max(a) from large')).toBe(late)
   expect(await shown('select count(*) from large where a = o.b')).toBe('1')
   expect(await shown("select count(*) from large where c < '2026-01-03'")).toBe('1099')
+  expect(await shown("select d from large where d between '2026/01/31' and '2026-02-01'")).toBe(
+    late,
+  )
 })
 
 it('orders ordinary text with a date in it as text', async () => {

@@ -277,6 +277,8 @@ export class FieldConverter {
     if (isCertain && use !== 'order') replace(node, nullLiteral)
     else if (use === 'nested' || use === 'edit') replace(node, text => cast(text, 'VARCHAR[]'))
     else if (use === 'compare') replace(node, text => cast(text, 'JSON'))
+    // DuckDB skips the scan for a range that is empty as text, although it may not be as times.
+    else if (use === 'order') setLineage(node, { strings: { origins: field.origins } })
     return undefined
   }
 
