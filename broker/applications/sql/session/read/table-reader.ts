@@ -110,11 +110,9 @@ export class TableReader {
   ): Promise<void> {
     let until = 0
     await forEachConcurrent(ranges, lookupsInFlightMax, async range => {
-      for (let fields: Frame | undefined = { ...range }; fields !== undefined; ) {
-        const { end, more, rows } = await this.lookup(fields)
+      for await (const { end, rows } of this.pages({ ...range })) {
         for (const { key } of rows) visit(keyText(key))
         until = Math.max(until, end)
-        fields = more && { ...range, from: keyAfter((rows.at(-1) as Row).key) }
       }
     })
     if (!hasChanges || until <= this.source.end) return
@@ -131,10 +129,14 @@ export class TableReader {
 
   /** All current rows, whatever the position is. */
   async *current(): Rows {
-    for (let fields: Frame | undefined = {}; fields !== undefined; ) {
-      const { more, rows } = await this.lookup(fields)
-      yield rows
-      fields = more && { from: keyAfter((rows.at(-1) as Row).key) }
+    for await (const { rows } of this.pages({})) yield rows
+  }
+
+  private async *pages(range: Frame): AsyncGenerator<Lookup> {
+    for (let fields: Frame | undefined = range; fields !== undefined; ) {
+      const page = await this.lookup(fields)
+      yield page
+      fields = page.more && { ...range, from: keyAfter((page.rows.at(-1) as Row).key) }
     }
   }
 
