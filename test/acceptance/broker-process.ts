@@ -4,14 +4,14 @@ import { spawn } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { type BrokerProcess, type LaunchOptions, launchBroker } from '../../bench/launch/broker.ts'
+import { rootDirectory } from '../repo/sources.ts'
 
-const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
 /** Tests use a single-file bundle, which starts faster (test/broker/cli/one-file.ts). */
-export const cliPath = process.env['LOGLOOM_TEST_CLI'] ?? join(root, 'broker/cli/logloom.cjs')
+export const cliPath =
+  process.env['LOGLOOM_TEST_CLI'] ?? join(rootDirectory, 'broker/cli/logloom.cjs')
 /** 20,000 US flights of 2001: US Bureau of Transportation Statistics (public domain), as sampled by Vega datasets. */
-export const flightsPath = join(root, 'test/fixtures/flights.ndjson.gz')
+export const flightsPath = join(rootDirectory, 'test/fixtures/flights.ndjson.gz')
 
 export type { BrokerProcess }
 

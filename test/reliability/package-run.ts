@@ -6,12 +6,11 @@ import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { deadLinks } from '../repo/links.ts'
+import { rootDirectory } from '../repo/sources.ts'
 
 const execute = promisify(execFile)
-const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
 /** Files that the package must not contain. */
 const unwanted =
   /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.(tsbuildinfo|map)$|(^|\/)\.(npmrc|ci|git)|\.mjs$/
@@ -36,9 +35,9 @@ interface Packed {
 /** Works inside `directory`. Requires a build. */
 export async function packageRun(directory: string): Promise<PackageReport> {
   // Run the `prepack` step directly: npm's lifecycle scripts would rebuild while other tests use the build.
-  await execute(process.execPath, [join(root, 'broker/sbom.mjs')])
+  await execute(process.execPath, [join(rootDirectory, 'broker/sbom.mjs')])
   const pack = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory]
-  const { stdout } = await execute('npm', pack, { cwd: root, maxBuffer: 64 << 20 })
+  const { stdout } = await execute('npm', pack, { cwd: rootDirectory, maxBuffer: 64 << 20 })
   const [packed] = JSON.parse(stdout.slice(stdout.indexOf('['))) as [Packed]
   const paths = packed.files.map(({ path }) => path)
   const faults = [

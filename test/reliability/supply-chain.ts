@@ -5,9 +5,9 @@
 import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { withDirectory } from '../acceptance/broker-process.ts'
+import { rootDirectory } from '../repo/sources.ts'
 import { packageRun } from './package-run.ts'
 import { type Suite, suiteMain } from './suite.ts'
 import {
@@ -20,7 +20,6 @@ import {
 } from './version-ages.ts'
 
 const run_ = promisify(execFile)
-const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
 const name = 'supply-chain'
 /** Optional install scripts: these packages ship prebuilt binaries or have a fallback. */
 export const scriptsNotNeeded: readonly string[] = ['bufferutil', 'lmdb', 'msgpackr-extract']
@@ -39,7 +38,9 @@ export interface LockedPackage {
 
 /** The lockfile's packages by path, without the root package. */
 export function lockedPackages(): readonly (readonly [string, LockedPackage])[] {
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
+  const { packages } = JSON.parse(
+    readFileSync(join(rootDirectory, 'package-lock.json'), 'utf8'),
+  ) as {
     packages: Readonly<Record<string, LockedPackage>>
   }
   return Object.entries(packages).filter(([path]) => path !== '')
@@ -78,7 +79,7 @@ interface Manifest {
 }
 
 function manifestOf(): Manifest {
-  return JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
+  return JSON.parse(readFileSync(join(rootDirectory, 'package.json'), 'utf8')) as Manifest
 }
 
 export const nameOf = (path: string): string => path.slice(path.lastIndexOf('node_modules/') + 13)
@@ -161,7 +162,7 @@ async function cleanInstall(directory: string): Promise<readonly string[]> {
   const clone = join(directory, 'clone')
   mkdirSync(clone)
   try {
-    await run_('git', ['clone', '--quiet', '--depth', '1', `file://${root}`, clone])
+    await run_('git', ['clone', '--quiet', '--depth', '1', `file://${rootDirectory}`, clone])
     await run_('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: clone })
     await run_('npm', ['run', 'build'], { cwd: clone })
     const { stdout } = await run_(process.execPath, ['broker/cli/logloom.cjs', '--version'], {

@@ -4,11 +4,10 @@
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { rootDirectory } from '../repo/sources.ts'
 
-const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
-const path = join(root, 'test/reliability/version-dates.json')
+const path = join(rootDirectory, 'test/reliability/version-dates.json')
 const dayMs = 86_400_000
 export const ageDaysMin = 7
 /** Registry lookups per run; later runs fetch the rest. */
@@ -64,7 +63,7 @@ export async function fetchDates(versions: readonly Version[]): Promise<VersionD
 
 async function publishedAt({ name, version }: Version): Promise<string> {
   const { stdout } = await promisify(execFile)('npm', ['view', name, 'time', '--json'], {
-    cwd: root,
+    cwd: rootDirectory,
   })
   const date = (JSON.parse(stdout) as VersionDates)[version]
   if (date === undefined || Number.isNaN(Date.parse(date)))

@@ -3,8 +3,8 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { buildCommit } from '../../bench/compare/build-commit.ts'
+import { rootDirectory } from '../repo/sources.ts'
 import { type Release, releaseIn } from './release.ts'
 
 const commits = {
@@ -31,9 +31,6 @@ export function releaseCommit(version: ReleaseName): string {
   return commits[version]
 }
 
-/** The repository, whether this file runs from the sources or from `dist/`. */
-const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
-
 export function isReleaseName(name: string): name is ReleaseName {
   return Object.hasOwn(commits, name)
 }
@@ -41,7 +38,7 @@ export function isReleaseName(name: string): name is ReleaseName {
 /** The folder with a release's sources and its `dist/`. The first call in a checkout builds it. */
 export function buildRelease(version: ReleaseName): string {
   // Inside `node_modules`, the release finds its packages and vitest loads it without transforming it.
-  const folder = join(root, 'node_modules/.cache', `release-${commits[version]}`)
+  const folder = join(rootDirectory, 'node_modules/.cache', `release-${commits[version]}`)
   if (!existsSync(folder)) build(commits[version], folder)
   return folder
 }
@@ -60,8 +57,10 @@ export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Pr
 }
 
 function build(commit: string, folder: string): void {
-  const isInClone = spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0
-  if (!isInClone) execFileSync('git', ['fetch', '--depth=1', 'origin', commit], { cwd: root })
+  const isInClone =
+    spawnSync('git', ['cat-file', '-e', commit], { cwd: rootDirectory }).status === 0
+  if (!isInClone)
+    execFileSync('git', ['fetch', '--depth=1', 'origin', commit], { cwd: rootDirectory })
   const built = buildCommit(commit)
   mkdirSync(dirname(folder), { recursive: true })
   try {
