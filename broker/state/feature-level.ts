@@ -69,6 +69,8 @@ export const jobsLevel = 22
 export const subjectsLevel = 23
 /** Streams: topics that can be closed and expire. */
 export const streamsLevel = subjectsLevel
+/** Release 0.11.0, for logs that run for a long time: UPGRADING.md lists what it adds. */
+export const longRunLevel = 24
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

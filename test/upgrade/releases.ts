@@ -21,11 +21,12 @@ const commits = {
   // Releases without a version of their own: they print 0.9.1.
   'level 21': 'aed1e8aab80ff394d871ea0ae70ce1169b39ba36',
   'level 23': '4771a2c0629221589155531f44356e01cce107d0',
+  '0.10.0': 'fb956dd2ef0a1770068812427a829a885d7e755a',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = 'level 23'
+export const lastRelease = '0.10.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
@@ -53,7 +54,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('level 21', work)
+  return withRelease('0.10.0', work)
 }
 
 function build(commit: string, folder: string): void {
