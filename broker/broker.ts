@@ -65,11 +65,12 @@ import { RemoteGaps } from './engine/remote-gaps.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
 import { addsRecords } from './engine/space/space-gate.ts'
 import { SpaceMonitor } from './engine/space/space-monitor.ts'
-import { waitForLogTime } from './engine/stale-log-time.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
+import { ClockGuard, clockCheckMs, skewMsMax } from './engine/time/clock-guard.ts'
+import { clockJob, loadClockState } from './engine/time/clock-job.ts'
+import { waitForLogTime } from './engine/time/stale-log-time.ts'
 import { type VerifyResult, verifyLog } from './engine/verify-log.ts'
-import { WallClock } from './engine/wall-clock.ts'
 import { BackgroundJobs, type Job, jobDone } from './host/background-jobs.ts'
 import { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
 import { type BrokerHealth, type Finding, summarizeHealth, unavailable } from './host/health.ts'
@@ -135,6 +136,8 @@ export class Broker {
   replayed = { applied: 0, hash: '' }
   /** The feature level that all members support. New commands and formats are gated on it. */
   readonly levels: LevelGate
+  /** The times that deadlines are set and checked with, and whether the system clock is doubted. */
+  readonly clockGuard: ClockGuard
   private readonly options: BrokerOptions
   private readonly machine: StateMachine
   private readonly cache: TailCache
@@ -150,7 +153,6 @@ export class Broker {
   private readonly trimmer: LogTrimmer
   private readonly maintenance: Maintenance
   private readonly space: SpaceMonitor
-  private readonly wall: WallClock
   private readonly healer: Healer
   private readonly tailTimeout: TailTimeout
   private readonly memberWatch: MemberWatch
@@ -174,7 +176,7 @@ export class Broker {
 
   private constructor(options: EngineOptions, machine: StateMachine) {
     const settings = { ...defaultBrokerSettings, ...options.settings }
-    const { log, clock, defer, readOnly } = options
+    const { log, clock, clockSource, defer, readOnly } = options
     const onFatal = (error: Error): void => this.fail(error)
     this.options = options
     // Each tail check adds a listener.
@@ -189,7 +191,14 @@ export class Broker {
       onLevel: options.onLevel ?? (() => {}),
     })
     this.jobs = new BackgroundJobs(clock, options.logger, this.stopping.signal)
-    this.wall = new WallClock(clock, settings.clockJumpMaxMs, options.expectedTime)
+    this.clockGuard = new ClockGuard({
+      clock,
+      machine,
+      jumpMaxMs: settings.clockJumpMaxMs,
+      peers: settings.shared ? clockSource && (() => clockSource.peerClocks()) : () => [],
+      session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
+      propose: command => this.propose(command),
+    })
     this.cache = new TailCache(settings.tailCacheBytes)
     this.reader = new Reader({
       log,
@@ -272,10 +281,10 @@ export class Broker {
       appendsInFlightMax: settings.appendsInFlightMax,
       entryBytesMax: settings.entryBytesMax,
       backlogBytesMax: settings.backlogBytesMax,
-      stamp: () => this.wall.stamp(machine.logTime),
+      stamp: () => this.clockGuard.stamp(),
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
       hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
-      withOpen: () => this.levels.finalizeCommands(),
+      withOpen: () => [...this.levels.finalizeCommands(), ...this.clockGuard.openCommands()],
       beforeReopen: () => this.beforeReopen(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
@@ -337,7 +346,8 @@ export class Broker {
     this.maintenance = new Maintenance(options, settings, {
       ...core,
       jobs: this.jobs,
-      wall: this.wall,
+      time: () => this.time,
+      downtime: () => this.clockGuard.downtime,
       space: this.space,
       trimmer: this.trimmer,
       logOperations: this.logOperations,
@@ -365,7 +375,8 @@ export class Broker {
         options.fence?.signal.throwIfAborted()
         await broker.replay()
         await broker.checkpointAfterLoss()
-        broker.maintenance.checkClock()
+        await options.clockSource?.refreshClocks()
+        if (!broker.isReadOnly) broker.clockGuard.start(loadClockState(options, broker.machine))
         await broker.proposer.open()
       } catch (error) {
         const cause = broker.failure ?? error
@@ -378,6 +389,7 @@ export class Broker {
       }
       broker.logOperations.onChainChanged()
       broker.startLoops()
+      await broker.startClockJob()
       options.checkpoints?.offer(
         async past => {
           // The trimming broker waits for this node, so that this node does not fall behind the trim point.
@@ -387,11 +399,12 @@ export class Broker {
         () => broker.machine.applied,
         () => broker.machine.meter.total,
       )
-      if (broker.settings.shared && broker.isMetered && options.readOnly === undefined)
+      const mayBeStale = broker.isMetered || broker.time - broker.machine.logTime > skewMsMax
+      if (broker.settings.shared && mayBeStale && !broker.isReadOnly)
         await waitForLogTime({
           machine: broker.machine,
           clock: options.clock,
-          now: broker.wall.now(),
+          now: broker.time,
           sessionTimeoutMs: broker.settings.sessionTimeoutMs,
           hasFailed: () => broker.failure !== undefined,
         })
@@ -832,7 +845,7 @@ export class Broker {
 
   /** Log time, or the wall clock if it is ahead, ms. Log time alone stops when there are no writes. */
   get now(): number {
-    return Math.max(this.machine.logTime, this.wall.now())
+    return this.clockGuard.now
   }
 
   describeLog(): LogDescription {
@@ -921,7 +934,7 @@ export class Broker {
       ...(this.closing === undefined ? [] : [unavailable('the broker is shutting down')]),
       ...storeFindings(this.persister),
       ...this.space.findings(),
-      ...this.maintenance.clockFindings(),
+      ...this.clockGuard.findings(),
       ...(this.healer.problem === undefined ? [] : [unavailable(this.healer.problem)]),
       ...(this.options.readOnly?.findings() ??
         logFindings(this.options.log, this.settings.durableSpec)),
@@ -976,6 +989,14 @@ export class Broker {
     this.stopping.abort()
     this.healer.stop()
     await this.persister.close()
+  }
+
+  /** The first check precedes the clients' writes, which need the session's stamps to count. */
+  private async startClockJob(): Promise<void> {
+    if (this.isReadOnly) return
+    const run = clockJob(this.clockGuard, this.options)
+    await run().catch(this.jobs.reporterOf('clock-check').failed)
+    this.loops.push(this.jobs.every('clock-check', clockCheckMs, run))
   }
 
   private startLoops(): void {
@@ -1095,14 +1116,14 @@ export class Broker {
     await log.refresh().catch(() => {})
   }
 
-  /** How much longer retention is suspended because the system clock is suspect. */
+  /** How much longer background expiry waits because the time is not verified. */
   get doubtMs(): number {
-    return this.maintenance.retentionDelayMs
+    return this.clockGuard.doubtMs
   }
 
   /** The broker's jump-protected wall clock, ms since the epoch. */
   get time(): number {
-    return this.wall.now()
+    return this.clockGuard.time
   }
 
   private onLogAvailable(): void {
@@ -1183,6 +1204,7 @@ export class Broker {
     this.levels.reportLevel()
     if (this.settings.shared) this.hashes.sample(this.machine.applied, () => this.machine.digest())
     if (result.opened !== undefined) this.proposer.onOpened(result.opened)
+    this.clockGuard.onApplied()
     for (const applied of result.applied) this.proposer.onApplied(applied)
     if (result.applied.length > 0) this.logOperations.onResponse()
     const session = this.proposer.sessionId

@@ -19,6 +19,7 @@ import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virt
 import { LogloomError } from '../../wire/errors.ts'
 import type { ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
+import type { ClockReading, PeerClockSource } from '../engine/time/peer-clock.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -111,6 +112,7 @@ export class ClusterNode {
   private url: string | undefined
   /** Set once the broker accepts clients. */
   private availability: Availability | undefined
+  private clockReading = (): ClockReading | undefined => undefined
   private isBucketFull = (): boolean => false
   private decommission: Decommission | undefined
   /** Set until this node's standalone log has been imported. */
@@ -221,6 +223,7 @@ export class ClusterNode {
         onChange: listener => net.onPeer(listener),
       },
       nodes: () => [...peers.all.keys()],
+      clockReading: () => this.clockReading(),
       self: () => ({
         node: config.self,
         incarnation,
@@ -397,6 +400,10 @@ export class ClusterNode {
     return [...this.peers.all.keys()]
       .filter(node => node !== this.self && (up.has(node) || !this.peers.joining.has(node)))
       .map(node => ({ node, level: up.get(node) ?? this.absentLevel }))
+  }
+
+  get clockSource(): PeerClockSource {
+    return this.roster
   }
 
   /** Whether nothing shows that the node's broker is serving. */
@@ -629,6 +636,7 @@ export class ClusterNode {
         node === this.self || url === undefined || availability !== undefined ? [] : [node],
       )
     this.url = url
+    this.clockReading = () => broker.clockGuard.reading
     this.isBucketFull = () => broker.isBucketFull
     this.membersChanged = () => gateway.announceBrokers()
     this.availability = new Availability({

@@ -14,9 +14,11 @@ import {
 } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
+import type { ClockReading, PeerClock, PeerClockSource } from '../engine/time/peer-clock.ts'
 import { parseLogDirs } from '../host/log-dir-status.ts'
 import { isPeerUrl } from './cluster-settings.ts'
 import { type Connectivity, PartialPartition } from './partial-partition.ts'
+import { PeerClocks } from './peer-clocks.ts'
 
 export const describeVerb = 'cluster.describe'
 
@@ -75,6 +77,7 @@ export interface RosterOptions {
   readonly links: Links
   readonly nodes: () => readonly NodeId[]
   readonly self: () => NodeDescription
+  readonly clockReading?: () => ClockReading | undefined
   readonly onChange: () => void
 }
 
@@ -85,9 +88,10 @@ const describeTimeoutMs = 1000
 /** Clocks that differ by less count as equal; larger differences are reported in steps of this size. */
 const clockStepMs = 5000
 
-export class Roster {
+export class Roster implements PeerClockSource {
   private readonly options: RosterOptions
   private readonly known = new Map<NodeId, NodeDescription>()
+  private readonly clocks: PeerClocks
   private readonly partition = new PartialPartition()
   private readonly closing = new AbortController()
   private readonly unregisters: readonly (() => void)[]
@@ -96,10 +100,14 @@ export class Roster {
 
   constructor(options: RosterOptions) {
     this.options = options
+    this.clocks = new PeerClocks(options.clock)
     this.unregisters = [
       options.net.handle(describeVerb, async (from, request) => {
         this.onDescription(from, request)
-        return { ...messageOf(this.describeSelf()), time: options.clock.wall() }
+        return {
+          ...messageOf(this.describeSelf()),
+          ...this.clocks.fields(options.clockReading?.()),
+        }
       }),
       options.links.onChange(() => this.notifyIfChanged()),
     ]
@@ -115,6 +123,14 @@ export class Roster {
     return [this.options.self(), ...others].map(member =>
       this.partition.affects(member.node) ? { ...member, isPartitioned: true } : member,
     )
+  }
+
+  refreshClocks(): Promise<void> {
+    return this.broadcast([...this.options.links.connected().keys()])
+  }
+
+  peerClocks(): readonly PeerClock[] {
+    return this.clocks.read(this.options.links.connected())
   }
 
   /** The live members, in the form needed to place loglets. */
@@ -156,9 +172,9 @@ export class Roster {
   }
 
   /** Exchanges descriptions with every other node now, without waiting for the next poll. */
-  async broadcast(): Promise<void> {
+  async broadcast(nodes = this.options.nodes()): Promise<void> {
     const request = messageOf(this.describeSelf())
-    await Promise.all(this.options.nodes().map(node => this.exchangeWith(node, request)))
+    await Promise.all(nodes.map(node => this.exchangeWith(node, request)))
   }
 
   async close(): Promise<void> {
@@ -202,6 +218,7 @@ export class Roster {
       const response = await net.call(node, describeVerb, request, options)
       const description = parseDescription(response)
       if (description?.node !== node) return
+      this.clocks.record(description, response)
       const clockAheadMs = stepsAhead(response.time, (sentAt + clock.wall()) / 2)
       this.known.set(node, { ...description, ...(clockAheadMs === 0 ? {} : { clockAheadMs }) })
     } catch {

@@ -3,6 +3,7 @@
 import type { BlockStore } from '../../loglets/block/block-store.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import type { ClockStore } from '../host/boot-clock.ts'
 import type { Finding } from '../host/health.ts'
 import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -13,6 +14,7 @@ import type { NodeLevel } from '../state/feature-level.ts'
 import type { StateStore } from '../state/store/store.ts'
 import type { Progress } from './checkpoints/replay-cost.ts'
 import type { ReadOnlyMode } from './read-only.ts'
+import type { PeerClockSource } from './time/peer-clock.ts'
 
 /** Limits of the broker core. docs/reference/configuration.md explains what happens when each is reached. */
 export interface BrokerSettings {
@@ -102,9 +104,13 @@ export interface BrokerObserver {
 export interface BrokerOptions {
   readonly disk: Disk
   readonly clock: Clock
+  /** Without it, each start counts as a reboot. */
+  readonly clockStore?: ClockStore | undefined
+  /** Shared logs only. */
+  readonly clockSource?: PeerClockSource
   /** The startup time according to a source other than the system clock, if there is one, in ms since the epoch. */
   readonly expectedTime?: number
-  /** How long the system clock remains distrusted because of a previous run. */
+  /** How long retention keeps ignoring the time for which the log was idle before this start. */
   readonly doubtMs?: number
   readonly random: Random
   /** Runs a function in the next event loop iteration; `setImmediate` in production. */

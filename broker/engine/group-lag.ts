@@ -34,11 +34,9 @@ function oldestUnread(
   partition: PartitionState,
   offset: number,
 ): number | undefined {
-  for (const { length, timestamp } of topics.entriesFrom(
-    partition,
-    Math.max(offset, partition.start),
-  ))
-    if (length > 0) return timestamp
+  for (const entry of topics.entriesFrom(partition, Math.max(offset, partition.start))) {
+    if (entry.length > 0) return topics.appendTime(entry)
+  }
   return undefined
 }
 

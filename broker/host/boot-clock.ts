@@ -1,5 +1,5 @@
-// Derives the time from the machine's uptime, to detect changes to the system clock while no broker was running. The
-// data directory stores the boot time according to the last trusted clock. A reboot invalidates that record.
+// Carries a broker's time to the next process by the machine's uptime, to detect changes to the system clock while no
+// broker was running. The data directory stores the boot time according to the broker. A reboot invalidates that record.
 
 import { readFileSync } from 'node:fs'
 import { uptime } from 'node:os'
@@ -10,53 +10,76 @@ import { bootIdOf, processStartId } from './process-liveness.ts'
 
 export const bootClockFile = 'clock.json'
 
-interface BootRecord {
-  readonly boot: string
-  /** Boot time according to the trusted clock, in ms since 1970. */
-  readonly bootedAt: number
-  /** Uptime in ms until which the system clock is untrusted. */
-  readonly doubtedUntil: number
+/** Times are in ms since 1970. */
+export interface ClockState {
+  readonly time: number
+  /** The state is stale once log time has another epoch. */
+  readonly epoch?: number
+  /** After a reboot: log time then, the time now if there was no downtime, and how long `time` stays unverified. */
+  readonly unverified?: {
+    readonly since: number
+    readonly earliest: number
+    readonly remainingMs: number
+  }
 }
 
-export class BootClock {
+/** Keeps a {@link ClockState} until the machine reboots. */
+export interface ClockStore {
+  /** The saved state, advanced by the time since. */
+  load(): ClockState | undefined
+  save(state: ClockState): Promise<void>
+}
+
+/** The state at uptime 0. Releases up to 0.10.0 know only the first three fields. */
+interface BootRecord {
+  readonly boot: string
+  readonly bootedAt: number
+  /** Uptime in ms until which the time is unverified. */
+  readonly doubtedUntil: number
+  readonly state?: ClockState
+}
+
+export class BootClock implements ClockStore {
+  private readonly directory: string
   private readonly disk: Disk
   private readonly boot = bootIdOf(processStartId(process.pid) ?? '')
-  private readonly record: BootRecord | undefined
 
   constructor(directory: string, disk: Disk) {
+    this.directory = directory
     this.disk = disk
-    const record = readBootRecord(directory)
-    this.record = record?.boot === this.boot ? record : undefined
   }
 
-  /** Milliseconds since 1970; undefined if unknown. */
-  get time(): number | undefined {
-    return this.record === undefined || this.untrustedMs > 0
-      ? undefined
-      : this.record.bootedAt + uptimeMs()
+  load(): ClockState | undefined {
+    const record = readBootRecord(this.directory)
+    if (record?.boot !== this.boot) return undefined
+    const { bootedAt, doubtedUntil, state } = record
+    if (state === undefined && doubtedUntil > uptimeMs()) return undefined
+    return advanceClockState(state ?? { time: bootedAt, epoch: 0 }, uptimeMs())
   }
 
-  /** How much longer the system clock remains untrusted. */
-  get untrustedMs(): number {
-    return Math.max(0, (this.record?.doubtedUntil ?? 0) - uptimeMs())
-  }
-
-  /** Persists the broker's current `time` and how much longer the system clock remains untrusted. */
-  async save(time: number, untrustedMs: number): Promise<void> {
+  async save(current: ClockState): Promise<void> {
     if (this.boot === '') return
     const now = uptimeMs()
-    const record: BootRecord = {
-      boot: this.boot,
-      bootedAt: time - now,
-      doubtedUntil: now + untrustedMs,
-    }
+    const state = advanceClockState(current, -now)
+    const doubtedUntil = state.unverified?.remainingMs ?? now
+    const record: BootRecord = { boot: this.boot, bootedAt: state.time, doubtedUntil, state }
     await replaceFile(this.disk, '.', bootClockFile, [
       new TextEncoder().encode(`${JSON.stringify(record)}\n`),
     ])
   }
 }
 
-/** When a broker last started in this directory, in ms since 1970 (up to an hour late). Undefined if unknown. */
+export function advanceClockState({ unverified, ...state }: ClockState, ms: number): ClockState {
+  const advanced = { ...state, time: state.time + ms }
+  if (unverified === undefined) return advanced
+  const { since, earliest, remainingMs } = unverified
+  return {
+    ...advanced,
+    unverified: { since, earliest: earliest + ms, remainingMs: remainingMs - ms },
+  }
+}
+
+/** When a broker last ran in this directory, in ms since 1970 (up to an hour late). Undefined if unknown. */
 export function lastStartOf(directory: string): number | undefined {
   const record = readBootRecord(directory)
   return record === undefined ? undefined : record.bootedAt + record.doubtedUntil
@@ -64,9 +87,9 @@ export function lastStartOf(directory: string): number | undefined {
 
 function readBootRecord(directory: string): BootRecord | undefined {
   try {
-    const text = readFileSync(join(directory, bootClockFile), 'utf8')
-    const { boot, bootedAt, doubtedUntil } = JSON.parse(text) as BootRecord
-    return Number.isFinite(bootedAt + doubtedUntil) ? { boot, bootedAt, doubtedUntil } : undefined
+    const record = JSON.parse(readFileSync(join(directory, bootClockFile), 'utf8')) as BootRecord
+    const { bootedAt, doubtedUntil, state } = record
+    return Number.isFinite(bootedAt + doubtedUntil + (state ? state.time : 0)) ? record : undefined
   } catch {
     // The file is missing or truncated: treat that like a reboot.
     return undefined

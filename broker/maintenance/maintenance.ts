@@ -10,9 +10,8 @@ import type { LogOperations } from '../engine/log-operations.ts'
 import { isDiskFull } from '../engine/persister.ts'
 import type { LiveBatches } from '../engine/read/live-batches.ts'
 import type { SpaceMonitor } from '../engine/space/space-monitor.ts'
-import type { WallClock } from '../engine/wall-clock.ts'
 import type { BackgroundJobs } from '../host/background-jobs.ts'
-import { degraded, type Finding, noted } from '../host/health.ts'
+import type { Finding } from '../host/health.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
 import { Headroom } from './cleaner/headroom.ts'
@@ -29,7 +28,8 @@ import { Tiering } from './tiering/tiering.ts'
 
 export interface MaintenanceDependencies extends JobContext {
   readonly jobs: BackgroundJobs
-  readonly wall: WallClock
+  /** The broker's own time, ms since the epoch. */
+  readonly time: () => number
   readonly space: SpaceMonitor
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
@@ -41,9 +41,6 @@ export interface MaintenanceDependencies extends JobContext {
   readonly canClean: () => boolean
 }
 
-/** How long retention is suspended after starting with a suspicious clock. */
-const clockDoubtMs = 3_600_000
-
 export class Maintenance {
   readonly cleaner: Cleaner
   readonly tiering: Tiering | undefined
@@ -52,8 +49,6 @@ export class Maintenance {
   private readonly options: BrokerOptions
   private readonly settings: BrokerSettings
   private readonly deps: MaintenanceDependencies
-  /** When retention may start, on the monotonic clock. */
-  private retainsFrom = 0
 
   constructor(options: BrokerOptions, settings: BrokerSettings, deps: MaintenanceDependencies) {
     const { clock, log, logger } = options
@@ -68,7 +63,6 @@ export class Maintenance {
       ...common,
       defaults: { ms: settings.logRetentionMs, bytes: settings.logRetentionBytes },
       growthBytes: Math.max(1, settings.reclaimBytesMin),
-      isJobLeader: () => deps.isJobLeader() && this.retentionDelayMs === 0,
       reporter: jobs.reporterOf('retention'),
     })
     this.cleaner = new Cleaner({
@@ -96,7 +90,6 @@ export class Maintenance {
     this.merger = new BlockMerger({
       ...common,
       logger,
-      time: () => deps.wall.now(),
       applied: () => machine.applied,
       bytesOf: segment => logOperations.bytesOf(segment),
       isJobLeader: () => deps.isJobLeader() && machine.level >= remoteStateLevel && !headroom.isLow,
@@ -122,7 +115,7 @@ export class Maintenance {
       get afterBytes() {
         return deps.space.gate.isFull ? 0 : settings.tierAfterBytes
       },
-      time: () => deps.wall.now(),
+      time: deps.time,
       isJobLeader: canClean,
       isFull: () => headroom.isFull,
       holdsRecords: from => liveBatches.hasAny(from),
@@ -137,11 +130,6 @@ export class Maintenance {
       reporters: { seal: jobs.reporterOf('tier-seal'), cleanup: jobs.reporterOf('tier-cleanup') },
       throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
     })
-  }
-
-  /** How much longer retention is suspended because the system clock is suspect. */
-  get retentionDelayMs(): number {
-    return Math.max(0, this.retainsFrom - this.options.clock.now())
   }
 
   /** Starts the jobs. The promises resolve after the signal is aborted, and never reject. */
@@ -181,37 +169,6 @@ export class Maintenance {
     this.cleaner.scheduleCheck()
   }
 
-  /**
-   * After a reboot, a clock far ahead of the log may mean a long idle period or a wrong clock. With a wrong clock,
-   * retention would delete recent data, so it is suspended long enough for the clock to be corrected.
-   */
-  checkClock(): void {
-    if (this.options.readOnly !== undefined) return
-    const { clock, expectedTime, doubtMs = 0, logger } = this.options
-    const { machine, wall } = this.deps
-    const { logTime, topics } = machine
-    const isFarAhead = wall.now() - logTime > this.settings.clockJumpMaxMs
-    const isSuspect = expectedTime === undefined && isFarAhead && topics.bytes > 0
-    this.retainsFrom = clock.now() + (isSuspect ? clockDoubtMs : doubtMs)
-    if (!isSuspect) return
-    logger?.warn(
-      { clock: isoTime(wall.now()), newestRecord: isoTime(logTime), waitMs: clockDoubtMs },
-      'the clock is far ahead of the newest record: check it; retention resumes after the wait',
-    )
-  }
-
-  *clockFindings(): Iterable<Finding> {
-    const { wall } = this.deps
-    if (wall.distrusted)
-      yield degraded(
-        `correct this machine's clock: it shows ${isoTime(this.options.clock.wall())}, but based on elapsed time ` +
-          `it is ${isoTime(wall.now())}, which the broker uses. ` +
-          'If the clock is right, start once with a larger --clock-jump-max-ms',
-      )
-    if (this.retentionDelayMs > 0)
-      yield noted('retention is suspended: the clock is far ahead of the newest record')
-  }
-
   tierFindings(): readonly Finding[] {
     if (this.tiering === undefined) return []
     return tierFindings(
@@ -221,8 +178,4 @@ export class Maintenance {
       this.deps.space.gate.isFull,
     )
   }
-}
-
-function isoTime(ms: number): string {
-  return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 }

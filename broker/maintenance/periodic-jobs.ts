@@ -2,6 +2,7 @@
 
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { BackgroundJobs } from '../host/background-jobs.ts'
+import { downtimeMs } from './job-context.ts'
 import {
   abortOverdueOnce,
   type GroupSweepOptions,
@@ -29,7 +30,9 @@ export async function runPeriodicJobs(
 ): Promise<void> {
   const { log, idleMs, intervalMs } = options
   await Promise.all([
-    jobs.every('producer-expiry', sweepMs, () => sweepProducersOnce(options, idleMs)),
+    jobs.every('producer-expiry', sweepMs, () =>
+      sweepProducersOnce(options, idleMs + downtimeMs(options)),
+    ),
     jobs.every('group-sweep', intervalMs, async () => {
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)

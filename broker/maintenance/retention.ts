@@ -4,7 +4,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
 import type { JobReporter } from '../host/background-jobs.ts'
-import { integrityLevel } from '../state/feature-level.ts'
+import { integrityLevel, longRunLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
 import type { JobContext } from './job-context.ts'
 
@@ -73,7 +73,10 @@ export class Retention {
 
   /** One pass over all partitions, with as many commands as it takes. */
   private async retainAll(signal: AbortSignal): Promise<void> {
-    const { machine, clock, defaults, now } = this.options
+    const { machine, clock, now } = this.options
+    const { defaults } = this
+    // Older brokers would count the downtime.
+    if (defaults.downtime !== undefined && machine.level < longRunLevel) return
     const { topics } = machine
     // The command itself advances log time to this value.
     const time = now()
@@ -110,13 +113,18 @@ export class Retention {
     if (due.length > 0) await this.retain(due, batchesMax)
   }
 
+  private get defaults(): RetentionDefaults {
+    const downtime = this.options.downtime?.()
+    return { ...this.options.defaults, ...(downtime && { downtime }) }
+  }
+
   private async retain(
     partitions: readonly (readonly [number, number])[],
     batchesMax: number,
   ): Promise<void> {
-    const { machine, clock, defaults, propose } = this.options
+    const { machine, clock, propose } = this.options
     const bound = machine.level >= integrityLevel ? { batchesMax } : {}
-    await propose({ type: 'retain', partitions, ...defaults, ...bound })
+    await propose({ type: 'retain', partitions, ...this.defaults, ...bound })
     await clock.sleep(0)
   }
 }

@@ -8,7 +8,7 @@ import { type Group, isExpired } from '../state/groups/group.ts'
 import { hasExpired, isRemovable } from '../state/security/security-machine.ts'
 import { dueOf } from '../state/share/share-group.ts'
 import { deadlineOf } from '../state/transactions/transaction.ts'
-import type { JobContext } from './job-context.ts'
+import { downtimeMs, type JobContext } from './job-context.ts'
 
 export interface GroupSweepOptions extends JobContext {
   readonly clock: Clock
@@ -66,7 +66,7 @@ export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<
 export async function sweepTokensOnce(context: JobContext): Promise<number> {
   const { machine, now, isJobLeader, propose } = context
   if (!isJobLeader()) return 0
-  const time = now()
+  const time = now() - downtimeMs(context)
   const ids: string[] = []
   for (const key of machine.security.registry.apiKeys()) {
     if (isRemovable(key, time)) ids.push(key.id)
@@ -123,9 +123,13 @@ function isDue(group: Group, time: number, retentionMs: number): boolean {
 }
 
 /** Clients could not use their groups while the broker was down, so no group expires shortly after startup. */
-function effectiveRetention({ retentionMs, startedAt }: GroupSweepOptions, time: number): number {
-  const isInGracePeriod = time - startedAt < Math.min(startupGraceMs, retentionMs)
-  return isInGracePeriod ? Number.MAX_SAFE_INTEGER : retentionMs
+function effectiveRetention(options: GroupSweepOptions, time: number): number {
+  const { machine, retentionMs, startedAt } = options
+  // The same applies after a correction of the time, which may also be before `startedAt`.
+  const correctedAt = machine.time.corrections.all.at(-1)?.to ?? startedAt
+  const sinceMs = Math.min(Math.abs(time - startedAt), Math.abs(time - correctedAt))
+  const isInGracePeriod = sinceMs < Math.min(startupGraceMs, retentionMs)
+  return isInGracePeriod ? Number.MAX_SAFE_INTEGER : retentionMs + downtimeMs(options)
 }
 
 interface DueOptions<G> {

@@ -37,6 +37,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['dropRestore', fields('restore')],
   ['switchLog', fields('spec', 'expectedIndex')],
   ['sealLog', fields()],
+  ['confirmTime', fields('time')],
   ['drainLogDir', fields('dir', 'node')],
   ['moveSegment', fields('index', 'spec')],
   ['trimLog', fields('lsn', 'force')],

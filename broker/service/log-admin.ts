@@ -5,6 +5,7 @@ import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { operatorError } from '../engine/log-operations.ts'
 import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
+import { longRunLevel } from '../state/feature-level.ts'
 import type { Caller } from './caller.ts'
 import type { ClusterChanges, GatewayContext } from './context.ts'
 import type { Requests } from './requests.ts'
@@ -63,6 +64,17 @@ export function describeLoad(
 
 export async function sealLog(context: GatewayContext): Promise<ServiceResponse<'sealLog'>> {
   return { ...(await context.broker.sealLog()) }
+}
+
+export async function confirmTime(
+  { broker }: GatewayContext,
+  { time }: Requests['confirmTime'],
+): Promise<ServiceResponse<'confirmTime'>> {
+  broker.levels.require('confirmTime', longRunLevel)
+  await broker.fresh()
+  const result = await broker.clockGuard.confirm(time)
+  broker.enforceRetention()
+  return result
 }
 
 export async function moveSegment(

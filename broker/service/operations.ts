@@ -22,6 +22,7 @@ import {
 import {
   addNode,
   checkSwitch,
+  confirmTime,
   describeCluster,
   describeDrain,
   describeLoad,
@@ -203,6 +204,7 @@ export const operations: Operations = {
   switchLog: clusterAdmin('alter', switchLog),
   checkSwitch: clusterAdmin('alter', checkSwitch),
   describeLoad: clusterAdmin('describe', describeLoad),
+  confirmTime: clusterAdmin('alter', confirmTime),
   sealLog: clusterAdmin('alter', sealLog),
   drainLogDir: clusterAdmin('alter', drainLogDir),
   moveSegment: clusterAdmin('alter', moveSegment),

@@ -244,7 +244,7 @@ async function prepareRecords(
   }
   // A retry must form the same batches on any broker, because its cached response has one offset per batch.
   const round = producer === undefined ? nextRound(context) : producer.id + producer.sequence
-  const now = Math.floor(context.broker.clock.wall())
+  const now = Math.floor(context.broker.clockGuard.clientTime)
   const pending: PendingBatch[] = []
   const pendingIndex = new Map<string, number>()
   const maps = new Map<number, number>()

@@ -295,6 +295,7 @@ export interface Requests {
   readonly checkSwitch: { readonly spec: string }
   readonly describeLoad: { readonly since?: number | undefined }
   readonly sealLog: NoParams
+  readonly confirmTime: { readonly time: number }
   readonly moveSegment: { readonly index: number; readonly spec: string }
   readonly drainLogDir: { readonly dir: string; readonly node: string | undefined }
   readonly trimLog: { readonly lsn: number; readonly force?: boolean | undefined }

@@ -37,8 +37,9 @@ export async function revokeSubject(
   const isJwt = minter === jwtMinter
   const lifetimeMs = tokenLifetimeMs(isJwt, request)
   broker.levels.require('revokeSubject', subjectsLevel)
-  const latestIat = Math.floor((broker.clock.wall() + settings.jwtClockToleranceMs) / 1000)
-  const time = isJwt ? (latestIat + 1) * 1000 : Math.floor(broker.now)
+  const { clientTime } = broker.clockGuard
+  const latestIat = Math.floor((clientTime + settings.jwtClockToleranceMs) / 1000)
+  const time = isJwt ? (latestIat + 1) * 1000 : Math.floor(Math.max(broker.now, clientTime))
   const keep = lifetimeMs === undefined ? {} : { keepMs: lifetimeMs + clockMarginMs }
   const decision = await broker.propose({ type: 'revokeSubject', minter, subject, time, ...keep })
   if (!decision.ok) {

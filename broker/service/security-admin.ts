@@ -298,7 +298,8 @@ function expiryOf(
   if (ttlMs === undefined && expiresAt === undefined) return undefined
   if (ttlMs !== undefined && expiresAt !== undefined)
     throw invalid('ttlMs', 'set either this or expiresAt, not both')
-  const { now } = broker
+  // Keys are checked against the system clock, not against log time.
+  const now = Math.floor(Math.max(broker.time, broker.clockGuard.clientTime))
   // Clamp to a safe integer, which in effect means "never expires".
   const at = Math.min(expiresAt ?? now + (ttlMs ?? 0), Number.MAX_SAFE_INTEGER)
   if (at > now) return at

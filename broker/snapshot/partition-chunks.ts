@@ -31,7 +31,9 @@ export class PartitionChunks {
     const { count, span } = readStoredHeader(batch)
     this.totals.batches++
     this.totals.records += count
-    this.add(offset, offset + span, timestamp, batch)
+    // Append times must not decrease in an archive, even if log time is corrected while it is written.
+    const earliest = this.next === undefined ? 0 : this.timestamp
+    this.add(offset, offset + span, Math.max(timestamp, earliest), batch)
   }
 
   /** Adds offsets whose content is lost. */

@@ -154,13 +154,10 @@ export async function openCore(
     reconcileNewToken(sharedToken, isNew ? nodesWithOtherToken(cluster, sharedToken) : [], logger)
   const store = logDirs === undefined ? new MemoryStore() : await openStore(logDirs.dirs.data)
   cleanups.push(() => store.close())
-  const bootClock = directory === undefined ? undefined : new BootClock(directory.path, disk)
-  const expectedTime = bootClock?.time
   const options: BrokerOptions = {
     disk,
     clock: nodeClock,
-    ...(expectedTime === undefined ? {} : { expectedTime }),
-    doubtMs: bootClock?.untrustedMs ?? 0,
+    clockStore: directory && new BootClock(directory.path, disk),
     random: nodeRandom,
     defer: fn => setImmediate(fn),
     log,
@@ -200,8 +197,6 @@ export async function openCore(
     : cluster
       ? openNode(options, logger)
       : awaitBackend(() => Broker.open(options), { ...options, shouldWait: isOutage }))
-  // Without this record, the next start is treated like a start after a reboot.
-  await bootClock?.save(broker.time, broker.doubtMs).catch(() => {})
   // The broker closes its own log and store.
   cleanups.splice(-2, 2, () => broker.close())
   if (cluster !== undefined) broker.startJob(backendCheck(broker, backends))
@@ -214,12 +209,16 @@ export async function openCore(
 
 export function clusterOptionsOf(
   cluster: ClusterNode,
-): Pick<BrokerOptions, 'checkpoints' | 'replayStart' | 'members' | 'isGone' | 'fence'> {
+): Pick<
+  BrokerOptions,
+  'checkpoints' | 'replayStart' | 'members' | 'clockSource' | 'isGone' | 'fence'
+> {
   const { checkpoints, fence, replayStart } = cluster
   return {
     checkpoints,
     replayStart,
     members: () => cluster.memberLevels(),
+    clockSource: cluster.clockSource,
     isGone: node => cluster.isGone(node),
     ...(fence && { fence }),
   }

@@ -9,6 +9,7 @@ import type { ApplicationCommand, Conditions, ParsedCommand, PartitionOffset } f
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
+import type { TimeCorrection } from './time/corrections.ts'
 import type { TopicState } from './topics/topics.ts'
 
 export type { Rows }
@@ -93,6 +94,8 @@ export interface ApplicationMachine {
   readonly topicRules?: TopicRules
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
   lost?(): void
+  /** Log time has stepped forward or back. */
+  timeCorrected?(correction: TimeCorrection): void
   /** For state that is not derived from topics. Undefined if there is none. It runs outside apply. */
   snapshot?(): ApplicationSnapshot | undefined
   /** A restore was finished or dropped, and so must be the pages that it brought. */

@@ -30,6 +30,7 @@ import { StoredRows } from './rows/rows.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 import type { PendingCommit } from './steps.ts'
 import type { StateStore } from './store/store.ts'
+import type { TimeCorrection } from './time/corrections.ts'
 import { internalTopicsIn } from './topics/internal-topics.ts'
 import { type StreamHostDependencies, streamTopicsIn } from './topics/stream-host.ts'
 import type { TopicState } from './topics/topics.ts'
@@ -242,6 +243,11 @@ export class Applications {
     for (const application of this.list)
       if (Object.values(application.commands).some(({ level }) => level <= this.deps.level()))
         this.machineOf(application).lost?.()
+  }
+
+  timeCorrected(correction: TimeCorrection): void {
+    this.hasChanges = true
+    for (const application of this.list) this.machineOf(application).timeCorrected?.(correction)
   }
 
   /** By application name. The caller must close them. */

@@ -15,6 +15,7 @@ import {
   jobsLevel,
   kafka4Level,
   kafkaLevel,
+  longRunLevel,
   type NodeLevel,
   ownersLevel,
   partitionsLevel,
@@ -41,6 +42,8 @@ const levels: LevelTable = {
   stamp: () => firstFeatureLevel,
   void: () => firstFeatureLevel,
   finalizeLevel: ({ level }) => level,
+  reportClock: () => longRunLevel,
+  correctTime: () => longRunLevel,
   // The level gate also checks the level that the application states for the command.
   application: () => applicationsLevel,
 
@@ -65,7 +68,7 @@ const levels: LevelTable = {
   addPartitions: c => max(partitionsLevel, ifSet(c.unset, kafkaLevel)),
   trim: () => firstFeatureLevel,
   deleteRecords: () => firstFeatureLevel,
-  retain: c => ifSet(c.batchesMax, integrityLevel),
+  retain: c => max(ifSet(c.batchesMax, integrityLevel), ifSet(c.downtime, longRunLevel)),
   relocate: c => max(cleaningLevel, highest(c.moves, batchLevel)),
   compacting: () => integrityLevel,
   compacted: () => cleaningLevel,

@@ -11,6 +11,7 @@ import type { ProducerIdentity } from './producers/producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
 import type { SecurityCommand } from './security/commands.ts'
 import type { ShareAck, ShareCommand } from './share/commands.ts'
+import type { CorrectTime, Downtime, ReportClock } from './time/commands.ts'
 import type { TransactionCommand } from './transactions/commands.ts'
 
 export interface PartitionBatch<B extends SummarizedBatch = WholeBatch> {
@@ -194,7 +195,11 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       readonly bytes: number
       /** Limit on the batches deleted across all partitions. Requires feature level 12. */
       readonly batchesMax?: number
+      /** Requires feature level 24. */
+      readonly downtime?: Downtime
     }
+  | ReportClock
+  | CorrectTime
   | ApplicationCommand
   | GroupCommand
   | AlterGroupConfig

@@ -9,7 +9,7 @@ import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 import { packFrame } from '../../wire/frames/frame.ts'
 import type { Command, ParsedEntry } from './commands.ts'
 import { parseEntry } from './entry/entry.ts'
-import { firstFeatureLevel } from './feature-level.ts'
+import { firstFeatureLevel, longRunLevel } from './feature-level.ts'
 import type { Steps } from './steps.ts'
 import { prefixRange, sessionKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
@@ -27,12 +27,17 @@ export interface Session {
   readonly incarnation: string
   /** Sequence of the next entry to take effect. */
   next: number
-  /** Newest wall-clock stamp, ms. */
+  /** Newest wall-clock stamp, ms, or {@link noStamp}. */
   stamp: number
+  /** Whether its broker does not know the time. */
+  isDoubted: boolean
   readonly held: Map<number, HeldEntry>
   /** The feature level of its broker. */
   level: number
 }
+
+/** The session's stamps do not count until it reports its clock (time/log-time.ts). */
+export const noStamp = -1
 
 export class Sessions {
   readonly live = new Map<number, Session>()
@@ -62,6 +67,7 @@ export class Sessions {
         incarnation: row.inc as string,
         next: row.n as number,
         stamp: row.s as number,
+        isDoubted: row.d === true,
         held,
         level: (row.l as number | undefined) ?? firstFeatureLevel,
       })
@@ -89,7 +95,7 @@ export class Sessions {
   ): Session {
     for (const session of this.live.values()) if (session.node === node) this.close(session)
     const held = new Map<number, HeldEntry>()
-    const session = { id, node, incarnation, next: 0, stamp, held, level }
+    const session = { id, node, incarnation, next: 0, stamp, isDoubted: false, held, level }
     this.live.set(id, session)
     this.dirty.add(id)
     return session
@@ -99,6 +105,12 @@ export class Sessions {
   setLevel(id: number, level: number): void {
     const session = this.live.get(id)
     if (session !== undefined) session.level = level
+  }
+
+  setClock(session: Session, stamp: number, isDoubted: boolean): void {
+    session.stamp = stamp
+    session.isDoubted = isDoubted
+    this.dirty.add(session.id)
   }
 
   close(session: Session): void {
@@ -112,11 +124,13 @@ export class Sessions {
   }
 
   /** Returns the session if the entry can take effect now. Holds back early entries, and drops duplicates. */
-  admit(lsn: number, entry: ParsedEntry): Session | undefined {
+  admit(lsn: number, entry: ParsedEntry, level: number): Session | undefined {
     const session = this.live.get(entry.header.session)
     if (session === undefined) return undefined
-    session.stamp = Math.max(session.stamp, entry.header.stamp)
-    const { sequence } = entry.header
+    const { sequence, stamp } = entry.header
+    // A duplicate may be from before a correction of the time.
+    const counts = session.stamp !== noStamp && (sequence >= session.next || level < longRunLevel)
+    if (counts) session.stamp = Math.max(session.stamp, stamp)
     this.dirty.add(session.id)
     if (sequence === session.next) return session
     if (sequence > session.next && !session.held.has(sequence))
@@ -135,7 +149,10 @@ export class Sessions {
 
   /** Median of the live sessions' latest stamps; the lower of the two middle values for an even count. */
   medianStamp(): number | undefined {
-    const stamps = [...this.live.values()].map(s => s.stamp).sort((a, b) => a - b)
+    const stamps = [...this.live.values()]
+      .map(s => s.stamp)
+      .filter(stamp => stamp !== noStamp)
+      .sort((a, b) => a - b)
     return stamps[(stamps.length - 1) >> 1]
   }
 
@@ -156,5 +173,6 @@ export class Sessions {
 function encodeSession(session: Session): Uint8Array {
   const { id, node, incarnation, next, stamp, held, level } = session
   const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, joinBytes(entry.head)])
-  return packFrame({ id, node, inc: incarnation, n: next, s: stamp, h, l: level })
+  const doubt = session.isDoubted && { d: true }
+  return packFrame({ id, node, inc: incarnation, n: next, s: stamp, h, l: level, ...doubt })
 }

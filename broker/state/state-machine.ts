@@ -2,8 +2,7 @@
 // deterministic: the same entries at the same positions produce the same state, decisions and hash on all brokers,
 // whether they are applied live or replayed.
 //
-// It does no I/O other than store reads. Its clock is log time: the median of the live sessions' stamps, which never
-// decreases.
+// It does no I/O other than store reads. Its clock is log time (time/log-time.ts).
 
 import { lostSpan } from '../../loglets/chain.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -17,6 +16,7 @@ import {
   accepted,
   type Outcome,
   type Rejection,
+  rejected,
   wrongGroupKind,
 } from './decisions.ts'
 import {
@@ -25,6 +25,7 @@ import {
   errorDetailsLevel,
   featureLevel,
   integrityLevel,
+  longRunLevel,
 } from './feature-level.ts'
 import { notCoordinator } from './groups/classic-machine.ts'
 import type { Coordinated, GroupCommand } from './groups/commands.ts'
@@ -37,7 +38,7 @@ import { Producers } from './producers/producers.ts'
 import { RestoreMachine } from './restore/restore-machine.ts'
 import { SecurityMachine } from './security/security-machine.ts'
 import { SecurityRegistry } from './security/security-registry.ts'
-import { type HeldEntry, type Session, Sessions } from './sessions.ts'
+import { type HeldEntry, noStamp, type Session, Sessions } from './sessions.ts'
 import type { ShareCommand } from './share/commands.ts'
 import { ShareMachine } from './share/share-machine.ts'
 import { ShareRegistry } from './share/share-registry.ts'
@@ -45,6 +46,9 @@ import { type HashSample, StateHash } from './state-hash.ts'
 import { runSteps, type Steps } from './steps.ts'
 import { metaKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
+import type { CorrectTime } from './time/commands.ts'
+import { correctState } from './time/correct-state.ts'
+import { LogTime } from './time/log-time.ts'
 import { AppendMachine } from './topics/append-machine.ts'
 import { otherLossMark } from './topics/lost-ranges.ts'
 import { isClosedStream } from './topics/stream-topics.ts'
@@ -97,6 +101,7 @@ export class StateMachine {
   readonly topics: TopicRegistry
   readonly producers: Producers
   readonly sessions: Sessions
+  readonly time: LogTime
   readonly groups: GroupMachine
   readonly shares: ShareMachine
   readonly groupConfigs: GroupConfigs
@@ -116,7 +121,8 @@ export class StateMachine {
   private appliedLsn = 0
   /** Stays true if apply throws. */
   private isApplying = false
-  private time = 0
+  /** Takes effect after the current entry, so that each position has one time. */
+  private pendingCorrection: CorrectTime | undefined
   private finalized: number = baseLevel
 
   /** Loads the state from the store. */
@@ -144,7 +150,8 @@ export class StateMachine {
     this.groupConfigs = new GroupConfigs(store, shares.registry, hash)
     this.meter = new LogMeter(store)
     this.sessions = new Sessions(store)
-    this.sessions.onClose = session => groups.sessionClosed(session.id, this.time)
+    this.time = new LogTime(this.sessions, topics.timeCorrections)
+    this.sessions.onClose = session => groups.sessionClosed(session.id, this.time.now)
     this.security = new SecurityMachine(new SecurityRegistry(store), hash)
     this.restores = new RestoreMachine({
       ...common,
@@ -167,7 +174,7 @@ export class StateMachine {
     if (!(level >= baseLevel && level <= featureLevel)) throw newerState(level)
     this.finalized = level
     this.appliedLsn = row.applied as number
-    this.time = row.time as number
+    this.time.load(row)
     // Absent in older states. It is then set when this broker opens its session.
     this.sessions.term = (row.term as number | undefined) ?? 0
     this.topics.nextTopicId = row.nextTopicId as number
@@ -212,7 +219,7 @@ export class StateMachine {
 
   /** Log time, ms. */
   get logTime(): number {
-    return this.time
+    return this.time.now
   }
 
   digest(): string {
@@ -227,6 +234,7 @@ export class StateMachine {
     this.meter.add(lsn, entry.bytes)
     this.isApplying = true
     const result = entry.header.session < 0 ? this.open(lsn, entry) : this.admit(lsn, entry)
+    if (this.pendingCorrection !== undefined) this.correctTime(this.pendingCorrection, lsn)
     this.isApplying = false
     return result
   }
@@ -244,7 +252,12 @@ export class StateMachine {
   lose(from: number, to: number, isPowerCut = false): void {
     this.expectPosition(from)
     const start = isPowerCut || this.level < integrityLevel ? 0 : otherLossMark
-    this.transactions.abortAll({ time: this.time, effectLsn: from, entryLsn: from, session: -1 })
+    this.transactions.abortAll({
+      time: this.time.now,
+      effectLsn: from,
+      entryLsn: from,
+      session: -1,
+    })
     // A stream that was already closed cannot have lost anything.
     for (const topic of this.topics.byId.values())
       for (const partition of isClosedStream(topic) ? [] : topic.partitions) {
@@ -256,7 +269,7 @@ export class StateMachine {
           start,
           length: 0,
           effectLsn: from,
-          timestamp: this.time,
+          timestamp: this.time.now,
           maxTimestamp: partition.maxTimestamp,
         })
         this.touched.add(partition)
@@ -313,7 +326,7 @@ export class StateMachine {
         version: this.finalized === baseLevel ? unfinalizedVersion : this.finalized,
         applied: this.appliedLsn,
         hash: this.hash.digest(),
-        time: this.time,
+        ...this.time.toRow(),
         term: this.sessions.term,
         nextTopicId: this.topics.nextTopicId,
         nextProducerId: this.producers.nextProducerId,
@@ -349,11 +362,18 @@ export class StateMachine {
     if (command?.type !== 'open')
       throw new Error(`entry ${lsn} neither has a session nor opens one`)
     const { node, incarnation } = command
-    this.sessions.open(lsn, command, entry.header.stamp)
+    const { stamp } = entry.header
+    const { epoch } = this.time.corrections
+    const session = this.sessions.open(lsn, command, epoch === 0 ? stamp : noStamp)
     this.sessions.term = lsn
-    this.advanceTime()
+    for (const { command: next } of entry.commands) {
+      if (next.type === 'reportClock') this.time.report(session, next, stamp)
+      else if (next.type === 'correctTime' && next.epoch === epoch) this.correctTime(next, lsn)
+    }
+    if (this.level >= longRunLevel && this.time.now > 0) this.time.tick()
+    this.time.advance(session)
     // If this is the only session, no broker was running until now.
-    if (this.sessions.live.size === 1) this.groups.restartTimeouts(this.time)
+    if (this.sessions.live.size === 1) this.groups.restartTimeouts(this.time.now)
     this.hash.string(node)
     this.hash.number(lsn)
     for (const { command: next } of entry.commands)
@@ -362,7 +382,7 @@ export class StateMachine {
   }
 
   private admit(lsn: number, entry: ParsedEntry): ApplyResult {
-    const session = this.sessions.admit(lsn, entry)
+    const session = this.sessions.admit(lsn, entry, this.level)
     return session === undefined ? noEffect : { applied: this.drain(session, lsn, entry) }
   }
 
@@ -376,30 +396,33 @@ export class StateMachine {
   /** Applies the entry and all held entries that it releases. */
   private drain(session: Session, effectLsn: number, first: ParsedEntry): AppliedEntry[] {
     const applied: AppliedEntry[] = []
-    this.advanceTime()
+    this.time.advance(session)
     let ready: HeldEntry | undefined = { lsn: effectLsn, entry: first }
     while (ready !== undefined) {
       const { entry, lsn: entryLsn } = ready
-      const context = { time: this.time, effectLsn, entryLsn, session: session.id }
+      const context = { time: this.time.now, effectLsn, entryLsn, session: session.id }
       this.hash.number(effectLsn)
       this.hash.number(entry.header.sequence)
       const defersRebalances = entry.header.together === true
       if (defersRebalances) this.groups.deferRebalances()
       const decisions = entry.commands.map(located => this.decide(located, context))
-      if (defersRebalances) this.groups.runDeferredRebalances(this.time)
+      if (defersRebalances) this.groups.runDeferredRebalances(this.time.now)
       applied.push({ session: session.id, sequence: entry.header.sequence, decisions })
       ready = this.sessions.advance(session)
     }
     return applied
   }
 
-  private advanceTime(): void {
-    this.time = Math.max(this.time, this.sessions.medianStamp() ?? 0)
+  private correctTime(command: CorrectTime, lsn: number): void {
+    this.pendingCorrection = undefined
+    const correction = this.time.correct(command, lsn)
+    for (const time of [correction.from, correction.to, correction.after]) this.hash.number(time)
+    correctState(this, correction)
   }
 
   private decide(located: LocatedCommand, context: ApplyContext): Decision {
     const { command } = located
-    const decision = this.producerMachine.once(command, this.time, () => {
+    const decision = this.producerMachine.once(command, this.time.now, () => {
       const first = this.perform(located, context)
       // Not for a retry: its stored decision may come from a release whose details were never compared.
       if (!first.ok && this.finalized >= errorDetailsLevel) this.hash.fields(first.details)
@@ -490,7 +513,7 @@ export class StateMachine {
       case 'setQuota':
       case 'setClientQuota':
       case 'setScramCredential':
-        return toDecision(this.security.apply(command, this.time), context)
+        return toDecision(this.security.apply(command, this.time.now), context)
       case 'holdSnapshot':
       case 'releaseSnapshot':
       case 'restoreTopic':
@@ -507,6 +530,17 @@ export class StateMachine {
         break
       case 'finalizeLevel':
         this.finalize(command.level)
+        break
+      case 'reportClock': {
+        const session = this.sessions.live.get(context.session)
+        if (session !== undefined) this.time.report(session, command)
+        break
+      }
+      case 'correctTime':
+        if (command.epoch !== this.time.corrections.epoch || this.pendingCorrection !== undefined) {
+          return rejected('CONFLICT', 'log time was corrected by another request', {})
+        }
+        this.pendingCorrection = command
         break
       case 'void':
         break
@@ -539,8 +573,8 @@ export class StateMachine {
     if (command.type === 'sweepGroups' || !this.shares.has(command.group))
       return this.groups.apply(command, context)
     if (command.type === 'resetOffsets')
-      return this.shares.reset(command.group, command.offsets, this.time)
-    if (command.type === 'deleteGroup') return this.shares.delete(command.group, this.time)
+      return this.shares.reset(command.group, command.offsets, this.time.now)
+    if (command.type === 'deleteGroup') return this.shares.delete(command.group, this.time.now)
     return wrongGroupKind(command.group, 'share')
   }
 
@@ -548,7 +582,7 @@ export class StateMachine {
     const isOther =
       command.type !== 'sweepShareGroups' && this.groups.registry.byName.has(command.group)
     if (isOther) return wrongGroupKind(command.group, 'consumer')
-    const outcome = this.shares.apply(command, this.time)
+    const outcome = this.shares.apply(command, this.time.now)
     if (command.type === 'openShareGroup') this.groupConfigs.shareGroupOpened(command.group)
     return outcome
   }

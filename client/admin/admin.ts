@@ -325,6 +325,19 @@ export class Admin {
   }
 
   /**
+   * Confirms that the broker's clock is right, and sets log time to it. What has expired by then is deleted.
+   * @param time the current time in ms since 1970, such as `Date.now()`
+   * @returns the new and the previous log time
+   * @throws INVALID_REQUEST if the broker's clock differs from `time` by more than a minute
+   */
+  confirmTime(
+    time: number,
+    options: AdminOptions = {},
+  ): Promise<{ readonly time: number; readonly previous: number }> {
+    return this.#query('confirmTime', { time }, options)
+  }
+
+  /**
    * Deletes a partition's records before an offset, like Kafka's DeleteRecords.
    * @returns the partition's new start offset
    * @throws OFFSET_OUT_OF_RANGE if `before` is past the end; POLICY_VIOLATION if the cleanup policy is only `compact`

@@ -16,7 +16,9 @@ import { withDirectory } from './broker-process.ts'
 const { values } = parseArgs({ options: { seed: { type: 'string' }, tasks: { type: 'string' } } })
 const rng = new Rng(Number(values.seed ?? 1))
 // chaos.ts cuts the links between processes.
-const shuffled = tasks.filter(task => task !== 'isolate').sort(() => rng.next() - 0.5)
+const shuffled = tasks
+  .filter(task => task !== 'isolate' && task !== 'changeClocks')
+  .sort(() => rng.next() - 0.5)
 const count = Number(values.tasks ?? shuffled.length)
 
 async function run(deployment: ProcessDeployment): Promise<object> {

@@ -41,6 +41,8 @@ export interface Deployment {
   fillDisk(node: string): Promise<() => Promise<void>>
   /** Cuts a node off from its peers for a while, and checks that its clients continue elsewhere. */
   isolate?(node: string): Promise<void>
+  /** Reboots machines, leaves them off, or sets their clocks wrong and right again. */
+  changeClocks?(): Promise<void>
   /** Runs the oracle; see disk-oracle.ts. */
   checkDisks(nodes: readonly string[]): Promise<void>
 }

@@ -15,6 +15,7 @@ export const tasks = [
   'fillLog',
   'changeLog',
   'isolate',
+  'changeClocks',
 ] as const
 export type Task = (typeof tasks)[number]
 
@@ -182,6 +183,11 @@ export class Operator {
   private async isolate(): Promise<void> {
     await this.untilHealthy()
     if (this.isReplicated) await this.deployment.isolate?.(this.pick())
+  }
+
+  private async changeClocks(): Promise<void> {
+    await this.untilHealthy()
+    await this.deployment.changeClocks?.()
   }
 
   /** With a single replica, the operator knows that no node may fail. */

@@ -44,7 +44,7 @@ export function brokerLogLines(isVolatile: boolean): LogLines {
     'a maintenance task failed': background,
     'the log is unavailable': ['LOG_UNAVAILABLE'],
     'writes are rejected': ['STORAGE_FULL'],
-    'the clock is far ahead': [],
+    'the system clock is doubted': [],
     'cannot look for newer checkpoints': unavailable,
     'cannot read a checkpoint': [...unavailable, ...diskErrors],
     'cannot store the state': [],

@@ -16,7 +16,7 @@ import { jobsScenario } from './jobs/jobs-scenario.ts'
 import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
-import { operatorScenario } from './operator/sim-deployment.ts'
+import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
 import { adminScenario } from './service/admin-scenario.ts'
 import { groupsScenario } from './service/groups-scenario.ts'
 import { recordsScenario } from './service/records-scenario.ts'
@@ -52,6 +52,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   streams: streamsScenario,
   cluster: clusterScenario,
   operator: operatorScenario,
+  clocks: clocksScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,
   register: metaStoreScenario,

@@ -103,6 +103,7 @@ export interface Responses {
   checkSwitch: SwitchCheck
   describeLoad: LoadDescription
   sealLog: LogSwitch
+  confirmTime: { time: number; previous: number }
   drainLogDir: LogDirDrain
   moveSegment: SegmentMove
   trimLog: { trim: Lsn }

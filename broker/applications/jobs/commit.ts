@@ -21,6 +21,7 @@ import { commitWith } from '../tables/commit.ts'
 import { mayCommitRows } from '../tables/permissions.ts'
 import { parseCommit, type TableCommitRequest } from '../tables/requests.ts'
 import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
+import { withDelay } from './corrected-schedule.ts'
 import { requireJobTopic } from './open.ts'
 import { firstRun } from './repeat.ts'
 import {
@@ -132,7 +133,7 @@ class ActionBuilder {
     this.context = context
     this.request = request
     this.caller = caller
-    this.now = broker.time
+    this.now = Math.max(broker.time, broker.clockGuard.expiryTime)
     this.freeBytes = settings.jobsBytesMax - broker.machineOf(jobState).store.bytes
   }
 
@@ -163,7 +164,8 @@ class ActionBuilder {
         topicId: topic.id,
         dueAt,
         keepMs,
-        schedule,
+        schedule:
+          at === undefined ? withDelay(this.context.broker, schedule, dueAt - this.now) : schedule,
       }
     }
     this.batches.push(batch)

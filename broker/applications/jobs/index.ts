@@ -3,6 +3,7 @@
 
 import { jobsConfigKey, pausedConfigKey } from '../../../wire/jobs.ts'
 import type { Broker } from '../../broker.ts'
+import { afterCorrection } from '../../engine/time/after-correction.ts'
 import type { Application } from '../../gateway/application.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
@@ -46,6 +47,12 @@ export const jobs: Application = {
           consequence: 'the rows of finished jobs are not deleted',
           intervalMs: 1000,
           run: signal => scheduler.expire(signal),
+        },
+        {
+          name: 'job-correction',
+          consequence: 'jobs that were scheduled while log time was ahead run late',
+          intervalMs: 1000,
+          run: afterCorrection(context.broker, signal => scheduler.reschedule(signal)),
         },
       ],
       findings: () => scheduler.timeZones.findings,

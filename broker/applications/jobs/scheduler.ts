@@ -18,6 +18,7 @@ import { commandOf } from '../../state/application.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { unpackTrusted } from '../../state/trusted-frame.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches, recordOf, rowsPerJob } from './batches.ts'
+import { correctedDueAt, delayedUntil } from './corrected-schedule.ts'
 import { nextRun } from './repeat.ts'
 import { recordBytes, timeMax } from './requests.ts'
 import type { DueJob } from './state/commands.ts'
@@ -87,7 +88,7 @@ export class Scheduler {
     const { broker } = this.context
     const endsAt = broker.clock.now() + sleepMsMax
     while (!signal.aborted && broker.clock.now() < endsAt) {
-      const now = broker.time
+      const now = broker.clockGuard.expiryTime
       const { due, nextAt } = broker.isOldest
         ? this.findTopics(sections.due, now)
         : { due: [], nextAt: Infinity }
@@ -114,6 +115,29 @@ export class Scheduler {
       },
       signal,
     )
+  }
+
+  /** Moves the schedules whose due time is wrong after a correction of log time. */
+  async reschedule(signal: AbortSignal): Promise<void> {
+    const { broker } = this.context
+    const slicer = new TimeSlicer(broker.clock)
+    for (const { id: topicId } of this.findTopics(sections.due, timeMax).due) {
+      const moves: Promise<unknown>[] = []
+      for (const [key, value] of this.dueRows(topicId, timeMax - 1)) {
+        const slot = parseDueKey(key)
+        const nextAt = correctedDueAt(broker, unpackTrusted(value) as Schedule, slot.dueAt)
+        if (nextAt !== slot.dueAt) {
+          // One command each, because a job that was cancelled or delivered meanwhile rejects its command.
+          const jobs = [{ ...slot, isSkipped: true, nextAt } as const]
+          moves.push(proposeWithBatches(broker, { type: 'deliverJobs', topicId, jobs }, []))
+        }
+        if (moves.length < batchJobsMax && !slicer.isOver) continue
+        await Promise.all(moves.splice(0))
+        await slicer.next()
+        signal.throwIfAborted()
+      }
+      await Promise.all(moves)
+    }
   }
 
   /** The age of the oldest job that is due, in ms. */
@@ -158,7 +182,12 @@ export class Scheduler {
     const { broker } = this.context
     const wake = new AbortController()
     this.sleep = { until, wake }
-    await sleepUnless(broker.clock, Math.max(1, until - broker.time), signal, wake.signal)
+    await sleepUnless(
+      broker.clock,
+      Math.max(1, until - broker.clockGuard.expiryTime),
+      signal,
+      wake.signal,
+    )
     this.sleep = undefined
   }
 
@@ -178,7 +207,7 @@ export class Scheduler {
 
   private async deliver(topic: TopicState): Promise<void> {
     const { broker, stats } = this.context
-    const now = broker.time
+    const now = broker.clockGuard.expiryTime
     const batch = new JobBatch(broker, topic, messageBytesMax(this.context, topic))
     const slicer = new TimeSlicer(broker.clock)
     const planned: PlannedJob[] = []
@@ -225,8 +254,11 @@ export class Scheduler {
   /** Each run of a repeating job is a new write by its owner. Other jobs were authorized when they were added. */
   private plan(topic: TopicState, slot: Slot, schedule: Schedule, now: number): PlannedJob {
     const { repeat, owner, startAt } = schedule
-    if (repeat === undefined || owner === undefined) return { job: slot, schedule }
     const { broker, load } = this.context
+    if (repeat === undefined || owner === undefined) {
+      const nextAt = delayedUntil(broker, schedule, slot.dueAt)
+      return { job: nextAt > now ? { ...slot, isSkipped: true, nextAt } : slot, schedule }
+    }
     const isDenied = !mayWrite(this.context, owner, topic)
     const throttleMs = isDenied
       ? 0

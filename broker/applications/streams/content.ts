@@ -73,7 +73,10 @@ export function buildBatches(
   key: Uint8Array | null,
 ): readonly Omit<PartitionBatch, 'topicId'>[] {
   checkKeyBytes((key?.length ?? 0) * values.length, settings.frameBytesMax)
-  const options = { bytesMax: settings.batchBytesMax, now: Math.floor(broker.clock.wall()) }
+  const options = {
+    bytesMax: settings.batchBytesMax,
+    now: Math.floor(broker.clockGuard.clientTime),
+  }
   const builders: BatchBuilder[] = []
   for (const value of values) {
     if (builders.at(-1)?.tryAppend({ key, value }) === true) continue

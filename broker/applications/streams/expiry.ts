@@ -25,7 +25,8 @@ export class StreamExpiry {
   private readonly broker: Broker
   private readonly logger: BrokerLogger | undefined
   /** Saves a lookup of the deadline for most reads. */
-  private readonly reportsAfter = new WeakMap<TopicState, number>()
+  private reportsAfter = new WeakMap<TopicState, number>()
+  private timeEpoch = 0
   private readonly unreported = new Set<number>()
   private reporting: Promise<void> | undefined
   /** The monotonic time from which this broker expires streams; undefined while it is not the maintenance leader. */
@@ -40,6 +41,9 @@ export class StreamExpiry {
   touch(topic: TopicState): void {
     const { broker } = this
     const { now } = broker
+    const { epoch } = broker.clockGuard.corrections
+    if (epoch !== this.timeEpoch) this.reportsAfter = new WeakMap()
+    this.timeEpoch = epoch
     if (now <= (this.reportsAfter.get(topic) ?? 0) || broker.isReadOnly) return
     const after = extendsAfter(topic, broker.machineOf(streamState).rows.get(topic.id).deadline)
     this.reportsAfter.set(topic, after)
@@ -71,8 +75,9 @@ export class StreamExpiry {
   }
 
   private mayExpire(): boolean {
-    const { clock, isOldest, streams } = this.broker
-    if (isOldest) this.startsAt ??= clock.now() + (streams.byName.size > 0 ? reconnectMs : 0)
+    const { clock, clockGuard, isOldest, streams } = this.broker
+    if (isOldest && !clockGuard.isLogAhead)
+      this.startsAt ??= clock.now() + (streams.byName.size > 0 ? reconnectMs : 0)
     else this.startsAt = undefined
     return this.startsAt !== undefined && clock.now() >= this.startsAt
   }

@@ -9,6 +9,7 @@ import type { Broker } from '../../broker.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
+import { postponeExpiry } from './corrected-expiry.ts'
 import type { RowHead } from './state/row-format.ts'
 import { tableState } from './state/table-machine.ts'
 
@@ -45,7 +46,7 @@ async function sweep(broker: Broker): Promise<boolean> {
   const machine = broker.machineOf(tableState)
   const slicer = new TimeSlicer(broker.clock, scanLimits)
   // Like retention, TTLs wait while the clock is suspect. Leases do not depend on it.
-  const now = broker.doubtMs > 0 ? -1 : broker.now
+  const now = broker.doubtMs > 0 ? -1 : broker.clockGuard.expiryTime
   let hasMore = false
   await forEachConcurrentDrained([...machine.expiringTables()], concurrentTablesMax, async id => {
     if (slicer.step(tableCost)) await slicer.next()
@@ -84,8 +85,9 @@ export async function deleteOverdue(
 async function proposeTombstones(
   broker: Broker,
   topicId: number,
-  rows: readonly RowHead[],
+  overdue: readonly RowHead[],
 ): Promise<void> {
+  const rows = await postponeExpiry(broker, topicId, overdue)
   if (rows.length === 0) return
   const tombstones = rows.map(({ key }) => ({ key }))
   const batch = tableBatch(topicId, tombstones, broker.now)

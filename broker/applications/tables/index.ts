@@ -3,6 +3,7 @@
 import type { Application } from '../../gateway/application.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
 import { commitOperation } from './commit.ts'
+import { expiryCorrectionJob } from './corrected-expiry.ts'
 import { rowExpiryJob } from './expiry.ts'
 import { tableRoutes, tableSchemas } from './http/routes.ts'
 import { lookupOperation } from './lookup.ts'
@@ -29,7 +30,7 @@ export const tables: Application = {
       routes: tableRoutes((http, table) => streamRows(http, table, watchers)),
       schemas: tableSchemas,
       topics: tableTopicHooks(context),
-      jobs: [rowExpiryJob(context.broker), repairJob(context.broker)],
+      jobs: [rowExpiryJob, expiryCorrectionJob, repairJob].map(job => job(context.broker)),
       metrics: registry => tableMetrics(registry, context, watchers),
       findings: () => repairFindings(context.broker),
     }

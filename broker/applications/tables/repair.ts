@@ -122,7 +122,11 @@ async function rewrite(broker: Broker, topic: TopicState, signal: AbortSignal): 
 }
 
 /** Waits while the broker is overloaded. @returns false if a row has changed, or the table was deleted */
-async function tryPropose(broker: Broker, command: Command, signal: AbortSignal): Promise<boolean> {
+export async function tryPropose(
+  broker: Broker,
+  command: Command,
+  signal?: AbortSignal,
+): Promise<boolean> {
   for (;;)
     try {
       return acceptedOrThrow(await broker.propose(command)).ok

@@ -26,7 +26,7 @@ export class UnexpiredRows {
   constructor(broker: Broker) {
     this.broker = broker
     this.machine = broker.machineOf(tableState)
-    this.now = broker.now
+    this.now = broker.clockGuard.expiryTime
     this.deadline = broker.clock.now() + expiryWaitMsMax
   }
 

@@ -97,6 +97,11 @@ export function addLogCommand(program: Command): void {
     .description('seal the open segment and start a new one with the same spec')
     .addHelpText('after', examples('logloom log seal'))
     .action((_, command: Command) => seal(globalsOf(command)))
+  log
+    .command('confirm-time')
+    .description("confirm that the broker's clock is right, and set log time to it")
+    .addHelpText('after', examples('logloom log confirm-time'))
+    .action((_, command: Command) => confirmTime(globalsOf(command)))
   addMoveCommand(log)
   addTakeoverCommand(log)
   log
@@ -168,6 +173,14 @@ async function switchTo(spec: string, o: SwitchOptions & GlobalOptions): Promise
 
 async function seal(o: GlobalOptions): Promise<void> {
   await withBroker(o.url, async client => report(await client.admin().sealLog(), o))
+}
+
+function confirmTime(o: GlobalOptions): Promise<void> {
+  return withBroker(o.url, async client => {
+    const result = await client.admin().confirmTime(Date.now())
+    const [time, previous] = [result.time, result.previous].map(ms => new Date(ms).toISOString())
+    return writeResult(o.format, result, `log time is ${time}, and was ${previous}\n`)
+  })
 }
 
 function report(result: LogSwitch, o: GlobalOptions): Promise<void> {

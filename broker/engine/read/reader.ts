@@ -211,13 +211,14 @@ export class Reader {
     const { chain } = this.options.log
     const abortedFrom = this.abortedFrom(state)
     const known = { chain, from, entries, aborted, holeTo, abortedFrom, slices, gone: noneGone }
-    if (cold.length === 0) return buildResult(range, known)
+    if (cold.length === 0) return buildResult(this.options.topics, range, known)
     // Copy the cached slices, because views into the cache do not survive an await.
     slices.forEach((slice, i) => {
       slices[i] = slice?.slice()
     })
     return this.readCold(state, cold).then(({ batches, gone }) =>
       buildResult(
+        this.options.topics,
         { start: state.start, end: endNow() },
         {
           ...known,
@@ -428,7 +429,7 @@ interface RawRead {
   readonly abortedFrom: number
 }
 
-function buildResult({ start, end }: Range, found: RawRead): ReadResult {
+function buildResult(topics: TopicRegistry, { start, end }: Range, found: RawRead): ReadResult {
   const { aborted, entries, from, gone, holeTo = from, slices } = found
   const items: ReadItem[] = []
   let next = from
@@ -462,7 +463,7 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
       return
     }
     bytes += batch.length
-    items.push(batchItem(entry, batch))
+    items.push(batchItem(entry, batch, topics.appendTime(entry)))
   })
   if (next < holeTo) {
     addHole(next, holeTo)
@@ -471,8 +472,12 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
   return { items, next, start, end, bytes }
 }
 
-export function batchItem(entry: IndexEntry, batch: Uint8Array): Exclude<ReadItem, GapItem> {
-  const { base, count, effectLsn, span, timestamp } = entry
+export function batchItem(
+  entry: IndexEntry,
+  batch: Uint8Array,
+  timestamp = entry.timestamp,
+): Exclude<ReadItem, GapItem> {
+  const { base, count, effectLsn, span } = entry
   return { kind: 'batch', offset: base, span, count, lsn: effectLsn, timestamp, batch }
 }
 

@@ -35,6 +35,8 @@ const essential: ReadonlySet<Command['type']> = new Set([
   'abortedRemoved',
   'trim',
   'stamp',
+  'reportClock',
+  'correctTime',
   'expire',
 ])
 const measureIntervalMs = 100

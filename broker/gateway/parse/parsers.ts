@@ -64,6 +64,7 @@ export const parsers: Parsers = {
   checkSwitch: frame => ({ spec: str(frame, 'spec') }),
   describeLoad: frame => ({ since: optUint(frame, 'since') }),
   sealLog: noFields,
+  confirmTime: frame => ({ time: uint(frame, 'time') }),
   moveSegment: frame => ({ index: uint(frame, 'index'), spec: str(frame, 'spec') }),
   drainLogDir: frame => ({ dir: str(frame, 'dir'), node: optStr(frame, 'node') }),
   trimLog: frame => ({ lsn: uint(frame, 'lsn'), force: optBool(frame, 'force') }),

@@ -185,7 +185,7 @@ function validate(
 ): Prepared | Promise<Prepared> {
   const { start } = ctx.context.topics.partition(topic, index)
   const bytesMax = messageBytesMax(ctx.context, topic)
-  const now = ctx.context.broker.clock.wall()
+  const now = ctx.context.broker.clockGuard.clientTime
   const isAppendTime = topic.config['message.timestamp.type'] === 'LogAppendTime'
   const hooks = hooksOf(ctx.context, topic)
   // An application checks each record itself.

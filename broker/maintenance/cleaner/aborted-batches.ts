@@ -57,7 +57,7 @@ export class AbortedBatches {
     if (oldest === undefined) return false
     const { from, to } = oldest
     const last = machine.topics.floor(partition, to - 1)
-    if (last !== undefined && last.timestamp + abortedRetentionMs > now()) return false
+    if (last && machine.topics.appendTime(last) + abortedRetentionMs > now()) return false
     const aborted = history.abortedIn(partition, from, to)
     const group = new MoveGroup<Move>()
     const flush = (): Promise<boolean> => flushMoves(this.options, group)

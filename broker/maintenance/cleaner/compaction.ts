@@ -36,6 +36,7 @@ import {
   type PartitionState,
   type TopicState,
 } from '../../state/topics/topics.ts'
+import { downtimeMs } from '../job-context.ts'
 import { BatchKeys } from './batch-keys.ts'
 import { hashWords, KeyHash } from './key-hash.ts'
 import { bytesForKeys, KeyMap, offsetsPerMap } from './key-map.ts'
@@ -118,7 +119,8 @@ export class Compaction {
     const hasAgeLimit = Number.isFinite(tail.ms) && compaction.to < next
     const first =
       hasAgeLimit || dirtyBytes > tail.bytes ? this.firstCompactable(topic, partition) : undefined
-    if (first !== undefined && first.timestamp + maxCompactionLagMs(topic) <= this.time)
+    const { topics } = this.options.machine
+    if (first !== undefined && topics.appendTime(first) + maxCompactionLagMs(topic) <= this.time)
       return 1 + ratio
     if (first !== undefined && ratio >= minCleanableDirtyRatio(topic)) return ratio
     // Removing tombstones alone does not justify reading tiered data. The next compaction removes them.
@@ -377,7 +379,9 @@ export class Compaction {
     let left = bytes - compaction.bytes
     const maxLagMs = maxCompactionLagMs(topic)
     let isOverdue: boolean | undefined
-    return ({ base, length, timestamp }) => {
+    return entry => {
+      const { base, length } = entry
+      const timestamp = this.options.machine.topics.appendTime(entry)
       left -= length
       // An overdue pass takes all dirty batches, so that the next one is not due before the lag has passed again.
       isOverdue ??= timestamp + maxLagMs <= time
@@ -400,7 +404,7 @@ export class Compaction {
 
   private canSweep(topic: TopicState, partition: PartitionState): boolean {
     const { horizonTime } = partition.compaction
-    return horizonTime + deleteRetentionMs(topic) <= this.time
+    return horizonTime + deleteRetentionMs(topic) + downtimeMs(this.options) <= this.time
   }
 
   private get time(): number {

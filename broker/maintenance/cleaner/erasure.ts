@@ -4,10 +4,11 @@
 // The age comes from the chain, so a new maintenance leader continues where the previous one stopped.
 
 import type { Segment } from '../../../loglets/chain.ts'
+import { segmentAgeMs } from '../segment-age.ts'
 import type { MoverOptions } from './mover.ts'
 import type { Relocation } from './relocation.ts'
 
-export interface ErasureOptions extends Pick<MoverOptions, 'log' | 'now'> {
+export interface ErasureOptions extends Pick<MoverOptions, 'clock' | 'log' | 'now'> {
   /** The age at which a segment is deleted; -1 for never. */
   readonly eraseIntervalMs: number
   /** Trims the log below the position, whatever the checkpoints cost. @throws TRIM_BLOCKED */
@@ -16,12 +17,13 @@ export interface ErasureOptions extends Pick<MoverOptions, 'log' | 'now'> {
 
 /** Deletes the segments that are due. */
 export async function eraseOldSegments(
-  { eraseIntervalMs, log, now, trim }: ErasureOptions,
+  { clock, eraseIntervalMs, log, now, trim }: ErasureOptions,
   relocation: Relocation,
   signal: AbortSignal,
 ): Promise<void> {
   if (eraseIntervalMs < 0) return
-  const isDue = ({ createdAt = 0 }: Segment): boolean => createdAt + eraseIntervalMs <= now()
+  const isDue = ({ createdAt = 0 }: Segment): boolean =>
+    segmentAgeMs(createdAt, now(), clock) >= eraseIntervalMs
   const last = log.chain.segments.findLast(isDue)
   if (last === undefined) return
   if (last.end === undefined) await log.reconfigure(last.index, last.spec, 'erasure')

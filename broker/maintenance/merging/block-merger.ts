@@ -16,6 +16,7 @@ import { backoffMs } from '../../../wire/async/backoff.ts'
 import type { JobReporter } from '../../host/background-jobs.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import type { IoThrottle } from '../cleaner/io-throttle.ts'
+import { segmentAgeMs } from '../segment-age.ts'
 import { type BlockUsage, isFragmented, isSealDue } from './merge-plan.ts'
 
 export interface BlockMergerOptions {
@@ -158,6 +159,6 @@ export class BlockMerger {
 
   private ageOf(segment: Segment | undefined): number {
     const now = this.options.time()
-    return now - (segment?.createdAt ?? now)
+    return segmentAgeMs(segment?.createdAt ?? now, now, this.options.clock)
   }
 }

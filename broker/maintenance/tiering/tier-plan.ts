@@ -32,9 +32,13 @@ export function dueSegments(
   const kept = segments.filter(segment => !isOnTarget(segment))
   let bytes = kept.reduce((sum, segment) => sum + bytesOf(segment), 0)
   const due: Segment[] = []
+  // The segments before it are older, whatever a wrong clock has recorded for them.
+  const lastOld = segments.findLast(
+    s => s.end !== undefined && now - sealedAt(s, segments) > afterMs,
+  )
   for (const segment of kept) {
     if (segment.end === undefined) break
-    const isOld = afterMs >= 0 && now - sealedAt(segment, segments) > afterMs
+    const isOld = afterMs >= 0 && segment.index <= (lastOld?.index ?? -1)
     const isOverSize = afterBytes >= 0 && bytes > afterBytes
     if (!isOld && !isOverSize) continue
     due.push(segment)

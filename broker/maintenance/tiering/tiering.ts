@@ -15,6 +15,7 @@ import type { JobReporter } from '../../host/background-jobs.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import type { IoThrottle } from '../cleaner/io-throttle.ts'
 import type { SparseSegments } from '../cleaner/sparse-segments.ts'
+import { segmentAgeMs } from '../segment-age.ts'
 import {
   dueSegments,
   isSealDue,
@@ -323,15 +324,15 @@ export class Tiering {
   }
 
   private openSegment(open: Segment): OpenSegment {
-    const { bytesOf, log, logBytes, time } = this.options
+    const { bytesOf, clock, log, logBytes, time } = this.options
     const { segments } = log.chain
     const now = time()
     return {
       bytes: bytesOf(open),
-      ageMs: now - (open.createdAt ?? now),
+      ageMs: segmentAgeMs(open.createdAt ?? now, now, clock),
       segments: segments.length,
       logBytes: logBytes(),
-      logAgeMs: now - (segments[0]?.createdAt ?? now),
+      logAgeMs: segmentAgeMs(segments[0]?.createdAt ?? now, now, clock),
     }
   }
 

@@ -114,6 +114,8 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   commitClassicOffsets: 81,
   deleteOffsets: 82,
   finalizeLevel: 90,
+  reportClock: 122,
+  correctTime: 123,
   alterGroupConfig: 116,
   deleteShareOffsets: 117,
 }

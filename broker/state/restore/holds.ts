@@ -55,6 +55,11 @@ export class Holds {
     return this.holds.delete(id)
   }
 
+  /** Follows a correction of log time. */
+  shift(ms: number): void {
+    this.load(this.rows().map(([id, begunAt, until]) => [id, begunAt + ms, until + ms]))
+  }
+
   private expire(time: number): void {
     for (const [id, { until }] of this.holds) if (until <= time) this.holds.delete(id)
   }

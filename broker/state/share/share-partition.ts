@@ -233,6 +233,18 @@ export class SharePartition {
     return true
   }
 
+  /** Follows a correction of log time. */
+  shiftDeadlines(ms: number): void {
+    this.lockDue += ms
+    this.delays = undefined
+    for (const [offset, delivery] of this.records) {
+      if (delivery.until === undefined) continue
+      delivery.until += ms
+      if (delivery.holder === undefined) this.delay(delivery.until, offset)
+      this.changed(offset)
+    }
+  }
+
   private expireLocks(time: number, rules: DeliveryRules): void {
     let due = Number.POSITIVE_INFINITY
     for (const [offset, delivery] of this.locked) {

@@ -2,6 +2,7 @@
 // `retention.bytes`, but per batch instead of per segment file. A batch is deleted once its append time is older than
 // `retention.ms`, or if the partition would still have `retention.bytes` without it.
 
+import type { Downtime } from '../time/commands.ts'
 import { cleanupPolicy, numberOf } from './topic-policy.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from './topics.ts'
@@ -10,6 +11,7 @@ import { lastStableOffset, type PartitionState, type TopicState } from './topics
 export interface RetentionDefaults {
   readonly ms: number
   readonly bytes: number
+  readonly downtime?: Downtime
 }
 
 /** Batches deleted per partition by a `retain` command without `batchesMax`. */
@@ -33,13 +35,16 @@ export function retained(
   const ms = numberOf(topic, 'retention.ms', defaults.ms)
   const bytes = numberOf(topic, 'retention.bytes', defaults.bytes)
   if (ms < 0 && (bytes < 0 || partition.bytes <= bytes)) return keepAll
+  const { downtime } = defaults
   let from = partition.start
   let remainingBytes = partition.bytes
   let batches = 0
   // Keep the records of open transactions, since no reader has seen them yet.
   const end = lastStableOffset(partition)
   for (const entry of topics.entriesFrom(partition, from)) {
-    const isOld = ms >= 0 && entry.timestamp + ms < time
+    const appendedAt = topics.appendTime(entry)
+    const pausedMs = downtime !== undefined && appendedAt <= downtime.after ? downtime.ms : 0
+    const isOld = ms >= 0 && appendedAt + pausedMs + ms < time
     const isOverSize = bytes >= 0 && remainingBytes - entry.length >= bytes
     if ((!isOld && !isOverSize) || entry.base >= end || batches === batchesMax) break
     if (entry.base + entry.span > trimLimit) break

@@ -10,6 +10,7 @@ import { isIndexMigrated } from '../index/index-migration.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
+import { TimeCorrections } from '../time/corrections.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import { StreamIndex } from './stream-topics.ts'
 import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
@@ -58,6 +59,7 @@ export class TopicRegistry {
   bytes = 0
   /** Index entries that were added or replaced since the state was loaded. */
   indexChanges = 0
+  readonly timeCorrections = new TimeCorrections()
   readonly locations: BatchLocations
   private readonly index: BatchIndex
   private readonly dirtyTopics = new Set<number>()
@@ -216,6 +218,25 @@ export class TopicRegistry {
     topic.config = config
     if (isStream) this.addName(topic)
     this.dirtyTopics.add(topic.id)
+  }
+
+  /** The batch's `timestamp`, after the corrections of log time. */
+  appendTime({ timestamp, effectLsn }: IndexEntry): number {
+    return this.timeCorrections.correct(timestamp, effectLsn)
+  }
+
+  /** Maps the log times outside the batch index. */
+  correctTimes(correct: (time: number) => number): void {
+    for (const topic of this.byId.values()) {
+      const createdAt = correct(topic.createdAt)
+      if (createdAt !== topic.createdAt) this.dirtyTopics.add(topic.id)
+      topic.createdAt = createdAt
+      for (const partition of topic.partitions) {
+        const horizonTime = correct(partition.compaction.horizonTime)
+        if (horizonTime === partition.compaction.horizonTime) continue
+        this.setCompaction(partition, { ...partition.compaction, horizonTime })
+      }
+    }
   }
 
   /** Adds a batch at the partition's end. */

@@ -84,7 +84,7 @@ export interface TopicState {
   epochs: readonly PartitionEpoch[]
   config: Readonly<Record<string, string>>
   /** Log time, ms. */
-  readonly createdAt: number
+  createdAt: number
   /** Undefined if no restore created it. */
   restore?: TopicRestore
 }

@@ -1,7 +1,7 @@
 // The proposer's clock follows the system clock, ignores large jumps, and never goes back or stops.
 
 import { describe, expect, it } from 'vitest'
-import { WallClock } from '../../../broker/engine/wall-clock.ts'
+import { WallClock } from '../../../broker/engine/time/wall-clock.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 
 const jumpMaxMs = 600_000

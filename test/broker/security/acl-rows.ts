@@ -325,6 +325,7 @@ export const rows: readonly Row[] = [
   { op: 'finishRestore', needs: cluster('alter'), fields: () => hold, may: wrongFields },
   { op: 'dropRestore', needs: cluster('alter'), fields: () => hold, may: wrongFields },
   { op: 'switchLog', needs: cluster('alter'), fields: () => ({ spec: 'memory' }) },
+  { op: 'confirmTime', needs: cluster('alter'), fields: () => ({ time: Date.now() }) },
   { op: 'sealLog', needs: cluster('alter'), fields: nothing },
   {
     op: 'moveSegment',

@@ -16,6 +16,7 @@ import { runServices } from '../service/service-cluster.ts'
 import { SimConnection } from '../service/sim-connection.ts'
 import { type LogLines, Strict } from '../strict.ts'
 import { Process, type Rng, World } from '../world.ts'
+import { SimClocks } from './sim-clocks.ts'
 import { simCommands } from './sim-commands.ts'
 import { SimLoad } from './sim-load.ts'
 import { peerUrlOf, SimMachine } from './sim-machine.ts'
@@ -31,6 +32,7 @@ const logLines: LogLines = {
   'waiting for a cluster quorum': ['LOG_UNAVAILABLE'],
   'waiting for a node with a recent checkpoint': ['STATE_BEHIND'],
   'waiting for the': [],
+  'a repeating job was late': [],
   'this broker cannot write': ['LOG_UNAVAILABLE'],
   'the disk is full': [],
   'the metastore members could not be changed': [],
@@ -52,6 +54,14 @@ export async function operatorScenario(seed: number): Promise<RunResult> {
   return { digest: world.digest(), events: world.events, states: deployment.states }
 }
 
+/** Only reboots and clock faults, also on a single node. */
+export async function clocksScenario(seed: number): Promise<RunResult> {
+  const world = new World(seed)
+  const deployment = new SimDeployment(world, seed % 3 === 0 ? 3 : 1)
+  await runServices(world, () => deployment.run(['changeClocks', 'changeClocks', 'changeClocks']))
+  return { digest: world.digest(), events: world.events, states: deployment.states }
+}
+
 export class SimDeployment implements Deployment {
   readonly world: World
   readonly rng: Rng
@@ -62,12 +72,13 @@ export class SimDeployment implements Deployment {
   readonly operator: Operator
   readonly load = new SimLoad(this)
   readonly states = new Map<string, number>()
+  private readonly clocks = new SimClocks(this)
   private readonly peers: SimPeers
   private readonly machines = new Map<string, SimMachine>()
   private readonly founders: readonly string[]
   private readonly initialSpec: string
 
-  constructor(world: World) {
+  constructor(world: World, size?: number) {
     const { rng } = world
     this.world = world
     this.rng = rng
@@ -75,8 +86,8 @@ export class SimDeployment implements Deployment {
     this.strict = new Strict(world, state => this.count(state))
     this.peers = new SimPeers(world)
     this.specs = rng.chance(0.15) ? ['native,replicas=1', 'native'] : replicatedSpecs
-    this.initialSpec = rng.pick(this.specs)
-    this.operator = new Operator(this, rng.pick([3, 3, 3, 4, 5]))
+    this.initialSpec = size === undefined ? rng.pick(this.specs) : `native,replicas=${size}`
+    this.operator = new Operator(this, size ?? rng.pick([3, 3, 3, 4, 5]))
     this.founders = this.operator.nodes
     this.commands = simCommands(this)
   }
@@ -152,7 +163,9 @@ export class SimDeployment implements Deployment {
         peers: this.peers,
         strict: this.strict,
         logger: this.loggerOf(name),
+        wallMs: () => this.clocks.offsetMs(name),
         flags: {
+          retentionCheckIntervalMs: 2000,
           peers: nodes.map(node => `${node}=${peerUrlOf(node)}`),
           join: !this.founders.includes(name),
           loglet: this.initialSpec,
@@ -168,6 +181,15 @@ export class SimDeployment implements Deployment {
   async stop(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     this.print(`${signal} ${name}`)
     await this.machines.get(name)?.stop(signal)
+  }
+
+  async powerOff(name: string): Promise<void> {
+    await this.stop(name, this.rng.pick(['SIGTERM', 'SIGKILL']))
+    this.machines.get(name)?.reboot()
+  }
+
+  changeClocks(): Promise<void> {
+    return this.clocks.change()
   }
 
   async wipe(name: string): Promise<void> {

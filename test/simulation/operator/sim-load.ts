@@ -32,7 +32,13 @@ export class SimLoad {
 
   async run(): Promise<void> {
     const { clock } = this.deployment
-    await this.send('createTopic', { topic: partition.topic, partitions: 1, ifNotExists: true })
+    const config = { 'retention.ms': '-1' }
+    await this.send('createTopic', {
+      topic: partition.topic,
+      partitions: 1,
+      config,
+      ifNotExists: true,
+    })
     const producer = await this.send('initProducer', {})
     while (!this.isStopped) {
       const value = recordValue(this.count)
@@ -77,8 +83,8 @@ export class SimLoad {
     for (;;) {
       const response = await strict.call(op, temporaryErrors, async () => {
         const last = this.connection?.node.name
-        if (this.connection?.isOpen !== true)
-          await this.moveTo(rng.pick(operator.nodes.filter(node => node !== last)))
+        const others = operator.nodes.filter((node, _, all) => node !== last || all.length === 1)
+        if (this.connection?.isOpen !== true) await this.moveTo(rng.pick(others))
         return this.connection?.request(op, fields)
       })
       if (response !== undefined) return response

@@ -6,6 +6,11 @@ import { ClusterNode, checkpointsDir } from '../../../broker/cluster/cluster-nod
 import { type ClusterConfig, clusterConfigOf } from '../../../broker/cluster/cluster-settings.ts'
 import { metaStoreKindOf } from '../../../broker/cluster/metastore-kind.ts'
 import { resolveSettings, type Settings } from '../../../broker/config/settings.ts'
+import {
+  advanceClockState,
+  type ClockState,
+  type ClockStore,
+} from '../../../broker/host/boot-clock.ts'
 import type { BrokerLogger } from '../../../broker/host/logger.ts'
 import { clusterOptionsOf, openNode } from '../../../broker/start/open-core.ts'
 import { openLog } from '../../../broker/start/open-log.ts'
@@ -33,6 +38,8 @@ export interface MachineOptions {
   readonly peers: SimPeers
   readonly strict: Strict
   readonly logger: BrokerLogger
+  /** How far its system clock is ahead of the simulation's. */
+  readonly wallMs?: () => number
   readonly flags: Partial<Settings>
   /** Whether the broker with this URL would report that it serves. */
   readonly isServing: (url: string) => boolean
@@ -49,6 +56,7 @@ export class SimMachine {
   private readonly diskMs: number
   private level = 1
   private boot = 0
+  private savedClock: { readonly boot: number; readonly state: ClockState } | undefined
   private process: Process | undefined
   private shutDown: (() => Promise<void>) | undefined
   private onExit = (): void => {}
@@ -64,7 +72,7 @@ export class SimMachine {
 
   start(delayMs = 0): void {
     if (this.process !== undefined) return
-    const process = new Process(this.options.world)
+    const process = new Process(this.options.world, this.options.wallMs)
     this.process = process
     const fail = (error: unknown): void => {
       if (!process.alive) return
@@ -84,6 +92,24 @@ export class SimMachine {
     this.exit()
     if (signal === 'SIGKILL' && crashDisk(this.disk, this.options.world.rng) !== 'process only')
       this.boot++
+  }
+
+  /** The process MUST have stopped. */
+  reboot(): void {
+    this.boot++
+  }
+
+  private clockStore(): ClockStore {
+    const { world } = this.options
+    return {
+      load: () =>
+        this.savedClock?.boot === this.boot
+          ? advanceClockState(this.savedClock.state, world.now)
+          : undefined,
+      save: async state => {
+        this.savedClock = { boot: this.boot, state: advanceClockState(state, -world.now) }
+      },
+    }
   }
 
   private exit(): void {
@@ -130,6 +156,7 @@ export class SimMachine {
       ...host,
       ...clusterOptionsOf(cluster),
       defer: process.defer,
+      clockStore: this.clockStore(),
       log,
       store: new SimStore(this.store, process),
       applications: applications.flatMap(({ state }) => state ?? []),
@@ -149,7 +176,9 @@ export class SimMachine {
       broker,
       logger,
       settings,
-      applications: [],
+      applications: applications.filter(({ state }) =>
+        /^(tables|jobs|streams)$/.test(state?.name ?? ''),
+      ),
       directory: undefined,
       brokers: () => cluster.brokers.live(),
       nodes: () => cluster.nodes(),

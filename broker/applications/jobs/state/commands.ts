@@ -41,7 +41,7 @@ export type JobAction =
   /** `deadLetter` is the index of the publish's batch that holds it. */
   | (ByRecord & { readonly type: 'fail'; readonly error: string; readonly deadLetter: number })
 
-/** A due schedule. Without `isSkipped`, it has the next record of the batch. A repeating one moves to `nextAt`. */
+/** A schedule. Without `isSkipped`, it has the next record of the batch. With `nextAt`, it moves there. */
 export type DueJob = Slot & { readonly nextAt?: number; readonly isSkipped?: true }
 
 export type ResolvedJob = { readonly offset: number; readonly id?: string }

@@ -98,6 +98,11 @@ export class Lifecycle {
       const position = { partition: first.partition, offset: job.isSkipped ? offset : offset++ }
       const { id, repeat } = schedule
       const row = id === undefined ? undefined : this.row(topicId, id)
+      // From feature level 24, a correction of log time moves delayed jobs too.
+      if (repeat === undefined && job.nextAt !== undefined) {
+        this.put(topicId, job.nextAt, schedule, row?.keepMs ?? 0)
+        continue
+      }
       if (id === undefined || row === undefined) continue
       if (repeat === undefined) this.enqueue(topicId, id, row.keepMs, position, time)
       else if (job.nextAt !== undefined) this.put(topicId, job.nextAt, schedule, row.keepMs)

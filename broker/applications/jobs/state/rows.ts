@@ -32,6 +32,8 @@ export type Schedule = {
   /** With `repeat`: the first due time, from which intervals are counted. */
   readonly startAt?: number
   readonly owner?: Owner
+  /** For a delay that began at a time which may be corrected: the log position and log time of its start. */
+  readonly delay?: { readonly ms: number; readonly lsn: number; readonly time: number }
 }
 
 /** Identifies a schedule. The sequence orders schedules with the same due time, and changes with the schedule. */

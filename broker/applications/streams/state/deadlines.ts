@@ -1,17 +1,16 @@
 // When a stream expires. A stream with a TTL expires between `ttlMs` and `ttlMs + slack` after its last use, so that a
 // busy one needs a new deadline only once per slack.
 
+import { clockLeadMsMax } from '../../../state/time/corrections.ts'
 import { streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
 import { numberOf } from '../../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
 
-/** How far a command's `now` may be ahead of log time, and so the most that a wrong clock can shorten a TTL. */
-const clockLeadMsMax = 10_000
 /** How long a stream waits for its initial content, in case its broker fails in between. */
 const creatingMs = 30_000
 const slackMsMax = 60_000
 
-/** The time at which a command counts as applied. */
+/** The time at which a command counts as applied. A wrong clock can shorten a TTL by `clockLeadMsMax` at most. */
 export function timeOf(now: number, logTime: number): number {
   return Math.floor(Math.min(Math.max(now, logTime), logTime + clockLeadMsMax))
 }

@@ -23,6 +23,7 @@ import {
 } from '../../../state/decisions.ts'
 import { streamsLevel } from '../../../state/feature-level.ts'
 import { topicRestoring } from '../../../state/restore/restore-machine.ts'
+import type { TimeCorrection } from '../../../state/time/corrections.ts'
 import { isClosedStream, streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
 import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
 import {
@@ -77,6 +78,18 @@ export class StreamMachine implements ApplicationMachine {
   /** Whether `expireStreams` would have an effect, if it were applied at this log time. */
   hasDue(time: number): boolean {
     return this.rows.due(time, 1).length > 0 && !this.host.streamTopics.isHeld(time)
+  }
+
+  /** Restarts the TTL of the streams whose last use may have had the wrong time. */
+  timeCorrected({ after, from, to }: TimeCorrection): void {
+    for (const topicId of this.rows.due(Number.MAX_SAFE_INTEGER - 1, Infinity)) {
+      const topic = this.find(topicId)
+      const { deadline, isRestored } = this.rows.get(topicId)
+      if (topic === undefined || isRestored) this.rows.update(topicId, { deadline: atOnce })
+      else if (extendsAfter(topic, deadline) > (to < from ? to : after)) {
+        this.rows.update(topicId, { deadline: deadlineOf(topic, to) })
+      }
+    }
   }
 
   apply(command: StreamCommand, context: ApplyContext): Outcome {

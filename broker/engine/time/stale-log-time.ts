@@ -2,8 +2,8 @@
 // S3 that is common at startup: the only broker sends no heartbeats, and killed brokers return under new names. Writes
 // would then get old timestamps, so retention would delete them early, and their transactions would time out at once.
 
-import type { Clock } from '../../loglets/ports/ports.ts'
-import type { StateMachine } from '../state/state-machine.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import type { StateMachine } from '../../state/state-machine.ts'
 
 export interface LogTimeOptions {
   readonly machine: StateMachine

@@ -7,7 +7,7 @@
 // clock runs at half speed until the system clock catches up. The same happens when log time is ahead of the system
 // clock, for example because a broker with a fast clock was once the only live one.
 
-import type { Clock } from '../../loglets/ports/ports.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
 
 export class WallClock {
   private readonly clock: Clock
@@ -18,12 +18,20 @@ export class WallClock {
   private stamped = 0
   private stampedAt = 0
 
-  /** `expected` is the true current time, if known. It detects a system clock change made before startup. */
-  constructor(clock: Clock, jumpMaxMs: number, expected = clock.wall()) {
+  constructor(clock: Clock, jumpMaxMs: number) {
     this.clock = clock
     this.jumpMaxMs = jumpMaxMs
-    this.wall = Math.abs(clock.wall() - expected) > jumpMaxMs ? expected : clock.wall()
+    this.wall = clock.wall()
     this.monotonic = clock.now()
+  }
+
+  /** Continues from `expected`, or from the system clock if that is close to it. @returns the new time */
+  set(expected: number): number {
+    const actual = this.clock.wall()
+    this.wall = Math.abs(actual - expected) > this.jumpMaxMs ? expected : actual
+    this.monotonic = this.clock.now()
+    this.stamped = 0
+    return this.now()
   }
 
   /** True while the system clock is distrusted. */

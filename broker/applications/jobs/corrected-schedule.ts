@@ -1,0 +1,33 @@
+// The due times of jobs after a correction of log time (docs/adr/0017-doubted-clocks.md). A job for a fixed time keeps
+// it.
+
+import type { Broker } from '../../broker.ts'
+import { longRunLevel } from '../../state/feature-level.ts'
+import { clockLeadMsMax } from '../../state/time/corrections.ts'
+import { nextRun } from './repeat.ts'
+import type { Schedule } from './state/rows.ts'
+
+/** Adds what {@link delayedUntil} needs, if the time may be wrong. */
+export function withDelay(broker: Broker, schedule: Schedule, ms: number): Schedule {
+  if (!broker.clockGuard.isProvisional || !broker.levels.has(longRunLevel)) return schedule
+  return { ...schedule, delay: { ms, lsn: broker.applied, time: broker.now } }
+}
+
+/** When the delay of a job that is stored for `dueAt` ends. */
+export function delayedUntil({ clockGuard }: Broker, { delay }: Schedule, dueAt: number): number {
+  const { corrections } = clockGuard
+  if (delay === undefined || delay.lsn > corrections.epoch) return dueAt
+  const startedAt = corrections.correct(delay.time, delay.lsn)
+  // While log time was ahead, delays were counted on the system clock, which may have been right.
+  return startedAt < delay.time ? Math.min(dueAt, startedAt + delay.ms) : startedAt + delay.ms
+}
+
+/** Like {@link delayedUntil}, but also finds a repeating job whose next run was computed by a fast clock. */
+export function correctedDueAt(broker: Broker, schedule: Schedule, dueAt: number): number {
+  const { repeat, startAt } = schedule
+  if (repeat === undefined) return delayedUntil(broker, schedule, dueAt)
+  const nextAt = nextRun(repeat, broker.now, startAt) ?? dueAt
+  // Another broker's clock may be slightly ahead, and have delivered the run that is next here.
+  const latest = nextRun(repeat, broker.now + clockLeadMsMax, startAt) ?? dueAt
+  return dueAt > latest ? nextAt : dueAt
+}

@@ -1,0 +1,108 @@
+// Corrects the TTLs that began at a wrong time (docs/adr/0017-doubted-clocks.md). A row's expiry time is part of its
+// record, so the row is put again. The record's timestamp is the start of the TTL, by the clock that computed it.
+
+import { keyAfter } from '../../../wire/bytes/key-range.ts'
+import { readStoredHeader } from '../../batches/stored-batch.ts'
+import type { Broker } from '../../broker.ts'
+import { afterCorrection } from '../../engine/time/after-correction.ts'
+import type { Job } from '../../host/background-jobs.ts'
+import { clockLeadMsMax, isStep } from '../../state/time/corrections.ts'
+import { replaceRows, tableBatch } from './build-batch.ts'
+import { tryPropose } from './repair.ts'
+import type { RowHead } from './state/row-format.ts'
+import { tableState } from './state/table-machine.ts'
+
+const pageRows = 100
+
+/** Puts the overdue rows again whose corrected expiry time has not come yet. @returns the others */
+export async function postponeExpiry(
+  broker: Broker,
+  topicId: number,
+  rows: readonly RowHead[],
+): Promise<readonly RowHead[]> {
+  const { clockGuard } = broker
+  if (!clockGuard.corrections.all.some(isStep)) return rows
+  const machine = broker.machineOf(tableState)
+  const overdue: RowHead[] = []
+  const corrected = await correctRows(broker, topicId, rows)
+  await Promise.all(
+    corrected.map(async row => {
+      if (machine.isOverdue(row, clockGuard.expiryTime)) overdue.push(row)
+      else await putAgain(broker, topicId, row)
+    }),
+  )
+  return overdue
+}
+
+/** Finds the rows that would expire late, because log time was ahead when they were written. */
+export function expiryCorrectionJob(broker: Broker): Job {
+  const machine = broker.machineOf(tableState)
+  return {
+    name: 'row-expiry-correction',
+    consequence: 'rows that were written while log time was ahead expire late',
+    intervalMs: 1000,
+    run: afterCorrection(broker, async signal => {
+      for (const topicId of [...machine.expiringTables()]) {
+        for (let from: Uint8Array = new Uint8Array(); broker.topicById(topicId) !== undefined; ) {
+          const rows = machine.heads(topicId, { from }, pageRows)
+          const corrected = await correctRows(broker, topicId, rows)
+          await Promise.all(corrected.map(row => putAgain(broker, topicId, row, signal)))
+          if (rows.length < pageRows) break
+          from = keyAfter((rows.at(-1) as RowHead).key)
+          await broker.clock.sleep(0, signal)
+        }
+      }
+    }),
+  }
+}
+
+/** The rows with their corrected expiry times. */
+async function correctRows(
+  broker: Broker,
+  topicId: number,
+  rows: readonly RowHead[],
+): Promise<readonly RowHead[]> {
+  const corrected: RowHead[] = []
+  for (const row of rows) {
+    const { expiresAt, revision } = row
+    if (expiresAt === undefined) corrected.push(row)
+    else
+      corrected.push({ ...row, expiresAt: expiresAt + (await errorMs(broker, topicId, revision)) })
+  }
+  return corrected
+}
+
+/** What must be added to the timestamp of the record at `offset`. */
+async function errorMs(broker: Broker, topicId: number, offset: number): Promise<number> {
+  const { corrections } = broker.clockGuard
+  const partition = broker.topicById(topicId)?.partitions[0]
+  if (partition === undefined || offset < partition.start) return 0
+  const [entry] = broker.entriesFrom(partition, offset)
+  if (entry === undefined || entry.base > offset) return 0
+  const { effectLsn, timestamp } = entry
+  // The write may have been in flight during the previous correction.
+  const previous = corrections.all.findLast(each => each.lsn < effectLsn && isStep(each))
+  const isRecent = previous !== undefined && timestamp <= previous.to + clockLeadMsMax
+  const wasRight = corrections.correct(timestamp, effectLsn) === timestamp
+  if (wasRight && !isRecent) return 0
+  const [item] = (await broker.read(topicId, 0, offset, 1)).items
+  if (item?.kind !== 'batch') return 0
+  const { baseTimestamp } = readStoredHeader(item.batch)
+  const isStale = isRecent && Math.abs(baseTimestamp - timestamp) > clockLeadMsMax
+  if (wasRight && !isStale) return 0
+  return corrections.correct(baseTimestamp, isStale ? previous.lsn : effectLsn) - baseTimestamp
+}
+
+/** Does nothing if the row has changed, or already has this expiry time. */
+async function putAgain(
+  broker: Broker,
+  topicId: number,
+  { key, revision, expiresAt }: RowHead,
+  signal?: AbortSignal,
+): Promise<void> {
+  if (expiresAt === undefined) return
+  const row = broker.machineOf(tableState).get(topicId, key)
+  if (row?.revision !== revision || row.expiresAt === expiresAt) return
+  const batch = tableBatch(topicId, [{ ...row, expiresAt: Math.max(0, expiresAt) }], broker.now)
+  await tryPropose(broker, replaceRows([row], batch), signal)
+}

@@ -1,0 +1,19 @@
+// The commands for log time. They have no effect unless `epoch` is that of the last correction, and may follow `open`.
+
+/** `doubtedAfter` is the log time after which the proposer has doubted its clock. */
+export type ReportClock = {
+  readonly type: 'reportClock'
+  readonly epoch: number
+  readonly doubtedAfter?: number
+}
+
+/** Sets log time once its entry has been applied. */
+export type CorrectTime = {
+  readonly type: 'correctTime'
+  readonly epoch: number
+  readonly time: number
+  readonly doubtedAfter?: number
+}
+
+/** Retention does not count `ms` toward the age of the batches that were appended until the log time `after`. */
+export type Downtime = { readonly after: number; readonly ms: number }

@@ -1,0 +1,59 @@
+// Applies a correction of log time to the times that the state keeps in memory, so that nothing expires early because
+// of a step forward, and nothing waits for the previous time after a step back.
+
+import { jwtMinter } from '../../security/subject.ts'
+import type { RestoreMachine } from '../restore/restore-machine.ts'
+import type { SecurityMachine } from '../security/security-machine.ts'
+import type { StateParts } from '../state-parts.ts'
+import type { TransactionMachine } from '../transactions/transaction-machine.ts'
+import { correctedTime, isStep, type TimeCorrection } from './corrections.ts'
+
+interface TimedState
+  extends Pick<StateParts, 'applications' | 'groups' | 'producers' | 'shares' | 'topics'> {
+  readonly restores: RestoreMachine
+  readonly security: SecurityMachine
+  readonly transactions: TransactionMachine
+}
+
+/** A revocation of JWTs ends this long after its request at most: the largest `jwtClockToleranceMs`, and a second. */
+const revocationLeadMsMax = 301_000
+
+export function correctState(state: TimedState, correction: TimeCorrection): void {
+  const { applications, groups, producers, restores, shares, topics, transactions } = state
+  correctRevocations(state, correction.to)
+  if (!isStep(correction)) return
+  const correct = (time: number): number => correctedTime(correction, time)
+  // Locks, delays and holds keep their remaining time.
+  const stepMs = correction.to - correction.from
+  topics.correctTimes(correct)
+  for (const producer of producers.all()) producers.touch(producer, correct(producer.lastSeen))
+  for (const transaction of transactions.registry.open()) {
+    transaction.startedAt = correct(transaction.startedAt)
+    transactions.registry.changed(transaction)
+  }
+  groups.restartTimeouts(correction.to)
+  for (const group of groups.registry.inOrder()) {
+    group.emptySince = correct(group.emptySince)
+    groups.registry.changed(group)
+  }
+  for (const group of shares.registry.inOrder()) {
+    group.usedAt = correct(group.usedAt)
+    shares.registry.changed(group)
+    for (const partition of group.partitions.values()) {
+      partition.shiftDeadlines(stepMs)
+      shares.registry.partitionChanged(group, partition)
+    }
+  }
+  restores.holds.shift(stepMs)
+  applications.timeCorrected(correction)
+}
+
+/** A revocation with the time of a fast clock would reject the subject's new JWTs until then. */
+function correctRevocations({ security }: TimedState, now: number): void {
+  const { revocations } = security.registry
+  for (const revocation of [...revocations.all()]) {
+    if (revocation.minter === jwtMinter && revocation.time > now + revocationLeadMsMax) {
+      revocations.set({ ...revocation, time: now })
+    }
+  }
+}

@@ -1,0 +1,79 @@
+// Log time: the median of the live sessions' stamps (architecture.md 5.1). Only a correction moves it back.
+//
+// After a correction, a session's stamps count again once its broker has reported its clock in the new epoch. Entries
+// that were in flight therefore cannot bring the previous time back.
+
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { noStamp, type Session, type Sessions } from '../sessions.ts'
+import type { CorrectTime, ReportClock } from './commands.ts'
+import { isStep, type TimeCorrection, type TimeCorrections } from './corrections.ts'
+
+/** A longer step forward is no downtime: the log began on a clock that was not set. */
+const downtimeMsMax = 3650 * 86_400_000
+
+export class LogTime {
+  /** Milliseconds since the epoch. */
+  now = 0
+  /** Set while only brokers with a doubted clock have written since this time. */
+  doubtedAfter: number | undefined
+  readonly corrections: TimeCorrections
+  private readonly sessions: Sessions
+
+  constructor(sessions: Sessions, corrections: TimeCorrections) {
+    this.sessions = sessions
+    this.corrections = corrections
+  }
+
+  load(row: Frame): void {
+    this.now = row.time as number
+    this.doubtedAfter = row.doubtedAfter as number | undefined
+    this.corrections.all = (row.corrections as TimeCorrection[] | undefined) ?? []
+  }
+
+  /** Its fields of the meta row. */
+  toRow(): Frame {
+    const { corrections, doubtedAfter, now: time } = this
+    return {
+      time,
+      ...(doubtedAfter !== undefined && { doubtedAfter }),
+      ...(corrections.epoch > 0 && { corrections: corrections.all }),
+    }
+  }
+
+  /** Called for each entry of the session, before its commands. */
+  advance({ isDoubted, stamp }: Session): void {
+    if (isDoubted) this.doubtedAfter ??= this.now
+    else if (stamp !== noStamp) this.doubtedAfter = undefined
+    this.now = Math.max(this.now, this.sessions.medianStamp() ?? 0)
+  }
+
+  /** `stamp` replaces the session's, even if it is lower. */
+  report(session: Session, { epoch, doubtedAfter }: ReportClock, stamp = this.now): void {
+    if (epoch !== this.corrections.epoch) return
+    this.sessions.setClock(session, stamp, doubtedAfter !== undefined)
+    this.doubtedAfter = doubtedAfter === undefined ? undefined : this.earliest(doubtedAfter)
+    if (this.doubtedAfter === this.now) this.tick()
+  }
+
+  /** Tells later writes from earlier ones, although the median may stand still for a heartbeat. */
+  tick(): void {
+    this.now++
+  }
+
+  /** The command's epoch MUST be the current one. */
+  correct({ time: to, doubtedAfter }: CorrectTime, lsn: number): TimeCorrection {
+    const from = this.now
+    const after = to - from > downtimeMsMax ? 0 : this.earliest(doubtedAfter)
+    const correction = { lsn, from, to, after }
+    this.corrections.add(correction)
+    if (isStep(correction)) this.now = to
+    for (const session of this.sessions.live.values()) {
+      this.sessions.setClock(session, noStamp, false)
+    }
+    return correction
+  }
+
+  private earliest(doubtedAfter = this.now): number {
+    return Math.min(this.now, doubtedAfter, this.doubtedAfter ?? this.now)
+  }
+}

@@ -1,0 +1,188 @@
+// Records, rows, streams, jobs and queue locks with known lifetimes, checked against the true time. None may end early,
+// whatever the clocks show, and each must end once the time is right.
+
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { check } from '../service/checks.ts'
+import type { Response } from '../service/responses.ts'
+import type { Codes } from '../strict.ts'
+import { temporaryErrors } from './sim-commands.ts'
+import type { SimDeployment } from './sim-deployment.ts'
+
+export const dayMs = 86_400_000
+const kinds = ['record', 'row', 'stream', 'job'] as const
+
+interface Item {
+  readonly kind: (typeof kinds)[number]
+  readonly name: string
+  readonly lifetimeMs: number
+  /** The true time before which it must exist. */
+  keptUntil: number
+  /** Its lifetime has begun by then: a correction may restart it. */
+  startedBy?: number | undefined
+}
+
+/** What reboots take, and log time's lag. */
+const toleranceMs = 120_000
+const progressMsMax = 30_000
+const value = new Uint8Array(100)
+
+export class SimDeadlines {
+  private readonly deployment: SimDeployment
+  private readonly now: () => number
+  private readonly items = new Set<Item>()
+  private serial = 0
+
+  constructor(deployment: SimDeployment, now: () => number) {
+    this.deployment = deployment
+    this.now = now
+  }
+
+  /** Adds one item of each kind, and locks a record of a queue. */
+  async add(): Promise<void> {
+    if (this.serial === 0) await this.setUp()
+    for (const kind of kinds) {
+      const lifetimeMs = this.deployment.rng.pick([0.005, 1, 1, 10]) * dayMs
+      const name = `${kind}-${this.serial++}`
+      const item = { kind, name, lifetimeMs, keptUntil: this.now() + lifetimeMs - toleranceMs }
+      await this.create(item)
+      this.items.add(item)
+    }
+    await this.acquire()
+  }
+
+  /** The brokers cannot know that this time is wrong. Records are safe from it unless it `isConfirmed`. */
+  allowUntil(time: number, isConfirmed: boolean): void {
+    for (const item of this.items) {
+      if (item.keptUntil <= time && (isConfirmed || item.kind !== 'record')) item.keptUntil = 0
+    }
+  }
+
+  /** A stream's deadline does not show a use within a minute of the last one, so a step forward restarts its TTL. */
+  restartStreams(): void {
+    for (const item of this.items) if (item.kind === 'stream') item.startedBy = undefined
+  }
+
+  /** The new jobs were added at a confirmed `time`, so they keep their due times. */
+  keepDueTimes(time: number): void {
+    for (const item of this.items) if (item.kind === 'job') item.startedBy ??= time
+  }
+
+  async checkKept(): Promise<void> {
+    for (const item of this.items) {
+      const leftMs = item.keptUntil - this.now()
+      check(leftMs <= 0 || (await this.exists(item)), `${item.name} ended ${leftMs} ms early`)
+    }
+  }
+
+  /** The time MUST be right. */
+  async checkExpired(): Promise<void> {
+    for (const item of this.items) {
+      item.startedBy ??= this.now()
+      if (this.now() < item.startedBy + item.lifetimeMs + toleranceMs) continue
+      await this.until(`the end of ${item.name}`, async () => !(await this.exists(item)))
+      this.items.delete(item)
+      this.deployment.count(`a ${item.kind} ended on time`)
+    }
+  }
+
+  /** Log time is right, a repeating job runs, and locks expire. */
+  async checkTime(): Promise<void> {
+    const { timestamp } = await this.send('publish', { records: [{ topic: 'sized', value }] })
+    const errorMs = timestamp - this.now()
+    check(Math.abs(errorMs) < toleranceMs, `health is ok, but log time is off by ${errorMs} ms`)
+    const { end } = await this.offsets('ticks')
+    await this.until('a repeating job', async () => (await this.offsets('ticks')).end > end)
+    await this.until('the end of a lock', () => this.acquire())
+  }
+
+  async checkSizeLimit(): Promise<void> {
+    const { end } = await this.offsets('sized')
+    for (let i = 0; i < 2; i++) await this.send('publish', { records: [{ topic: 'sized', value }] })
+    await this.until('retention.bytes', async () => (await this.offsets('sized')).start > end)
+  }
+
+  /** Retries through random nodes. */
+  async send<Op extends string>(
+    op: Op,
+    fields: Frame,
+    retried: Codes = [],
+    via?: string,
+  ): Promise<Response<Op>> {
+    const { clock, operator, request, rng, strict } = this.deployment
+    for (; ; await clock.sleep(200)) {
+      const response = await strict.call(op, [...temporaryErrors, ...retried], () =>
+        request(via ?? rng.pick(operator.nodes), op, fields),
+      )
+      if (response !== undefined) return response
+    }
+  }
+
+  private async setUp(): Promise<void> {
+    await this.createTopic('sized', { 'retention.bytes': '1' })
+    for (const topic of ['jobs', 'ticks', 'queue']) {
+      await this.createTopic(topic, { 'retention.ms': '-1' })
+    }
+    await this.send('createTable', { table: 'rows', ifNotExists: true })
+    const tick = { type: 'repeat', topic: 'ticks', id: 'tick', value, everyMs: 3000 }
+    await this.send('commitJobs', { jobs: [tick] })
+    await this.send('publish', { records: [{ topic: 'queue', value }] })
+    const rules = { autoOffsetReset: 'earliest', deliveryCountLimit: 100 }
+    await this.send('openShareGroup', { group: 'queue', topics: ['queue'], ...rules })
+  }
+
+  private async create({ kind, name, lifetimeMs: ttlMs }: Item): Promise<unknown> {
+    if (kind === 'stream')
+      return this.send('createStream', { stream: name, ttlMs, ifNotExists: true })
+    if (kind === 'job') {
+      const jobs = [{ type: 'add', topic: 'jobs', id: name, value, delayMs: ttlMs }]
+      return this.send('commitJobs', { jobs })
+    }
+    if (kind === 'row') {
+      const writes = [{ key: Buffer.from(name), value, ttlMs }]
+      return this.send('commit', { tables: [{ table: 'rows', writes }] })
+    }
+    await this.createTopic(name, { 'retention.ms': String(ttlMs) })
+    return this.send('publish', { records: [{ topic: name, value }] })
+  }
+
+  private async exists({ kind, name }: Item): Promise<boolean> {
+    if (kind === 'record') return (await this.offsets(name)).start === 0
+    if (kind === 'row') {
+      return (await this.send('lookup', { table: 'rows', key: Buffer.from(name) })).rows.length > 0
+    }
+    if (kind === 'job') {
+      const { jobs } = await this.send('getJobs', { topic: 'jobs', ids: [name] })
+      return jobs[0]?.state === 'scheduled'
+    }
+    const { streams } = await this.send('listStreams', { prefix: name })
+    return streams.some(({ stream }) => stream === name)
+  }
+
+  private async acquire(): Promise<boolean> {
+    const member = { group: 'queue', memberId: `member-${this.serial++}` }
+    const { records } = await this.send('shareFetch', {
+      ...member,
+      maxWaitMs: 0,
+      recordLockDurationMs: 8000,
+    })
+    return records.length > 0
+  }
+
+  private createTopic(topic: string, config: Frame): Promise<unknown> {
+    return this.send('createTopic', { topic, partitions: 1, config, ifNotExists: true })
+  }
+
+  private async offsets(topic: string): Promise<{ readonly start: number; readonly end: number }> {
+    const [{ startOffset: start = 0, endOffset: end = 0 } = {}] = (
+      await this.send('describeTopic', { topic })
+    ).partitions
+    return { start, end }
+  }
+
+  private async until(what: string, holds: () => Promise<boolean>): Promise<void> {
+    const { clock } = this.deployment
+    for (const deadline = clock.now() + progressMsMax; !(await holds()); await clock.sleep(500)) {
+      check(clock.now() < deadline, `still waiting for ${what} after ${progressMsMax} ms`)
+    }
+  }
+}
