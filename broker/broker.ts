@@ -90,6 +90,7 @@ import {
   cleaningLevel,
   delaysLevel,
   featureLevel,
+  longRunLevel,
   lowestLevel,
   scaleOutLevel,
 } from './state/feature-level.ts'
@@ -153,6 +154,7 @@ export class Broker {
   private readonly trimmer: LogTrimmer
   private readonly maintenance: Maintenance
   private readonly space: SpaceMonitor
+  private readonly checkClock: () => Promise<void>
   private readonly healer: Healer
   private readonly tailTimeout: TailTimeout
   private readonly memberWatch: MemberWatch
@@ -199,6 +201,7 @@ export class Broker {
       session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
       propose: command => this.propose(command),
     })
+    this.checkClock = clockJob(this.clockGuard, options)
     this.cache = new TailCache(settings.tailCacheBytes)
     this.reader = new Reader({
       log,
@@ -848,6 +851,16 @@ export class Broker {
     return this.clockGuard.now
   }
 
+  /** See {@link ClockGuard.confirm}. */
+  async confirmTime(time: number): ReturnType<ClockGuard['confirm']> {
+    this.levels.require('confirmTime', longRunLevel)
+    await this.fresh()
+    const result = await this.clockGuard.confirm(time)
+    await this.checkClock()
+    this.enforceRetention()
+    return result
+  }
+
   describeLog(): LogDescription {
     return this.logOperations.describe(
       this.applier.tail,
@@ -994,9 +1007,8 @@ export class Broker {
   /** The first check precedes the clients' writes, which need the session's stamps to count. */
   private async startClockJob(): Promise<void> {
     if (this.isReadOnly) return
-    const run = clockJob(this.clockGuard, this.options)
-    await run().catch(this.jobs.reporterOf('clock-check').failed)
-    this.loops.push(this.jobs.every('clock-check', clockCheckMs, run))
+    await this.checkClock().catch(this.jobs.reporterOf('clock-check').failed)
+    this.loops.push(this.jobs.every('clock-check', clockCheckMs, this.checkClock))
   }
 
   private startLoops(): void {

@@ -5,7 +5,6 @@ import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { operatorError } from '../engine/log-operations.ts'
 import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
-import { longRunLevel } from '../state/feature-level.ts'
 import type { Caller } from './caller.ts'
 import type { ClusterChanges, GatewayContext } from './context.ts'
 import type { Requests } from './requests.ts'
@@ -66,15 +65,11 @@ export async function sealLog(context: GatewayContext): Promise<ServiceResponse<
   return { ...(await context.broker.sealLog()) }
 }
 
-export async function confirmTime(
+export function confirmTime(
   { broker }: GatewayContext,
   { time }: Requests['confirmTime'],
 ): Promise<ServiceResponse<'confirmTime'>> {
-  broker.levels.require('confirmTime', longRunLevel)
-  await broker.fresh()
-  const result = await broker.clockGuard.confirm(time)
-  broker.enforceRetention()
-  return result
+  return broker.confirmTime(time)
 }
 
 export async function moveSegment(

@@ -25,6 +25,7 @@ import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
 import { streams } from './stream-gates.ts'
+import { confirmedTime } from './time-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
@@ -55,7 +56,7 @@ export async function checkRollingUpgrade(
             jobs,
           ],
           'level 21': [jobs, streams],
-          [lastRelease]: [ungated(zookeeperSessions(cluster))],
+          [lastRelease]: [ungated(zookeeperSessions(cluster)), confirmedTime],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

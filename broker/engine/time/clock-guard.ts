@@ -72,13 +72,13 @@ export class ClockGuard {
     const known = (saved?.epoch ?? this.epoch) === this.epoch ? saved : undefined
     const running = lowerMedian(this.readings().map(({ time }) => time))
     const rebooted = { since: logTime, earliest: logTime, remainingMs: unverifiedMs }
-    const unverified = known === undefined ? rebooted : known.unverified
-    if (running === undefined && logTime > 0 && unverified !== undefined) {
+    const unverified = (known ?? running) === undefined ? rebooted : known?.unverified
+    if (logTime > 0 && unverified !== undefined) {
       const { since, earliest, remainingMs } = unverified
       const now = clock.now()
       this.unverified = { since, earliestOffset: earliest - now, until: now + remainingMs }
     }
-    this.wall.set(running ?? known?.time ?? this.plausibleTime() ?? Math.min(clock.wall(), logTime))
+    this.wall.set(running ?? known?.time ?? lowerMedian(this.plausibleClocks()) ?? Math.min(clock.wall(), logTime))
   }
 
   get corrections(): Omit<TimeCorrections, 'add'> {
@@ -221,7 +221,6 @@ export class ClockGuard {
     const previous = this.now
     const decision = await propose(this.correction(system))
     if (!decision.ok) throw new LogloomError(decision.code, decision.message)
-    await this.check()
     return { time: system, previous }
   }
 
@@ -275,13 +274,13 @@ export class ClockGuard {
     return peers.flatMap(({ broker }) => (broker?.epoch === epoch ? [broker] : []))
   }
 
-  /** The median of the nodes' system clocks that some downtime explains. */
-  private plausibleTime(): number | undefined {
+  /** The nodes' system clocks that some downtime explains. */
+  private plausibleClocks(): readonly number[] {
     const { clock, jumpMaxMs, peers } = this.options
     const { earliest, unverified } = this
     const latest = unverified ? earliest + Math.max(downtimeMsMax, jumpMaxMs) : Infinity
     const clocks = [clock.wall(), ...(peers?.() ?? []).map(({ system }) => system)]
-    return lowerMedian(clocks.filter(time => time >= earliest - skewMsMax && time <= latest))
+    return clocks.filter(time => time >= earliest - skewMsMax && time <= latest)
   }
 
   /** @returns whether it has changed the time without a correction */
@@ -289,18 +288,16 @@ export class ClockGuard {
     const { clock, jumpMaxMs, machine, peers, propose } = this.options
     const { time } = this
     const trusted = this.readings().flatMap(reading => (reading.isTrusted ? [reading.time] : []))
-    const agreed = lowerMedian(this.isDoubted ? trusted : [...trusted, time]) ?? time
-    if (trusted.length > 0 && (this.isDoubted || Math.abs(agreed - time) > jumpMaxMs)) {
-      this.wall.set(agreed)
-      this.unverified = undefined
-      return true
+    const agreed = lowerMedian(this.isDoubted ? trusted : [...trusted, time])
+    if (agreed !== undefined) {
+      const differs = Math.abs(agreed - time) > Math.max(jumpMaxMs, skewMsMax)
+      if (differs) this.wall.set(agreed)
+      if (differs || this.remainingMs === 0) this.unverified = undefined
+      return differs
     }
-    if (!this.isDoubted) {
-      if (this.remainingMs === 0) this.unverified = undefined
-      return false
-    }
-    const corrected = peers && this.plausibleTime()
-    if (corrected === undefined || Math.abs(corrected - clock.wall()) > skewMsMax) return false
+    const corrected = clock.wall()
+    const agreeing = this.plausibleClocks().filter(each => Math.abs(each - corrected) <= skewMsMax)
+    if (peers === undefined || 2 * agreeing.length <= machine.sessions.live.size) return false
     if (machine.level < longRunLevel) this.wall.set(corrected)
     else if (!(await propose(this.correction(corrected))).ok) return false
     this.unverified = { ...unverified, until: clock.now() + unverifiedMs }

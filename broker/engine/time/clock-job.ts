@@ -16,13 +16,15 @@ export function loadClockState(
   return { time, unverified: { since: logTime, earliest: logTime, remainingMs: doubtMs } }
 }
 
+/** Calls of the result run one after the other. */
 export function clockJob(
   guard: ClockGuard,
   { clock, clockStore, logger }: BrokerOptions,
 ): () => Promise<void> {
   let wasDoubted = false
   let saved = { key: '', offset: 0 }
-  return async () => {
+  let running = Promise.resolve()
+  const run = async (): Promise<void> => {
     await guard.check()
     const doubt = [...guard.findings()].find(({ level }) => level === 'degraded')
     if (doubt && !wasDoubted) logger?.warn({ hint: doubt.text }, 'the system clock is doubted')
@@ -40,4 +42,5 @@ export function clockJob(
       if (!isNoSpace(error)) throw error
     }
   }
+  return () => (running = running.then(run, run))
 }

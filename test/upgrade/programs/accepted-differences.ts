@@ -6,104 +6,6 @@ import type { AcceptedDifference, Check } from './results.ts'
 
 const queue = 'test/client/queue/queue.test.ts: a queue'
 const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
-const schema = 'test/client/schema'
-
-const fromLevel23: readonly AcceptedDifference[] = [
-  {
-    reason:
-      "A topic stores its schema's output. If that would not read back equal, the topic must set `store`.",
-    checks: [
-      ...[
-        'a transform',
-        'a change of type',
-        'a stripped key',
-        'a stripped key below a reshaped object',
-        'a stripped key of an object that becomes a string',
-        'hundreds of stripped keys in a list that becomes a number',
-        'a key that only another member of a union reads',
-        'a random default',
-        'a constant default before a transform',
-        'the time as a default',
-        'a random fallback',
-        'a fallback that hides a rejection',
-        'the time under another key',
-        'a date from a number',
-        'a Set',
-        'a Map',
-        'an instance with private fields',
-        'NaN from a transform',
-        'null from a transform',
-        'a transform that throws on its output',
-        'a union',
-        'a renamed key',
-        'a transform that modifies its argument',
-        'valibot',
-      ].map(
-        (kind): Check => [
-          `${schema}/round-trip.test.ts: a value reads back equal to the validated one with ${kind}`,
-          'option store',
-        ],
-      ),
-      ...[
-        'send',
-        'enqueue',
-        'sendBatch',
-        'atomic sendBatch',
-        'tx.send',
-        'table.put',
-        'table.update',
-        'tx.put',
-      ].map(
-        (call): Check => [
-          `${schema}/write-paths.test.ts: ${call} transforms once, or names the field`,
-          'option store',
-        ],
-      ),
-      [`${schema}/write-paths.test.ts: table.update returns the validated value`, 'option store'],
-      ...['zod', 'valibot'].map(
-        (library): Check => [
-          `${schema}/round-trip-property.test.ts: ${library}: a value reads back equal, or the write names a field`,
-          'Property failed',
-        ],
-      ),
-    ],
-  },
-  {
-    reason: 'These writes still fail, but name an earlier field, whose transform needs `store`.',
-    checks: [
-      'a date that the schema does not restore',
-      'a random transform',
-      'toJSON',
-      'undefined in an array',
-      'a cycle',
-      'a union that takes another branch',
-    ].map(
-      (kind): Check => [
-        `${schema}/round-trip.test.ts: a write fails and names the field for ${kind}`,
-        'expected error to match',
-      ],
-    ),
-  },
-  {
-    reason: 'Resume tokens hold topic IDs in a form that 0.9.1 can parse.',
-    checks: [
-      [
-        'test/client/reader/resume-token.test.ts: encodes the ID of each topic that has one',
-        '~id:0=10',
-      ],
-    ],
-  },
-  {
-    reason:
-      'Members that 0.9.1 did not require are optional, so code that reads them back gets a wider type.',
-    checks: [
-      ['exports: logloom/loglets AcceptorOptions', 'clock is not assignable'],
-      ['exports: logloom/loglets AcceptorOptions', 'net is not assignable'],
-      ['exports: logloom/loglets FileLogletProviderOptions', 'guard is not assignable'],
-      ['exports: logloom/loglets PaxosMetaStoreOptions', 'net is not assignable'],
-    ],
-  },
-]
 
 /** Level 23 has made these changes, and its programs rely on them. */
 const from091: readonly AcceptedDifference[] = [
@@ -172,6 +74,5 @@ const from091: readonly AcceptedDifference[] = [
 ]
 
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
-  'level 23': fromLevel23,
   '0.9.1': from091,
 }
