@@ -24,4 +24,18 @@ export const operatorBugs: readonly PlantedBug[] = [
     replace: ``,
     scenario: 'operator',
   },
+  {
+    name: 'clocks: a reboot explains a clock that is weeks ahead',
+    file: 'broker/engine/time/clock-guard.ts',
+    find: ` && time <= latest`,
+    replace: ``,
+    scenario: 'clocks',
+  },
+  {
+    name: 'clocks: a confirmation ages what was written in doubt',
+    file: 'broker/state/time/corrections.ts',
+    find: `? time + to - from : time`,
+    replace: `? time : time`,
+    scenario: 'clocks',
+  },
 ]

@@ -23,7 +23,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   operator: {
-    seeds: 9,
+    seeds: 10,
     states: [
       'remove succeeded',
       'removeAtOnce succeeded',
@@ -195,6 +195,17 @@ export const otherSeeds: SeedTable = {
 
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
+  clocks: {
+    seeds: 12,
+    states: [
+      'clocks: outage',
+      'clocks: longOutage',
+      'clocks: wrongConfirmation',
+      'a record ended on time',
+      'a row ended on time',
+      'a job ended on time',
+    ],
+  },
   brokers: {
     seeds: 70,
     states: [

@@ -13,6 +13,9 @@ export const pastClock = {
   NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}`,
 }
 
+/** Broker settings that accept the time since then as downtime. */
+export const afterDowntime = { clockJumpMaxMs: Date.now() - writtenAt + 86_400_000 }
+
 /** `tar` options that omit lock files and local user names. */
 export const tarOptions = [
   '--sort=name',

@@ -15,6 +15,7 @@ import { connected } from '../broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../broker/snapshot/fixture.ts'
 import { type Contents, contentsOf } from './contents.ts'
 import { deliveries, type Expected } from './fixture.ts'
+import { afterDowntime } from './fixture-clock.ts'
 import { kafkaStateOf } from './kafka-state.ts'
 
 const fixtures = fileURLToPath(new URL('../fixtures/', import.meta.url))
@@ -23,7 +24,7 @@ const scene = useSnapshotFixture()
 
 /** The records are as old as the fixture, so retention must not delete them. */
 const open = (data: string, more = {}): Promise<RunningBroker> =>
-  scene.broker({ data, logRetentionMs: -1, ...more })
+  scene.broker({ data, logRetentionMs: -1, ...afterDowntime, ...more })
 
 function unpack(format: string, name: string): { data: string; expected: Expected } {
   const data = join(scene.directory, name)

@@ -10,6 +10,7 @@ import type { JobCounts } from '../../client/index.ts'
 import { expectCounts } from '../broker/applications/jobs/helpers.ts'
 import { connected } from '../broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../broker/snapshot/fixture.ts'
+import { afterDowntime } from './fixture-clock.ts'
 import { type JobFixture, readJobState } from './job-state.ts'
 
 const fixtures = fileURLToPath(new URL('../fixtures/', import.meta.url))
@@ -43,7 +44,7 @@ describe.each(formats)('jobs of %s', format => {
     mkdirSync(data)
     execFileSync('tar', ['-xzf', pathOf('tar.gz'), '-C', data])
     if (store === 'without') rmSync(join(data, 'state/store'), { recursive: true })
-    const { url } = await scene.broker({ data })
+    const { url } = await scene.broker({ data, ...afterDowntime })
     expect(await readJobState(url)).toEqual(expected.killed)
     await expectRuns(url, ['failed', 'late', 'plain', 'retried', 'waiting'])
   })

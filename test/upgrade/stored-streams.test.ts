@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest'
 import { restoreSnapshot } from '../../broker/cli/snapshot/snapshot-restore.ts'
 import { connected } from '../broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../broker/snapshot/fixture.ts'
+import { afterDowntime } from './fixture-clock.ts'
 import { appendAs, readStreamState, type StreamFixture } from './stream-state.ts'
 
 const fixtures = fileURLToPath(new URL('../fixtures/', import.meta.url))
@@ -28,7 +29,7 @@ describe.each(formats)('streams of %s', format => {
       mkdirSync(data)
       execFileSync('tar', ['-xzf', pathOf('tar.gz'), '-C', data])
       if (store === 'without') rmSync(join(data, 'state/store'), { recursive: true })
-      const { url, broker } = await scene.broker({ data, authentication: 'none' })
+      const { url, broker } = await scene.broker({ data, authentication: 'none', ...afterDowntime })
       const client = await scene.clientOf(url)
       expect(await readStreamState(client)).toEqual(expected.killed)
       expect(await appendAs(url, 1, 'b')).toBe(204)

@@ -3,7 +3,8 @@
 import { expect } from 'vitest'
 import { withClient } from '../broker/cluster/storage-brokers.ts'
 
-const confirm = (url: string) => withClient({ url }, client => client.admin().confirmTime(Date.now()))
+const confirm = (url: string) =>
+  withClient({ url }, client => client.admin().confirmTime(Date.now()))
 
 export const confirmedTime = {
   async expectClosed([upgraded = '']: readonly string[]): Promise<void> {

@@ -133,7 +133,7 @@ class ActionBuilder {
     this.context = context
     this.request = request
     this.caller = caller
-    this.now = Math.max(broker.time, broker.clockGuard.expiryTime)
+    this.now = broker.time
     this.freeBytes = settings.jobsBytesMax - broker.machineOf(jobState).store.bytes
   }
 
@@ -151,11 +151,14 @@ class ActionBuilder {
   }
 
   private add(
-    { id, value, headers, delayMs, at, keepMs }: Of<'add'>,
+    { id, value, headers, delayMs = 0, at, keepMs }: Of<'add'>,
     topic: TopicState,
   ): JobAction {
     const schedule = id === undefined ? { value, headers } : { value, headers, id }
-    const dueAt = at ?? this.now + (delayMs ?? 0)
+    const { broker } = this.context
+    // A slow clock must not shorten the delay.
+    const startsAt = delayMs > 0 ? Math.max(this.now, broker.clockGuard.expiryTime) : this.now
+    const dueAt = at ?? startsAt + delayMs
     const batch = this.batchOf(schedule, topic)
     if (dueAt > this.now) {
       this.reserve(recordBytes(schedule), id)
@@ -164,8 +167,7 @@ class ActionBuilder {
         topicId: topic.id,
         dueAt,
         keepMs,
-        schedule:
-          at === undefined ? withDelay(this.context.broker, schedule, dueAt - this.now) : schedule,
+        schedule: at === undefined ? withDelay(broker, schedule, delayMs) : schedule,
       }
     }
     this.batches.push(batch)

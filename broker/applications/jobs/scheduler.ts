@@ -88,7 +88,7 @@ export class Scheduler {
     const { broker } = this.context
     const endsAt = broker.clock.now() + sleepMsMax
     while (!signal.aborted && broker.clock.now() < endsAt) {
-      const now = broker.clockGuard.expiryTime
+      const now = this.now
       const { due, nextAt } = broker.isOldest
         ? this.findTopics(sections.due, now)
         : { due: [], nextAt: Infinity }
@@ -149,6 +149,12 @@ export class Scheduler {
     return now - oldest
   }
 
+  /** A job is due by this broker's clock, unless that is far ahead of the other brokers'. */
+  private get now(): number {
+    const { time, expiryTime } = this.context.broker.clockGuard
+    return Math.min(time, expiryTime)
+  }
+
   private findTopics(section: typeof sections.due | typeof sections.expiry, now: number) {
     const due: TopicState[] = []
     let nextAt = Infinity
@@ -182,12 +188,7 @@ export class Scheduler {
     const { broker } = this.context
     const wake = new AbortController()
     this.sleep = { until, wake }
-    await sleepUnless(
-      broker.clock,
-      Math.max(1, until - broker.clockGuard.expiryTime),
-      signal,
-      wake.signal,
-    )
+    await sleepUnless(broker.clock, Math.max(1, until - this.now), signal, wake.signal)
     this.sleep = undefined
   }
 
@@ -207,7 +208,7 @@ export class Scheduler {
 
   private async deliver(topic: TopicState): Promise<void> {
     const { broker, stats } = this.context
-    const now = broker.clockGuard.expiryTime
+    const now = this.now
     const batch = new JobBatch(broker, topic, messageBytesMax(this.context, topic))
     const slicer = new TimeSlicer(broker.clock)
     const planned: PlannedJob[] = []

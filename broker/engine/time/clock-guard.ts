@@ -78,7 +78,12 @@ export class ClockGuard {
       const now = clock.now()
       this.unverified = { since, earliestOffset: earliest - now, until: now + remainingMs }
     }
-    this.wall.set(running ?? known?.time ?? lowerMedian(this.plausibleClocks()) ?? Math.min(clock.wall(), logTime))
+    this.wall.set(
+      running ??
+        known?.time ??
+        lowerMedian(this.plausibleClocks()) ??
+        Math.min(clock.wall(), logTime),
+    )
   }
 
   get corrections(): Omit<TimeCorrections, 'add'> {

@@ -5,7 +5,15 @@ import { check } from '../service/checks.ts'
 import { dayMs, SimDeadlines } from './sim-deadlines.ts'
 import type { SimDeployment } from './sim-deployment.ts'
 
-const faults = ['jump', 'reboot', 'outage', 'outage', 'longOutage', 'wrongConfirmation'] as const
+const faults = [
+  'skew',
+  'jump',
+  'reboot',
+  'outage',
+  'outage',
+  'longOutage',
+  'wrongConfirmation',
+] as const
 /** From a time zone to a clock that was never set. */
 const errorsMs = [0.4, 2, 8, 30, 3000, -0.4, -30, -19_000].map(days => days * dayMs)
 /** The manual's limit. */
@@ -49,6 +57,16 @@ export class SimClocks {
 
   private get nodes(): readonly string[] {
     return this.deployment.operator.nodes
+  }
+
+  /** One clock is ahead by less than `clockJumpMaxMs`, so its broker follows it. */
+  private async skew(): Promise<void> {
+    const { clock, rng } = this.deployment
+    if (this.nodes.length === 1) return this.jump()
+    this.setError([rng.pick(this.nodes)], 550_000)
+    await clock.sleep(4000)
+    await this.deadlines.checkKept()
+    this.errors.clear()
   }
 
   private async jump(): Promise<void> {
