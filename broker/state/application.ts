@@ -9,7 +9,7 @@ import type { ApplicationCommand, Conditions, ParsedCommand, PartitionOffset } f
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
-import type { TimeCorrection } from './time/corrections.ts'
+import type { TimeCorrection, TimeCorrections } from './time/corrections.ts'
 import type { TopicState } from './topics/topics.ts'
 
 export type { Rows }
@@ -50,6 +50,7 @@ export interface TopicView {
   /** Includes topics that are being restored. */
   readonly byId: ReadonlyMap<number, TopicState>
   readonly byName: ReadonlyMap<string, TopicState>
+  readonly timeCorrections: Pick<TimeCorrections, 'latest'>
 }
 
 /**

@@ -45,6 +45,11 @@ export class TimeCorrections {
     this.all = [...this.all.filter(isStep), correction].slice(-correctionsMax)
   }
 
+  /** An upper bound for a time whose log position is unknown. */
+  latest(time: number): number {
+    return this.all.reduce((at, each) => Math.max(at, correctedTime(each, at)), time)
+  }
+
   /** Maps a time that was taken at log position `lsn`. */
   correct(time: number, lsn: number): number {
     if (lsn > this.epoch) return time

@@ -165,7 +165,7 @@ it('a log whose time 0.10.0 has moved ahead keeps its data, and can be recovered
       // An archive is valid only if its append times are in order.
       await fill(client, 'new')
       const file = join(temporaryDirectory(), 'whole.snapshot')
-      for (const step of ['create', 'verify']) {
+      for (const step of ['create', 'inspect']) {
         expect(await runCli(['snapshot', step, file, '--url', machine.url])).toMatchObject({
           code: 0,
         })

@@ -110,6 +110,7 @@ export class SimClocks {
     if (errorMs !== 0) deadlines.restartStreams()
     await this.start(nodes)
     await this.work(isPlausible ? 'any' : 'degraded')
+    if (isPlausible && errorMs > 0) deadlines.keepTimes(this.now + errorMs, false)
     await this.correct()
   }
 
@@ -135,12 +136,13 @@ export class SimClocks {
     this.deadlines.allowUntil(this.now + errorMs, true)
     await this.confirm(errorMs)
     await this.work('any')
-    this.deadlines.keepDueTimes(this.now + errorMs)
+    this.deadlines.keepTimes(this.now + errorMs, true)
     const reboots = rng.chance(0.5)
     if (reboots) await this.leaveOff(0)
     this.errors.clear()
     if (reboots) await this.start(this.nodes)
     await this.work('degraded')
+    this.deadlines.keepTimes(this.now + errorMs, false)
     await this.confirm()
   }
 

@@ -9,7 +9,7 @@ import { temporaryErrors } from './sim-commands.ts'
 import type { SimDeployment } from './sim-deployment.ts'
 
 export const dayMs = 86_400_000
-const kinds = ['record', 'row', 'stream', 'job'] as const
+const kinds = ['record', 'row', 'stream', 'job', 'result'] as const
 
 interface Item {
   readonly kind: (typeof kinds)[number]
@@ -62,9 +62,11 @@ export class SimDeadlines {
     for (const item of this.items) if (item.kind === 'stream') item.startedBy = undefined
   }
 
-  /** The new jobs were added at a confirmed `time`, so they keep their due times. */
-  keepDueTimes(time: number): void {
-    for (const item of this.items) if (item.kind === 'job') item.startedBy ??= time
+  /** The new results keep their expiry time after a step back from `time`, and so do jobs if it `isConfirmed`. */
+  keepTimes(time: number, isConfirmed: boolean): void {
+    for (const item of this.items) {
+      if (item.kind === 'result' || (isConfirmed && item.kind === 'job')) item.startedBy ??= time
+    }
   }
 
   async checkKept(): Promise<void> {
@@ -137,6 +139,11 @@ export class SimDeadlines {
       const jobs = [{ type: 'add', topic: 'jobs', id: name, value, delayMs: ttlMs }]
       return this.send('commitJobs', { jobs })
     }
+    if (kind === 'result') {
+      const job = { topic: 'jobs', id: name }
+      const added = { type: 'add', ...job, value, delayMs: dayMs, keepMs: ttlMs }
+      return this.send('commitJobs', { jobs: [added, { type: 'cancel', ...job }] })
+    }
     if (kind === 'row') {
       const writes = [{ key: Buffer.from(name), value, ttlMs }]
       return this.send('commit', { tables: [{ table: 'rows', writes }] })
@@ -150,9 +157,9 @@ export class SimDeadlines {
     if (kind === 'row') {
       return (await this.send('lookup', { table: 'rows', key: Buffer.from(name) })).rows.length > 0
     }
-    if (kind === 'job') {
+    if (kind !== 'stream') {
       const { jobs } = await this.send('getJobs', { topic: 'jobs', ids: [name] })
-      return jobs[0]?.state === 'scheduled'
+      return jobs[0]?.state === (kind === 'job' ? 'scheduled' : 'cancelled')
     }
     const { streams } = await this.send('listStreams', { prefix: name })
     return streams.some(({ stream }) => stream === name)

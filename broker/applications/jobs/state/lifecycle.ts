@@ -142,6 +142,11 @@ export class Lifecycle {
     for (const [indexKey] of expired) {
       const key = expiringRowKey(indexKey)
       const row = this.store.get<JobRow | Cancellation>(topicId, key) as JobRow | Cancellation
+      const corrected = 'state' in row ? this.correctFinish(row) : undefined
+      if (corrected !== undefined) {
+        this.store.set(topicId, key, corrected)
+        continue
+      }
       const isNeeded =
         key[0] === sections.ids
           ? this.isUnfinished(topicId, row as JobRow)
@@ -149,6 +154,14 @@ export class Lifecycle {
       this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
     }
     return expired.length
+  }
+
+  /** Undefined unless the job finished while log time was behind. */
+  private correctFinish(row: JobRow): JobRow | undefined {
+    if (row.finishedAt === undefined) return undefined
+    const finishedAt = this.host.topics.timeCorrections.latest(row.finishedAt)
+    if (finishedAt === row.finishedAt) return undefined
+    return { ...row, finishedAt, expiresAt: finishedAt + row.keepMs }
   }
 
   /** A failed job is unfinished until it is retried or discarded. */
