@@ -29,7 +29,7 @@ const consequences = {
   'block-merge': 'small objects on S3 stay slow and expensive to read',
   'volatile-copy': 'sealed segments stay in memory',
   'session-watch': 'failed brokers are not detected',
-  'clock-check': 'a wrong clock may go unnoticed, and log time may stand still',
+  'clock-check': 'a wrong clock may go unnoticed, and log time may stop advancing',
   'feature-level': 'the features of this release stay disabled',
 } as const
 

@@ -15,6 +15,8 @@ export interface ClockState {
   readonly time: number
   /** The state is stale once log time has another epoch. */
   readonly epoch?: number
+  /** Whether the system clock agreed. */
+  readonly isTrusted?: boolean
   /** After a reboot: log time then, the time now if there was no downtime, and how long `time` stays unverified. */
   readonly unverified?: {
     readonly since: number

@@ -75,8 +75,6 @@ export class Retention {
   private async retainAll(signal: AbortSignal): Promise<void> {
     const { machine, clock, now } = this.options
     const { defaults } = this
-    // Older brokers would count the downtime.
-    if (defaults.downtime !== undefined && machine.level < longRunLevel) return
     const { topics } = machine
     // The command itself advances log time to this value.
     const time = now()
@@ -102,6 +100,13 @@ export class Retention {
             limit,
           )
           if (from <= start) break
+          // Older brokers would count the downtime, so they get the result instead.
+          if (defaults.downtime !== undefined && machine.level < longRunLevel) {
+            const target = { topicId: topic.id, partition: partition.partition }
+            await this.options.propose({ type: 'deleteRecords', ...target, before: from })
+            hasMore = partition.start > start
+            continue
+          }
           due.push([topic.id, partition.partition])
           budget -= batches + Math.ceil(batchesMax * partitionCost)
           if (budget > 0) break

@@ -183,7 +183,7 @@ class GroupRows {
         if (owner === undefined || last === undefined || members.has(owner)) continue
         // Skip disconnected native members. Kafka members are live as long as they send heartbeats.
         if (reader === undefined && group.members.get(owner)?.session === undefined) continue
-        const isIdle = broker.now - last.committedAt >= stalledAfterMs
+        const isIdle = Math.abs(broker.now - last.committedAt) >= stalledAfterMs
         if (isIdle && broker.lagMs(topicId, partition, last.offset) >= stalledAfterMs)
           members.add(owner)
       }

@@ -61,7 +61,7 @@ async function produceTo(
     const keyCheck = hooks === undefined ? checkKeys(topic, header, batch) : undefined
     if (keyCheck !== undefined) await keyCheck
     if (needsDecoding(context, topic)) await checkDecodable(batch)
-    const timestampCheck = checkTimestamps(topic, header, batch, context.broker.clock)
+    const timestampCheck = checkTimestamps(topic, header, batch, context.broker.clockGuard)
     if (timestampCheck !== undefined) await timestampCheck
     const ownerCheck =
       producerId === 0 ? undefined : checkProducerOwner(context.broker, caller, producerId)

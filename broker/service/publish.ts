@@ -310,7 +310,7 @@ async function prepareBatches(
     if (keys !== undefined) await checkAllowedKeys(keys, batch)
     if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
     if (needsDecoding(context, topic)) await checkDecodable(batch)
-    await checkTimestamps(topic, header, batch, context.broker.clock)
+    await checkTimestamps(topic, header, batch, context.broker.clockGuard)
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })
   }

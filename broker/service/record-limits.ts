@@ -1,6 +1,5 @@
 // The limits on batch size, record timestamps and record keys, for all protocols.
 
-import type { Clock } from '../../loglets/ports/ports.ts'
 import { type BatchHeader, checkBatch, walkBatch } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { wireLimits } from '../../wire/limits.ts'
@@ -114,10 +113,10 @@ export function checkTimestamps(
   topic: TopicState,
   header: BatchHeader,
   batch: Uint8Array,
-  clock: Clock,
+  clock: { readonly clientTime: number },
 ): Promise<void> | undefined {
   if (!hasTimestampLimit(topic)) return undefined
-  const range = timestampRange(topic, clock.wall())
+  const range = timestampRange(topic, clock.clientTime)
   if (header.baseTimestamp >= range.min && header.maxTimestamp <= range.max) return undefined
   return walkBatch(batch, {
     from: 0,

@@ -67,30 +67,41 @@ async function correctRows(
     const { expiresAt, revision } = row
     if (expiresAt === undefined) corrected.push(row)
     else
-      corrected.push({ ...row, expiresAt: expiresAt + (await errorMs(broker, topicId, revision)) })
+      corrected.push({
+        ...row,
+        expiresAt: await correctExpiry(broker, topicId, revision, expiresAt),
+      })
   }
   return corrected
 }
 
-/** What must be added to the timestamp of the record at `offset`. */
-async function errorMs(broker: Broker, topicId: number, offset: number): Promise<number> {
+/** `expiresAt` is that of the record at `offset`. */
+async function correctExpiry(
+  broker: Broker,
+  topicId: number,
+  offset: number,
+  expiresAt: number,
+): Promise<number> {
   const { corrections } = broker.clockGuard
   const partition = broker.topicById(topicId)?.partitions[0]
-  if (partition === undefined || offset < partition.start) return 0
+  if (partition === undefined || offset < partition.start) return expiresAt
   const [entry] = broker.entriesFrom(partition, offset)
-  if (entry === undefined || entry.base > offset) return 0
+  if (entry === undefined || entry.base > offset) return expiresAt
   const { effectLsn, timestamp } = entry
   // The write may have been in flight during the previous correction.
   const previous = corrections.all.findLast(each => each.lsn < effectLsn && isStep(each))
   const isRecent = previous !== undefined && timestamp <= previous.to + clockLeadMsMax
   const wasRight = corrections.correct(timestamp, effectLsn) === timestamp
-  if (wasRight && !isRecent) return 0
+  if (wasRight && !isRecent) return expiresAt
   const [item] = (await broker.read(topicId, 0, offset, 1)).items
-  if (item?.kind !== 'batch') return 0
+  if (item?.kind !== 'batch') return expiresAt
   const { baseTimestamp } = readStoredHeader(item.batch)
   const isStale = isRecent && Math.abs(baseTimestamp - timestamp) > clockLeadMsMax
-  if (wasRight && !isStale) return 0
-  return corrections.correct(baseTimestamp, isStale ? previous.lsn : effectLsn) - baseTimestamp
+  if (wasRight && !isStale) return expiresAt
+  const ttlMs = expiresAt - baseTimestamp
+  const corrected = corrections.correct(baseTimestamp, isStale ? previous.lsn : effectLsn) + ttlMs
+  // Any other distance may be that of a fixed time in a record which the broker has stamped.
+  return ttlMs % 1000 === 0 ? corrected : Math.max(corrected, expiresAt)
 }
 
 /** Does nothing if the row has changed, or already has this expiry time. */

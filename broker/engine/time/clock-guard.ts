@@ -40,7 +40,7 @@ interface Unverified {
 /** How often {@link ClockGuard.check} must be called. */
 export const clockCheckMs = 1000
 /** A long weekend. */
-export const downtimeMsMax = 4 * 86_400_000
+const downtimeMsMax = 4 * 86_400_000
 /** Long enough for NTP or an operator to correct the clock after a reboot. */
 const unverifiedMs = 3_600_000
 /** Smaller differences from log time are clock skew. */
@@ -72,12 +72,10 @@ export class ClockGuard {
     const known = (saved?.epoch ?? this.epoch) === this.epoch ? saved : undefined
     const running = lowerMedian(this.readings().map(({ time }) => time))
     const rebooted = { since: logTime, earliest: logTime, remainingMs: unverifiedMs }
-    const unverified = (known ?? running) === undefined ? rebooted : known?.unverified
-    if (logTime > 0 && unverified !== undefined) {
-      const { since, earliest, remainingMs } = unverified
-      const now = clock.now()
-      this.unverified = { since, earliestOffset: earliest - now, until: now + remainingMs }
-    }
+    const isOver = known?.isTrusted === true && (known.unverified?.remainingMs ?? 0) <= 0
+    const own = (known ?? running) === undefined ? rebooted : known?.unverified
+    const logged = this.loggedPeriod(running ?? known?.time ?? clock.wall())
+    if (logTime > 0) this.setUnverified(logged ?? (isOver ? undefined : own))
     this.wall.set(
       running ??
         known?.time ??
@@ -95,8 +93,9 @@ export class ClockGuard {
     const { wall } = this
     const { clock, machine } = this.options
     let time = wall.now()
-    // The other brokers have continued while this machine was suspended.
-    if (wall.distrusted && time < machine.logTime - clockLeadMsMax && this.hasTrustedPeer) {
+    // The other brokers have continued while this machine was suspended, or are too old to doubt their clocks.
+    const isOvertaken = wall.distrusted && time < machine.logTime - clockLeadMsMax
+    if (isOvertaken && (this.hasTrustedPeer || machine.level < longRunLevel)) {
       time = wall.set(Math.min(machine.logTime, Math.max(time, clock.wall())))
     }
     const isDoubted = wall.distrusted || this.isBehindLog(time)
@@ -106,7 +105,9 @@ export class ClockGuard {
 
   /** Log time, or the broker's time if that is ahead. Log time alone stops when there are no writes. */
   get now(): number {
-    return Math.max(this.time, this.options.machine.logTime)
+    const { time } = this
+    const { logTime } = this.options.machine
+    return this.isBehindLog(time) ? this.wall.stamp(logTime) : Math.max(time, logTime)
   }
 
   /** Deadlines up to this time have passed. One fast clock among several moves it by `clockLeadMsMax` at most. */
@@ -131,13 +132,14 @@ export class ClockGuard {
 
   /** Whether a correction may follow that changes the times which are taken now. */
   get isProvisional(): boolean {
-    return this.unverified !== undefined || this.isDoubted
+    return (this.unverified ?? this.loggedPeriod(this.time)) !== undefined || this.isDoubted
   }
 
   /** The part of log time that may not have passed, and does not count toward the age of records. */
   get downtime(): Downtime | undefined {
     const { now, earliest, unverified } = this
-    if (this.isLogAhead) return { after: Number.MAX_SAFE_INTEGER, ms: now - this.time }
+    if (this.isLogAhead)
+      return { after: Number.MAX_SAFE_INTEGER, ms: now - this.time + clockLeadMsMax }
     if (unverified === undefined || now - earliest <= this.options.jumpMaxMs) return undefined
     return { after: unverified.since, ms: Math.ceil(now - earliest) }
   }
@@ -160,6 +162,7 @@ export class ClockGuard {
     return {
       time,
       epoch: this.corrections.epoch,
+      isTrusted: !this.isDoubted,
       ...(unverified && { unverified: { since: unverified.since, earliest, remainingMs } }),
     }
   }
@@ -177,7 +180,7 @@ export class ClockGuard {
     const endsDoubt = !isDoubted || time - logTime > skewMsMax
     const isInDoubt = log.doubtedAfter !== undefined && this.epoch !== undefined
     if (isInDoubt && endsDoubt && this.options.peers !== undefined && !this.hasTrustedPeer) {
-      return [{ type: 'correctTime', epoch: this.corrections.epoch, time }]
+      return [{ type: 'correctTime', epoch: this.corrections.epoch, time, ...this.periodAt(time) }]
     }
     return isDoubted || this.corrections.epoch > 0 ? [this.report()] : []
   }
@@ -190,18 +193,20 @@ export class ClockGuard {
     const { machine, session } = this.options
     // A correction that came with this broker's `open` has its time, and verifies nothing.
     if (session()?.id === epoch) return
-    this.wall.set(Math.max(machine.logTime, all.at(-1)?.to ?? 0))
-    this.unverified = undefined
+    const time = this.wall.set(Math.max(machine.logTime, all.at(-1)?.to ?? 0))
+    this.setUnverified(this.loggedPeriod(time))
     this.doubtedAfter = undefined
   }
 
-  /** Follows a clock that was corrected after a reboot, and tells the log whether the clock is doubted. */
+  /** Follows a clock that was corrected after a reboot, and reports whether the clock is doubted. */
   async check(): Promise<void> {
     const { machine, propose, session } = this.options
     const wasSet = this.unverified !== undefined && (await this.verify(this.unverified))
     const own = session()
     if (own === undefined) return
-    const hasChanged = wasSet || own.stamp === noStamp || own.isDoubted !== this.isReportedDoubt
+    const isUnlogged = this.mustLogPeriod && this.loggedPeriod(this.time) === undefined
+    const hasChanged =
+      wasSet || isUnlogged || own.stamp === noStamp || own.isDoubted !== this.isReportedDoubt
     if (hasChanged && machine.level >= longRunLevel) await propose(this.report())
     else if (this.time - own.stamp > idleStampMs) await propose({ type: 'stamp' })
   }
@@ -232,7 +237,10 @@ export class ClockGuard {
   *findings(): Iterable<Finding> {
     const { downtime, isDoubted, isLogAhead, now } = this
     const [system, used] = [isoTime(this.options.clock.wall()), isoTime(now)]
-    const remedy = `correct this machine's clock or, if ${system} is right, run ${confirmCommand}`
+    // A read-only broker has not called `start`.
+    const canConfirm = this.epoch !== undefined && this.options.machine.level >= longRunLevel
+    const where = canConfirm ? '' : ' on a writable broker, once all nodes are upgraded'
+    const remedy = `correct this machine's clock or, if ${system} is right, run ${confirmCommand}${where}`
     if (isLogAhead) {
       yield degraded(`${remedy}: log time is ahead, at ${used}, so expiry and schedules are late`)
     } else if (isDoubted) {
@@ -303,15 +311,55 @@ export class ClockGuard {
     const corrected = clock.wall()
     const agreeing = this.plausibleClocks().filter(each => Math.abs(each - corrected) <= skewMsMax)
     if (peers === undefined || 2 * agreeing.length <= machine.sessions.live.size) return false
-    if (machine.level < longRunLevel) this.wall.set(corrected)
-    else if (!(await propose(this.correction(corrected))).ok) return false
     this.unverified = { ...unverified, until: clock.now() + unverifiedMs }
+    if (machine.level < longRunLevel) this.wall.set(corrected)
+    else await propose({ ...this.correction(corrected), ...this.periodAt(corrected) })
     return false
+  }
+
+  /** Whether other processes need to know that the time is unverified. */
+  private get mustLogPeriod(): boolean {
+    if (this.remainingMs === 0 || this.isDoubted) return false
+    return this.downtime !== undefined || (this.options.peers?.().length ?? 0) > 0
+  }
+
+  private setUnverified(period: ClockState['unverified']): void {
+    const now = this.options.clock.now()
+    this.unverified = period && {
+      since: period.since,
+      earliestOffset: period.earliest - now,
+      until: now + period.remainingMs,
+    }
+  }
+
+  /** The unverified period that a broker has recorded in the log, unless it is over at `time`. */
+  private loggedPeriod(time: number): ClockState['unverified'] {
+    const { now, unverified } = this.options.machine.time
+    if (unverified === undefined || Math.max(time, now) >= unverified.until) return undefined
+    const { after: since, ms, until } = unverified
+    return {
+      since,
+      earliest: Math.max(since, now - ms),
+      remainingMs: Math.min(until - time, unverifiedMs),
+    }
+  }
+
+  /** This broker's unverified period, for the log. */
+  private periodAt(time: number): Pick<CorrectTime, 'unverified'> {
+    if (this.unverified === undefined) return {}
+    const [ms, until] = [Math.ceil(time - this.earliest), Math.ceil(time + this.remainingMs)]
+    return { unverified: { after: this.unverified.since, ms, until } }
   }
 
   private report(): ReportClock {
     const { epoch } = this.corrections
-    return { type: 'reportClock', epoch, ...(this.isReportedDoubt && this.doubtedPeriod()) }
+    const period = this.mustLogPeriod && this.periodAt(this.time)
+    return {
+      type: 'reportClock',
+      epoch,
+      ...period,
+      ...(this.isReportedDoubt && this.doubtedPeriod()),
+    }
   }
 
   private correction(time: number): CorrectTime {

@@ -31,7 +31,7 @@ export function clockJob(
     if (!doubt && wasDoubted) logger?.info({}, 'the system clock is trusted again')
     wasDoubted = doubt !== undefined
     const { state } = guard
-    const key = `${state.epoch} ${state.unverified?.since}`
+    const key = `${state.epoch} ${state.isTrusted} ${state.unverified?.since}`
     const offset = state.time - clock.now()
     if (key === saved.key && Math.abs(offset - saved.offset) <= skewMsMax) return
     try {

@@ -5,6 +5,7 @@ export type ReportClock = {
   readonly type: 'reportClock'
   readonly epoch: number
   readonly doubtedAfter?: number
+  readonly unverified?: UnverifiedDowntime
 }
 
 /** Sets log time once its entry has been applied. */
@@ -13,7 +14,11 @@ export type CorrectTime = {
   readonly epoch: number
   readonly time: number
   readonly doubtedAfter?: number
+  readonly unverified?: UnverifiedDowntime
 }
 
 /** Retention does not count `ms` toward the age of the batches that were appended until the log time `after`. */
 export type Downtime = { readonly after: number; readonly ms: number }
+
+/** A downtime that a broker has accepted without an operator. It counts from the log time `until` on. */
+export type UnverifiedDowntime = Downtime & { readonly until: number }

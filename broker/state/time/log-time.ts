@@ -5,17 +5,21 @@
 
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { noStamp, type Session, type Sessions } from '../sessions.ts'
-import type { CorrectTime, ReportClock } from './commands.ts'
+import type { CorrectTime, ReportClock, UnverifiedDowntime } from './commands.ts'
 import { isStep, type TimeCorrection, type TimeCorrections } from './corrections.ts'
 
 /** A longer step forward is no downtime: the log began on a clock that was not set. */
-const downtimeMsMax = 3650 * 86_400_000
+const unsetClockMs = 3650 * 86_400_000
+/** Two opposite steps that differ by less cancel each other. */
+const undoMarginMs = 60_000
 
 export class LogTime {
   /** Milliseconds since the epoch. */
   now = 0
   /** Set while only brokers with a doubted clock have written since this time. */
   doubtedAfter: number | undefined
+  /** For brokers that start or become maintenance leader before its end. */
+  unverified: UnverifiedDowntime | undefined
   readonly corrections: TimeCorrections
   private readonly sessions: Sessions
 
@@ -27,15 +31,17 @@ export class LogTime {
   load(row: Frame): void {
     this.now = row.time as number
     this.doubtedAfter = row.doubtedAfter as number | undefined
+    this.unverified = row.unverified as UnverifiedDowntime | undefined
     this.corrections.all = (row.corrections as TimeCorrection[] | undefined) ?? []
   }
 
   /** Its fields of the meta row. */
   toRow(): Frame {
-    const { corrections, doubtedAfter, now: time } = this
+    const { corrections, doubtedAfter, now: time, unverified } = this
     return {
       time,
       ...(doubtedAfter !== undefined && { doubtedAfter }),
+      ...(unverified && { unverified }),
       ...(corrections.epoch > 0 && { corrections: corrections.all }),
     }
   }
@@ -48,23 +54,34 @@ export class LogTime {
   }
 
   /** `stamp` replaces the session's, even if it is lower. */
-  report(session: Session, { epoch, doubtedAfter }: ReportClock, stamp = this.now): void {
+  report(
+    session: Session,
+    { epoch, doubtedAfter, unverified }: ReportClock,
+    stamp = this.now,
+  ): void {
     if (epoch !== this.corrections.epoch) return
+    this.unverified = unverified ?? this.unverified
     this.sessions.setClock(session, stamp, doubtedAfter !== undefined)
     this.doubtedAfter = doubtedAfter === undefined ? undefined : this.earliest(doubtedAfter)
     if (this.doubtedAfter === this.now) this.tick()
   }
 
-  /** Tells later writes from earlier ones, although the median may stand still for a heartbeat. */
+  /** Distinguishes later writes from earlier ones, although the median may stand still for a heartbeat. */
   tick(): void {
     this.now++
   }
 
   /** The command's epoch MUST be the current one. */
-  correct({ time: to, doubtedAfter }: CorrectTime, lsn: number): TimeCorrection {
+  correct({ time: to, doubtedAfter, unverified }: CorrectTime, lsn: number): TimeCorrection {
     const from = this.now
-    const after = to - from > downtimeMsMax ? 0 : this.earliest(doubtedAfter)
+    const last = this.corrections.all.findLast(isStep)
+    let after = to - from > unsetClockMs ? 0 : this.earliest(doubtedAfter)
+    // A step back to a slow clock has given its time to all recent data.
+    const undoesLast =
+      last !== undefined && Math.abs(to - from + last.to - last.from) < undoMarginMs
+    if (undoesLast && to > from) after = Math.min(after, last.to - 1)
     const correction = { lsn, from, to, after }
+    this.unverified = unverified
     this.corrections.add(correction)
     if (isStep(correction)) this.now = to
     for (const session of this.sessions.live.values()) {

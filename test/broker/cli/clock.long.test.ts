@@ -127,6 +127,8 @@ it('a weekend of downtime after an idle month needs no operator', async () => {
     expect(await machine.health()).toMatch(/^ok: retention ignores the downtime/)
   })
   machine.reboot()
+  await machine.run(36, async client => expect(await kept(client)).toBe(records))
+  machine.reboot()
   await machine.run(36, async client => {
     expect(await kept(client)).toBe(records)
     machine.setClock(36.05, 0.05)
@@ -165,8 +167,8 @@ it('a log whose time 0.10.0 has moved ahead keeps its data, and can be recovered
       // An archive is valid only if its append times are in order.
       await fill(client, 'new')
       const file = join(temporaryDirectory(), 'whole.snapshot')
-      for (const step of ['create', 'inspect']) {
-        expect(await runCli(['snapshot', step, file, '--url', machine.url])).toMatchObject({
+      for (const step of [['create'], ['restore', '--prefix', 'copy-']]) {
+        expect(await runCli(['snapshot', ...step, file, '--url', machine.url])).toMatchObject({
           code: 0,
         })
       }

@@ -109,6 +109,10 @@ export class SimClocks {
       deadlines.allowUntil(this.now + errorMs, false)
     if (errorMs !== 0) deadlines.restartStreams()
     await this.start(nodes)
+    if (rng.chance(0.3)) {
+      await this.leaveOff(0)
+      await this.start(nodes)
+    }
     await this.work(isPlausible ? 'any' : 'degraded')
     if (isPlausible && errorMs > 0) deadlines.keepTimes(this.now + errorMs, false)
     await this.correct()
