@@ -18,6 +18,7 @@ import {
   lsn,
   position,
 } from '../contract.ts'
+import { Knob } from '../knob.ts'
 import type { Clock } from '../ports/ports.ts'
 import { readAhead } from './read-ahead.ts'
 import { sealAndDrain } from './reconfigure.ts'
@@ -53,6 +54,7 @@ export interface CopyResult {
 const placeholder: Entry = [Uint8Array.of(0)]
 /** A trimmed prefix up to this length is cheap to copy, so the segment keeps its range. */
 const trimmedPrefixMax = 1000
+const copyHolesMax = new Knob('copy.holes', holesMax)
 
 /**
  * The copy is complete, sealed and verified once this resolves.
@@ -169,9 +171,9 @@ function addHole(holes: Hole[], gap: Hole['gap'], from: Lsn, to: Lsn): void {
   if (previous !== undefined && previous.gap === gap && previous.to === from)
     holes[holes.length - 1] = { ...previous, to }
   else holes.push({ gap, from, to })
-  if (holes.length > holesMax)
+  if (copyHolesMax.isExceededBy(holes.length))
     throw new LogletLostError(
-      `the segment has more than ${holesMax} separate gaps: it cannot be copied`,
+      `the segment has more than ${copyHolesMax.value} separate gaps: it cannot be copied`,
       'refused',
     )
 }

@@ -17,6 +17,8 @@ export interface PlantedBug {
   readonly scenario: string
   /** A test file that must detect it instead, because the scenario reaches the necessary state too rarely. */
   readonly test?: string
+  /** Its seeds lower limits. Those of the other bugs do not, so a new limit does not change which seed finds them. */
+  readonly lowersLimits?: true
 }
 
 export const plantedBugs: readonly PlantedBug[] = [

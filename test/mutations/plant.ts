@@ -93,14 +93,15 @@ const controls = new Map<string, Verdict>()
 
 /** Runs seeds until the bug is found or the budget is used up. The failing seed must pass without the bug. */
 export async function hunt(bug: PlantedBug, seeds: number, seconds: number): Promise<Verdict> {
-  const { scenario } = bug
-  const verdict = await simulate(await bundle(bug.name, bug), { scenario, from: 1, seeds, seconds })
+  const { scenario, lowersLimits = false } = bug
+  const run = { scenario, lowersLimits, seconds }
+  const verdict = await simulate(await bundle(bug.name, bug), { ...run, from: 1, seeds })
   if (verdict.outcome !== 'found') return verdict
   unchanged ??= bundle('unchanged')
-  const key = `${scenario} ${verdict.seeds}`
+  const key = `${scenario} ${lowersLimits} ${verdict.seeds}`
   const control =
     controls.get(key) ??
-    (await simulate(await unchanged, { scenario, from: verdict.seeds, seeds: 1, seconds }))
+    (await simulate(await unchanged, { ...run, from: verdict.seeds, seeds: 1 }))
   controls.set(key, control)
   if (control.outcome === 'survived') return verdict
   return {
@@ -114,14 +115,16 @@ async function simulate(
   file: string,
   {
     scenario,
+    lowersLimits,
     from,
     seeds,
     seconds,
-  }: { scenario: string; from: number; seeds: number; seconds: number },
+  }: { scenario: string; lowersLimits: boolean; from: number; seeds: number; seconds: number },
 ): Promise<Verdict> {
+  const limits = lowersLimits ? [] : ['--limits', '{}']
   const child = spawn(
     process.execPath,
-    [file, '--scenario', scenario, '--from', String(from), '--seeds', String(seeds)],
+    [file, '--scenario', scenario, '--from', String(from), '--seeds', String(seeds), ...limits],
     { stdio: ['ignore', 'pipe', 'pipe'] },
   )
   let output = ''

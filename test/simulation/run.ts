@@ -1,7 +1,8 @@
 // Runs simulation seeds and reports the states that they reached. Exits with code 1 at the first failing seed.
 //
-//   node run.js [--scenario NAME|all] [--from 1] [--seeds N | --seconds S]
+//   node run.js [--scenario NAME|all] [--from 1] [--seeds N | --seconds S] [--limits JSON]
 //
+// Each seed lowers a random few limits. `--limits` sets them instead, and `--limits {}` lowers none.
 // The names are the keys of `scenarios`. `register` is the Paxos metastore, and `zookeeper` the ZooKeeper loglet.
 
 import { pathToFileURL } from 'node:url'
@@ -15,6 +16,7 @@ import { clusterScenario } from './cluster-scenario.ts'
 import { jobsScenario } from './jobs/jobs-scenario.ts'
 import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
+import { drawLimits, type LoweredLimits, withLoweredLimits } from './lowered-limits.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
 import { adminScenario } from './service/admin-scenario.ts'
@@ -65,14 +67,18 @@ export interface SeedsReport {
   readonly seconds: number
   readonly events: number
   readonly states: ReadonlyMap<string, number>
-  readonly failure?: { readonly seed: number; readonly error: Error }
+  readonly failure?: {
+    readonly seed: number
+    readonly limits: LoweredLimits
+    readonly error: Error
+  }
 }
 
 /** Runs seeds from `from` until the number or the time is used up, or one fails. */
 export async function runSeeds(
   scenario: string,
   from: number,
-  limit: { readonly seeds?: number; readonly seconds?: number },
+  options: { readonly seeds?: number; readonly seconds?: number; readonly limits?: LoweredLimits },
   onResult: (seed: number, result: RunResult) => void = () => {},
 ): Promise<SeedsReport> {
   const run = scenarios[scenario]
@@ -85,12 +91,13 @@ export async function runSeeds(
   let ran = 0
   for (
     let seed = from;
-    ran < (limit.seeds ?? Number.POSITIVE_INFINITY) &&
-    elapsed() < (limit.seconds ?? Number.POSITIVE_INFINITY);
+    ran < (options.seeds ?? Number.POSITIVE_INFINITY) &&
+    elapsed() < (options.seconds ?? Number.POSITIVE_INFINITY);
     seed++
   ) {
+    const limits = options.limits ?? drawLimits(scenario, seed)
     try {
-      const result = await withAppliedCommands(() => run(seed))
+      const result = await withLoweredLimits(limits, () => withAppliedCommands(() => run(seed)))
       onResult(seed, result)
       events += result.events
       for (const [state, count] of result.states)
@@ -102,7 +109,7 @@ export async function runSeeds(
         seconds: elapsed(),
         events,
         states,
-        failure: { seed, error: error as Error },
+        failure: { seed, limits, error: error as Error },
       }
     }
     ran++
@@ -121,10 +128,15 @@ if (
 ) {
   const names = option('scenario') ?? 'all'
   const seeds = option('seeds')
-  const limit =
-    seeds === undefined ? { seconds: Number(option('seconds') ?? 60) } : { seeds: Number(seeds) }
+  const limits = option('limits')
+  const options = {
+    ...(seeds === undefined
+      ? { seconds: Number(option('seconds') ?? 60) }
+      : { seeds: Number(seeds) }),
+    ...(limits !== undefined && { limits: JSON.parse(limits) as LoweredLimits }),
+  }
   for (const name of names === 'all' ? Object.keys(scenarios) : [names]) {
-    const report = await runSeeds(name, Number(option('from') ?? 1), limit)
+    const report = await runSeeds(name, Number(option('from') ?? 1), options)
     console.log(
       `${name}: ${report.ran} seeds in ${report.seconds.toFixed(1)} s ` +
         `(${(report.ran / report.seconds).toFixed(1)} seeds/s, ${report.events} events)`,
@@ -133,6 +145,7 @@ if (
       console.log(`  ${state}: ${count}`)
     if (report.failure === undefined) continue
     console.log(`FAILED seed ${report.failure.seed}: ${report.failure.error.stack}`)
+    console.log(`It ran with --limits '${JSON.stringify(report.failure.limits)}'`)
     process.exit(1)
   }
   process.exit(0)

@@ -38,7 +38,10 @@ async function run(name: string, seeds: number): Promise<readonly RunResult[]> {
   const results: RunResult[] = []
   const { failure } = await runSeeds(name, 1, { seeds }, (_, result) => results.push(result))
   if (failure === undefined) return results
-  throw new Error(`seed ${failure.seed} of ${name} failed`, { cause: failure.error })
+  const { seed, limits, error } = failure
+  throw new Error(`seed ${seed} of ${name} failed with the limits ${JSON.stringify(limits)}`, {
+    cause: error,
+  })
 }
 
 function reachedStates(results: readonly RunResult[]): readonly string[] {
