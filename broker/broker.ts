@@ -4,7 +4,7 @@
 // A write's result comes from apply. Reads that follow `sync` are linearizable.
 
 import { setMaxListeners } from 'node:events'
-import { acceptedLossEndOf, lastSegment } from '../loglets/chain.ts'
+import { acceptedLossEndOf, holesMax, lastSegment } from '../loglets/chain.ts'
 import type { Lsn } from '../loglets/contract.ts'
 import { backendOf } from '../loglets/durability.ts'
 import type { Clock, Random } from '../loglets/ports/ports.ts'
@@ -192,6 +192,12 @@ export class Broker {
       members: options.members ?? (() => []),
       onLevel: options.onLevel ?? (() => {}),
     })
+    options.log.gateFillerMarkers(() =>
+      this.levels.findError(
+        `copying a segment with over ${holesMax} ranges of fillers`,
+        longRunLevel,
+      ),
+    )
     this.jobs = new BackgroundJobs(clock, options.logger, this.stopping.signal)
     this.clockGuard = new ClockGuard({
       clock,

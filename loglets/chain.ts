@@ -37,6 +37,8 @@ export interface Segment {
    * virtual-log/modify.ts), and the end of a segment that was lost in a power failure.
    */
   readonly holes?: readonly Hole[]
+  /** In a copied segment, entries with exactly these bytes, in hex, read as fillers (virtual-log/filler-marker.ts). */
+  readonly fillerMarker?: string
   /**
    * The whole segment is trimmed although an earlier one is not. All its positions read as trimmed. Its loglet is
    * trimmed too, for the sake of versions that do not know this flag.
@@ -145,6 +147,8 @@ export class ChainConflictError extends Error {
 const baseFormat = 1
 /** A chain with an accepted loss, which older versions must not open. Format 2 is a notice. */
 const lossFormat = 3
+/** A chain with a `Segment.fillerMarker`, whose fillers older versions would read as entries. */
+const markerFormat = 4
 
 /** Positions reserved for an open segment whose content was lost, so that none of its LSNs is reused. */
 export const lostSpan = 2 ** 32
@@ -263,7 +267,7 @@ export function modify(
   index: number,
   expectedId: string,
   plan: SegmentPlan &
-    Partial<Pick<Segment, 'start' | 'isTrimmed' | 'trimmedTo' | 'isMerged'>> & {
+    Partial<Pick<Segment, 'start' | 'isTrimmed' | 'trimmedTo' | 'isMerged' | 'fillerMarker'>> & {
       readonly holes: readonly Hole[]
     },
 ): Chain {
@@ -274,7 +278,7 @@ export function modify(
     )
   if (old.end === undefined)
     throw new ChainConflictError(`segment ${index} is open: only a sealed one can be replaced`)
-  const { holes: _, placement: __, isTrimmed: ___, trimmedTo: ____, ...rest } = old
+  const { holes: _h, placement: _p, isTrimmed: _i, trimmedTo: _t, fillerMarker: _f, ...rest } = old
   const { holes, ...target } = plan
   const replaced: Segment = { ...rest, ...target, ...(holes.length > 0 ? { holes } : {}) }
   return validate({
@@ -378,7 +382,10 @@ function segmentViolation(
     return `it follows segment ${previous.index}`
   if (previous !== undefined && start !== previous.end)
     return `it starts at ${start}, but the previous segment ends at ${previous.end}`
-  const { missing, discarded } = segment
+  const { missing, discarded, fillerMarker } = segment
+  if (fillerMarker !== undefined && !/^(?:[0-9a-f]{2})+$/.test(fillerMarker)) {
+    return 'its filler marker is not hex'
+  }
   if (!isListOf(missing, isRange) || (discarded !== undefined && !isRange(discarded)))
     return 'its accepted loss is not a range'
   return holesViolation(segment)
@@ -412,8 +419,13 @@ function holesViolation({ holes, start, end }: Segment): string | undefined {
 /** The metastore value: JSON with a format number. Every later version must be able to read it. */
 export function encodeChain(chain: Chain): Uint8Array {
   const { version, segments, ...optional } = chain
-  const format = chain.abandoned === undefined ? baseFormat : lossFormat
+  const format = lowestFormat(chain)
   return new TextEncoder().encode(JSON.stringify({ format, version, segments, ...optional }))
+}
+
+function lowestFormat({ segments, abandoned }: Chain): number {
+  if (segments.some(({ fillerMarker }) => fillerMarker !== undefined)) return markerFormat
+  return abandoned === undefined ? baseFormat : lossFormat
 }
 
 /** @throws {ChainInvalidError}, {LogElsewhereError} */
@@ -432,11 +444,11 @@ export function decodeChain(value: Uint8Array): Chain {
     throw new ChainInvalidError('the chain in the metastore has no format number')
   const notice = parseNotice(found)
   if (notice !== undefined) throw new LogElsewhereError(notice)
-  if (found.format > lossFormat)
+  if (found.format > markerFormat)
     throw new ChainInvalidError(
-      `the chain has format ${found.format}, this version reads up to ${lossFormat}: upgrade logloom`,
+      `the chain has format ${found.format}, this version reads up to ${markerFormat}: upgrade logloom`,
     )
-  if (found.format !== baseFormat && found.format !== lossFormat)
+  if (![baseFormat, lossFormat, markerFormat].includes(found.format))
     throw new ChainInvalidError(`the chain has the unknown format ${found.format}: upgrade logloom`)
   if (
     !Array.isArray(found.segments) ||

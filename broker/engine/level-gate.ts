@@ -53,10 +53,16 @@ export class LevelGate {
 
   /** @throws UNSUPPORTED_VERSION naming the nodes that must be upgraded first */
   require(feature: string, level: number): void {
-    if (this.has(level)) return
+    const error = this.findError(feature, level)
+    if (error !== undefined) throw error
+  }
+
+  /** The error that {@link require} would throw. */
+  findError(feature: string, level: number): Error | undefined {
+    if (this.has(level)) return undefined
     // With `storage`, this broker registers its level shortly after it has started. It needs no upgrade.
     const others = this.others().filter(({ node }) => node !== this.options.node)
-    throw notFinalized(feature, level, this.finalized, others)
+    return notFinalized(feature, level, this.finalized, others)
   }
 
   /** @throws UNSUPPORTED_VERSION if a member could not open a loglet of this spec; LogletSpecError */

@@ -293,7 +293,19 @@ function openWithRetry(
   canWait: (error: unknown) => boolean,
 ): Promise<VirtualLog> {
   const logThrottle = new LogThrottle(options.clock)
-  return retry(async () => VirtualLog.open({ ...options, acceptedLoss: await check() }), {
+  const open = async (): Promise<VirtualLog> => {
+    const log = await VirtualLog.open({ ...options, acceptedLoss: await check() })
+    // A cluster node may copy a segment before its broker has started, and has replaced this gate.
+    log.gateFillerMarkers(
+      () =>
+        new LogloomError(
+          'LOG_UNAVAILABLE',
+          'the feature level is not known yet: retry in a moment',
+        ),
+    )
+    return log
+  }
+  return retry(open, {
     backoff: { baseMs: openRetryMs, maxMs: openRetryMs },
     sleep: ms => options.clock.sleep(ms),
     shouldRetry: error => {

@@ -1,16 +1,16 @@
 // Copies a sealed segment into a new loglet, position by position, then seals and verifies the copy.
 //
-//   segment   |--trimmed--|-e-|-e-|-filler-|-e-|
-//   copy      |--trimmed--|-e-|-e-|---x----|-e-|     x is recorded as a hole
+//   segment   |--trimmed--|-e-|-e-|-filler-|-e-|-lost-|
+//   copy      |--trimmed--|-e-|-e-|-marker-|-e-|--x---|     x is recorded as a hole
 //
-// Loglets refuse empty entries, so a position without content gets a one-byte placeholder, and the chain marks it as a
-// gap. The first segment may have been open for years, so its copy omits a long trimmed prefix and starts later.
+// Loglets refuse empty entries, so a filler is stored as a marker (filler-marker.ts). Any other position without
+// content gets a one-byte placeholder, and the chain marks it as a gap; so do fillers while an older release shares the
+// log. The first segment may have been open for years, so its copy omits a long trimmed prefix and starts later.
 // Several reads and writes are in flight, and the copy yields to the event loop regularly, since it may take hours.
 
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
 import { type Hole, holesMax, isRecordedAsLost } from '../chain.ts'
 import {
-  type Entry,
   type Loglet,
   LogletFailedError,
   LogletLostError,
@@ -19,7 +19,8 @@ import {
   position,
 } from '../contract.ts'
 import { Knob } from '../knob.ts'
-import type { Clock } from '../ports/ports.ts'
+import type { Clock, Random } from '../ports/ports.ts'
+import { newFillerMarker } from './filler-marker.ts'
 import { readAhead } from './read-ahead.ts'
 import { sealAndDrain } from './reconfigure.ts'
 import { type LsnItem, SegmentReader } from './segment.ts'
@@ -28,6 +29,9 @@ import { WriteWindow } from './write-window.ts'
 
 export interface CopyOptions {
   readonly clock: Clock
+  readonly random: Random
+  /** Why the copy must not have a filler marker. It is thrown if the chain cannot list all fillers instead. */
+  readonly markerError: Error | undefined
   /** Aborts the copy. */
   readonly signal: AbortSignal
   /** Throttles the copy: resolves when `bytes` more may be copied. */
@@ -45,28 +49,29 @@ export interface CopyResult {
   /** The LSN of the copy's position 0. */
   readonly start: Lsn
   readonly holes: readonly Hole[]
+  readonly fillerMarker: string | undefined
   readonly entries: number
   readonly bytes: number
   /** First position that the copy still has. */
   readonly trimmed: Lsn
 }
 
-const placeholder: Entry = [Uint8Array.of(0)]
+const placeholder = Uint8Array.of(0)
 /** A trimmed prefix up to this length is cheap to copy, so the segment keeps its range. */
 const trimmedPrefixMax = 1000
 const copyHolesMax = new Knob('copy.holes', holesMax)
 
 /**
  * The copy is complete, sealed and verified once this resolves.
- * @throws {LogletLostError} if there is nothing to copy, the source has too many gaps, or it has a gap that the chain
- * does not record, since such a loss may be temporary
+ * @throws {LogletLostError} if there is nothing to copy, or the source has a loss that the chain does not record, since
+ * such a loss may be temporary
  */
 export async function copySegment(
   reader: SegmentReader,
   copy: Loglet,
   options: CopyOptions,
 ): Promise<CopyResult> {
-  const { clock, signal, pace, trimPoint, isTrimmed, reopen } = options
+  const { clock, random, markerError, signal, pace, trimPoint, isTrimmed, reopen } = options
   const source = withoutDiscarded(reader)
   const { segment } = source
   const end = segment.end as Lsn
@@ -80,6 +85,7 @@ export async function copySegment(
   const writes = new WriteWindow(copy, signal)
   const slicer = new TimeSlicer(clock)
   const digest = new EntryDigest()
+  let fillerMarker: string | undefined
   let entries = 0
   let bytes = 0
   let trimmed: number = start
@@ -97,15 +103,23 @@ export async function copySegment(
       }
       // The segment keeps its accepted losses, so they need no holes.
       const isAccepted = item.accepted !== undefined
-      if (item.gap === 'lost' && !isAccepted && item.to > trimPoint())
-        rejectUnrecordedLoss(source, item)
-      if (item.gap === 'trimmed') {
+      const isUnrecorded =
+        item.gap === 'lost' && !isAccepted && !isRecordedAsLost(segment.holes ?? [], item)
+      if (isUnrecorded && item.to > trimPoint()) throw unrecordedLoss(source, item)
+      let content: Uint8Array = placeholder
+      if (item.gap === 'trimmed' || isUnrecorded) {
         // Earlier entries are trimmed too, even if they were read before the trim.
         trimmed = item.to
         digest.crc = 0
-      } else if (!isAccepted) addHole(holes, item.gap, item.from, item.to)
+      } else if (item.gap === 'filler' && markerError === undefined) {
+        fillerMarker ??= newFillerMarker(random)
+        content = Buffer.from(fillerMarker, 'hex')
+      } else if (!isAccepted) {
+        addHole(holes, item.gap, item.from, item.to)
+        if (markerError !== undefined && copyHolesMax.isExceededBy(holes.length)) throw markerError
+      }
       for (let at: number = item.from; at < item.to; at++) {
-        await writes.add(at - start, placeholder, 1)
+        await writes.add(at - start, [content], content.length)
         if (slicer.step()) await slicer.next(signal)
       }
     }
@@ -123,14 +137,14 @@ export async function copySegment(
   await verifyCopy(
     source,
     stored,
-    { start, holes, crc: digest.crc, from: lsn(trimmed) },
+    { start, holes, fillerMarker, crc: digest.crc, from: lsn(trimmed) },
     { clock, signal },
   )
   // Positions that were read as trimmed count too: one replica's trim point may be ahead of the others'.
   if (!isTrimmed)
     trimmed = Math.min(Math.max(trimmed, trimPoint(), await sourceTrimPoint(source)), end)
   if (trimmed > start) await stored.prefixTrim(position(trimmed - start))
-  return { start, holes, entries, bytes, trimmed: lsn(trimmed) }
+  return { start, holes, fillerMarker, entries, bytes, trimmed: lsn(trimmed) }
 }
 
 /** A discarded range has billions of positions, which are never read from the loglet. */
@@ -153,9 +167,8 @@ async function startOfCopy(
   return trimmed - start > trimmedPrefixMax ? lsn(trimmed) : start
 }
 
-function rejectUnrecordedLoss({ segment }: SegmentReader, { from, to }: Omit<Hole, 'gap'>): void {
-  if (isRecordedAsLost(segment.holes ?? [], { from, to })) return
-  throw new LogletLostError(
+function unrecordedLoss({ segment }: SegmentReader, { from, to }: Omit<Hole, 'gap'>): Error {
+  return new LogletLostError(
     `positions ${from} to ${to} of segment ${segment.index} cannot be read, so it stays on ${segment.spec}: ` +
       `repair that storage, or discard the positions with \`logloom log trim ${to} --force\``,
     'refused',
@@ -171,9 +184,4 @@ function addHole(holes: Hole[], gap: Hole['gap'], from: Lsn, to: Lsn): void {
   if (previous !== undefined && previous.gap === gap && previous.to === from)
     holes[holes.length - 1] = { ...previous, to }
   else holes.push({ gap, from, to })
-  if (copyHolesMax.isExceededBy(holes.length))
-    throw new LogletLostError(
-      `the segment has more than ${copyHolesMax.value} separate gaps: it cannot be copied`,
-      'refused',
-    )
 }

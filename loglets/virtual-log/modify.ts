@@ -6,6 +6,7 @@
 // The chain changes only once the copy is complete; until then readers use the old loglet. Until that write is sent,
 // only this process knows about the copy, so it may be deleted if its note is found after a crash.
 
+import { setMaxListeners } from 'node:events'
 import { linkSignals } from '../../wire/async/abortable.ts'
 import {
   type Chain,
@@ -43,6 +44,8 @@ export interface ModifyRequest {
   /** The copy must be reachable by every process that uses the log. */
   readonly scope: Scope
   readonly trimPoint: () => Lsn
+  /** See `CopyOptions.markerError`. */
+  readonly markerError: Error | undefined
 }
 
 /**
@@ -52,10 +55,10 @@ export interface ModifyRequest {
 export async function modifySegment(
   view: ChainView,
   lifecycle: LogletLifecycle,
-  { index, spec, scope, trimPoint }: ModifyRequest,
+  { index, spec, scope, trimPoint, markerError }: ModifyRequest,
   { signal, pace, isMerged, ...options }: ModifyOptions = {},
 ): Promise<boolean> {
-  const { clock, onEvent, registry } = view.options
+  const { clock, random, onEvent, registry } = view.options
   const startedAt = clock.now()
   registry.validate(spec, scope)
   const old = segmentByIndex(view.chain, index)
@@ -67,6 +70,8 @@ export async function modifySegment(
   const reader = view.readerOf(old)
   const created = await lifecycle.create(index, spec, { expectedVersion: beforeAnyWrite })
   const linked = linkSignals(signal, view.closing.signal)
+  // One listener for each stripe of each read in flight.
+  setMaxListeners(0, linked.signal)
   let copied: CopyResult
   let reopened: Loglet | undefined
   // Reopen a remote copy, to read it as other processes do and to avoid keeping a handle for every copy.
@@ -80,6 +85,8 @@ export async function modifySegment(
   try {
     const copyOptions = {
       clock,
+      random,
+      markerError,
       signal: linked.signal,
       pace,
       isFirst,
@@ -103,9 +110,16 @@ export async function modifySegment(
     linked.release()
   }
   await reopened?.close()
-  const { start, holes, trimmed: trimmedTo } = copied
+  const { start, holes, fillerMarker, trimmed: trimmedTo } = copied
   const trimFields = isTrimmed ? { isTrimmed } : trimmedTo > start ? { trimmedTo } : {}
-  const plan = { ...created.source, start, holes, ...trimFields, ...(isMerged && { isMerged }) }
+  const plan = {
+    ...created.source,
+    start,
+    holes,
+    ...trimFields,
+    ...(fillerMarker !== undefined && { fillerMarker }),
+    ...(isMerged && { isMerged }),
+  }
   const chain = await install(view, lifecycle, old, plan)
   if (chain === undefined) {
     if (segmentByIndex(view.chain, index)?.id === old.id) await lifecycle.confirm(old.id)

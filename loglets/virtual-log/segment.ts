@@ -19,6 +19,7 @@ import {
 } from '../contract.ts'
 import { followTail } from '../follow-tail.ts'
 import { readEntries } from '../read-entries.ts'
+import { readMarkedSlices } from './filler-marker.ts'
 
 /** An entry or a gap, in LSN space. */
 export type LsnItem =
@@ -52,11 +53,14 @@ export class SegmentReader {
   readonly loglet: Loglet | undefined
   /** The segment in the current chain; replaced when the chain changes. */
   segment: Segment
+  private readonly fillerMarker: Buffer | undefined
 
   constructor(segment: Segment, loglet: Loglet | undefined) {
     this.id = segment.id
     this.segment = segment
     this.loglet = loglet
+    const { fillerMarker } = segment
+    this.fillerMarker = fillerMarker === undefined ? undefined : Buffer.from(fillerMarker, 'hex')
   }
 
   toLsn(at: Position): Lsn {
@@ -141,7 +145,8 @@ export class SegmentReader {
       signal,
     )
     const converted = items.map(item => this.convert(item))
-    return segment.holes === undefined ? converted : applyHoles(converted, segment.holes)
+    if ((segment.holes ?? this.fillerMarker) === undefined) return converted
+    return restoreGaps(converted, segment.holes, this.fillerMarker)
   }
 
   /** The slices must be in the segment. */
@@ -153,15 +158,15 @@ export class SegmentReader {
     if (segment.isTrimmed === true) return slices.map(() => ({ gap: 'trimmed' }))
     if (loglet === undefined)
       return slices.map(() => ({ gap: 'lost', detail: `segment ${segment.index} is lost` }))
-    const read = (requested: readonly LsnSlice[]): Promise<readonly SliceResult[]> =>
-      loglet.readSlices(
-        requested.map(s => ({
-          position: position(s.lsn - segment.start),
-          start: s.start,
-          length: s.length,
-        })),
-        signal,
-      )
+    const read = (requested: readonly LsnSlice[]): Promise<readonly SliceResult[]> => {
+      const local = requested.map(s => ({
+        position: position(s.lsn - segment.start),
+        start: s.start,
+        length: s.length,
+      }))
+      if (this.fillerMarker === undefined) return loglet.readSlices(local, signal)
+      return readMarkedSlices(loglet, this.fillerMarker, local, signal)
+    }
     const { holes, trimmedTo, missing, discarded } = segment
     if ((holes ?? trimmedTo ?? missing ?? discarded) === undefined) return read(slices)
     const gaps = slices.map(s => gapAt(segment, s.lsn))
@@ -195,20 +200,26 @@ function holeAt(holes: readonly Hole[] | undefined, at: Lsn): Hole | undefined {
   return holes?.find(hole => hole.from <= at && at < hole.to)
 }
 
-/** Turns the placeholder entries of a copied segment back into gaps. */
-function applyHoles(items: readonly LsnItem[], holes: readonly Hole[]): readonly LsnItem[] {
+/** Turns the placeholders and filler markers of a copied segment back into gaps. */
+function restoreGaps(
+  items: readonly LsnItem[],
+  holes: readonly Hole[] | undefined,
+  fillerMarker: Buffer | undefined,
+): readonly LsnItem[] {
+  const findGap = (at: Lsn, bytes: Uint8Array): GapKind | undefined =>
+    fillerMarker?.equals(bytes) === true ? 'filler' : holeAt(holes, at)?.gap
   const result: LsnItem[] = []
   for (const item of items) {
-    const hole = item.kind === 'entry' ? holeAt(holes, item.lsn) : undefined
-    if (item.kind === 'gap' || hole === undefined) {
+    const gap = item.kind === 'entry' ? findGap(item.lsn, item.bytes) : undefined
+    if (item.kind === 'gap' || gap === undefined) {
       result.push(item)
       continue
     }
     const previous = result.at(-1)
     const to = lsn(item.lsn + 1)
-    if (previous?.kind === 'gap' && previous.gap === hole.gap && previous.to === item.lsn)
+    if (previous?.kind === 'gap' && previous.gap === gap && previous.to === item.lsn)
       result[result.length - 1] = { ...previous, to }
-    else result.push({ kind: 'gap', gap: hole.gap, from: item.lsn, to })
+    else result.push({ kind: 'gap', gap, from: item.lsn, to })
   }
   return result
 }

@@ -15,6 +15,7 @@ interface Expected {
   /** First position that is not trimmed. */
   readonly from: Lsn
   readonly holes: readonly Hole[]
+  readonly fillerMarker: string | undefined
   /** The {@link EntryDigest} of the source from there on. */
   readonly crc: number
 }
@@ -39,7 +40,7 @@ export async function verifyCopy(
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
   const { index, id, end, spec, missing = [] } = source.segment
-  const { start, holes, from: trimmedTo } = expected
+  const { start, holes, fillerMarker, from: trimmedTo } = expected
   const segment = {
     index,
     id,
@@ -48,6 +49,7 @@ export async function verifyCopy(
     holes,
     missing,
     trimmedTo,
+    ...(fillerMarker !== undefined && { fillerMarker }),
     ...(end === undefined ? {} : { end }),
   }
   const digest = new EntryDigest()

@@ -3,6 +3,7 @@
 
 import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
+import { limitBugs } from './limit-bugs.ts'
 import { operatorBugs } from './operator-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
 import { zookeeperServerBugs } from './zookeeper-server-bugs.ts'
@@ -23,6 +24,7 @@ export interface PlantedBug {
 
 export const plantedBugs: readonly PlantedBug[] = [
   ...kafkaBugs,
+  ...limitBugs,
   ...serviceBugs,
   ...zookeeperServerBugs,
   {

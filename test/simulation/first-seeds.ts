@@ -38,6 +38,7 @@ export const otherSeeds: SeedTable = {
     states: [
       'moved true',
       'moved false',
+      'copied with a filler marker',
       'move LOGLET_FLAKY',
       'given up true',
       'gap trimmed',

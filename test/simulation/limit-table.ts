@@ -11,5 +11,5 @@ export interface LoweredLimit {
 }
 
 export const limitTable: Readonly<Record<string, LoweredLimit>> = {
-  'copy.holes': { values: [1, 2], reachedIn: 'moves' },
+  'copy.holes': { values: [1, 2], reachedIn: 'moves', only: ['moves'] },
 }

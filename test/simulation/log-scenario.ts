@@ -2,6 +2,7 @@
 // second client of the same loglets), copies of volatile segments, trims, loglets that fail partway, and crashes that
 // lose unsynced data. Then the faults end, and the log must make progress.
 
+import { type Segment } from '../../loglets/chain.ts'
 import { LogletSealedError, type Lsn } from '../../loglets/contract.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
@@ -9,12 +10,13 @@ import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import { crashDisk } from './crash.ts'
 import { expectAppendError, expectEvent } from './expected-errors.ts'
 import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import { SimDisk } from './sim-disk.ts'
-import { Strict } from './strict.ts'
+import { type Codes, Strict } from './strict.ts'
 import { Process, World } from './world.ts'
 
 export interface RunResult {
@@ -32,6 +34,7 @@ const specs = [
   'memory',
 ] as const
 const appendErrors = [...flakyErrors, 'LOGLET_SEALED']
+const oldReleaseError = new LogloomError('UNSUPPORTED_VERSION', 'an older release shares the log')
 const healMs = 20_000
 const runMs = 60_000
 const text = new TextEncoder()
@@ -111,12 +114,12 @@ export class LogRun {
     const registry = this.registry(process)
     const metaStore = this.metaStore(process)
     const isChaotic = this.chaos.enabled
-    const open = async (): Promise<VirtualLog> => {
+    const open = async (isGated: boolean): Promise<VirtualLog> => {
       for (let tries = 1; ; tries++)
         try {
           // Opening must finish every partial seal; with enough stripes and faults it would never succeed.
           if (tries > 10) this.chaos.enabled = false
-          const opened = await this.openLog(process, registry, metaStore)
+          const opened = await this.openLog(process, registry, metaStore, isGated)
           this.chaos.enabled = isChaotic
           return opened
         } catch (error) {
@@ -125,8 +128,9 @@ export class LogRun {
           await this.driver.sleep(5)
         }
     }
-    const log = await open()
-    const other = await open()
+    const log = await open(false)
+    // It copies as during a rolling upgrade, so segments alternate between both ways to store fillers.
+    const other = await open(this.moves)
     this.log = log
     this.clients = [log, other]
     const go = (task: () => Promise<void>): void => {
@@ -141,7 +145,9 @@ export class LogRun {
     go(() => this.reconfigurer(process, other))
     go(() => this.copier(process, log))
     if (rng.chance(0.5)) go(() => this.trimmer(process, log))
-    if (this.moves) for (const moving of [log, other]) go(() => this.mover(process, moving))
+    if (!this.moves) return
+    go(() => this.mover(process, log, flakyErrors))
+    go(() => this.mover(process, other, [...flakyErrors, oldReleaseError.code]))
   }
 
   private registry(process: Process): LogletRegistry {
@@ -173,6 +179,7 @@ export class LogRun {
     process: Process,
     registry: LogletRegistry,
     metaStore: MetaStore,
+    isGated = false,
   ): Promise<VirtualLog> {
     const log = await VirtualLog.open({
       metaStore,
@@ -184,6 +191,7 @@ export class LogRun {
       onEvent: event => {
         if (!process.alive) return
         expectEvent(this.strict, flakyErrors, event)
+        if (event.type === 'modified') this.checkCopy(event.to, isGated)
         this.model.reached(
           event.type === 'cas'
             ? `cas ${event.outcome}`
@@ -193,6 +201,7 @@ export class LogRun {
         )
       },
     })
+    if (isGated) log.gateFillerMarkers(() => oldReleaseError)
     this.model.chain(log.chain)
     log.onChain(chain => {
       if (!process.alive) return
@@ -203,6 +212,14 @@ export class LogRun {
       }
     })
     return log
+  }
+
+  private checkCopy({ index, holes = [], fillerMarker }: Segment, isGated: boolean): void {
+    if (fillerMarker !== undefined) this.model.reached('copied with a filler marker')
+    if (isGated ? fillerMarker !== undefined : holes.some(({ gap }) => gap === 'filler')) {
+      const form = isGated ? 'has a filler marker' : 'lists fillers in the chain'
+      this.world.fail(new InvariantError(`the copy of segment ${index} ${form}`))
+    }
   }
 
   private crash(): void {
@@ -322,7 +339,7 @@ export class LogRun {
   }
 
   /** Relocates or trims a random sealed segment. */
-  private async mover(process: Process, log: VirtualLog): Promise<void> {
+  private async mover(process: Process, log: VirtualLog, errors: Codes): Promise<void> {
     const { rng } = this.world
     while (process.alive) {
       await process.sleep(rng.next() * 40)
@@ -332,7 +349,7 @@ export class LogRun {
       const { index, start, end = start } = rng.pick(sealed)
       const isTrimmed = rng.chance(0.3)
       if (isTrimmed) this.model.discard(start, end)
-      await this.strict.call('move', flakyErrors, async () => {
+      await this.strict.call('move', errors, async () => {
         const { installed } = await log.modify(index, rng.pick(specs.slice(0, -1)), { isTrimmed })
         this.model.reached(`${isTrimmed ? 'given up' : 'moved'} ${installed}`)
       })
@@ -354,6 +371,19 @@ export class LogRun {
         await log.prefixTrim(before as Lsn)
         await log.truncate()
       })
+    }
+  }
+
+  /** Few moves finish between two crashes. Without faults, each must succeed. */
+  private async moveTwice(log: VirtualLog): Promise<void> {
+    const { rng } = this.world
+    const lost = log.lostSegments()
+    const sealed = log.chain.segments
+      .filter(s => s.end !== undefined && !lost.includes(s))
+      .slice(0, 2)
+    for (const { index } of [...sealed, ...sealed]) {
+      const { installed } = await log.modify(index, rng.pick(specs.slice(0, -1)))
+      if (!installed) throw new InvariantError(`segment ${index} was not moved`)
     }
   }
 
@@ -385,6 +415,7 @@ export class LogRun {
     this.disk.crash(() => 'all')
     this.forgetVolatile()
     const last = await this.openLog(this.process, registry, this.metaStore(this.process))
+    if (this.moves) await this.moveTwice(last)
     const tail = await last.checkTail()
     const readable = new Map<number, string>()
     for (let at: number = last.trimPoint; at < tail; )

@@ -1,0 +1,20 @@
+// Planted bugs in segment copies, and at limits that only the simulation's lowered values reach.
+
+import type { PlantedBug } from './bugs.ts'
+
+export const limitBugs: readonly PlantedBug[] = [
+  {
+    name: 'limits: a copy lists its fillers in the chain',
+    file: 'loglets/virtual-log/copy-segment.ts',
+    find: `item.gap === 'filler' && markerError === undefined`,
+    replace: `false`,
+    scenario: 'moves',
+  },
+  {
+    name: 'limits: the copy of a copy keeps the old filler marker',
+    file: 'loglets/chain.ts',
+    find: `{ ...rest, ...target,`,
+    replace: `{ ...rest, ...target, ...(old.fillerMarker && { fillerMarker: old.fillerMarker }),`,
+    scenario: 'moves',
+  },
+]
