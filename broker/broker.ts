@@ -39,6 +39,7 @@ import {
 } from './engine/health-findings.ts'
 import { createHeartbeat } from './engine/heartbeats.ts'
 import { finalizeCheckMs, LevelGate } from './engine/level-gate.ts'
+import { chainLimitFindings, stateLimitFindings } from './engine/limit-findings.ts'
 import {
   type LogDescription,
   LogOperations,
@@ -650,7 +651,7 @@ export class Broker {
     let seen = 0
     for (const { base } of topics.entriesFrom(state, state.start)) {
       if (base >= before) return undefined
-      if (++seen > deleteBatchesMax) return base
+      if (deleteBatchesMax.isExceededBy(++seen)) return base
     }
     return undefined
   }
@@ -964,6 +965,8 @@ export class Broker {
       ...stallFindings(this.applier, this.proposer),
       ...this.jobs.findings(),
       ...this.levels.findings(),
+      ...chainLimitFindings(this.options.log),
+      ...stateLimitFindings(this.machine),
     ]
   }
 
@@ -1074,7 +1077,7 @@ export class Broker {
     const { same, outvoted } = this.hashes.compare(sample, session, others)
     if (same) return
     const { node = '' } = live.get(session) ?? {}
-    const position = sample.at * hashCheckEvery
+    const position = sample.at * hashCheckEvery.value
     const error = new LogloomError(
       'STATE_DIVERGED',
       `the state at log position ${position} differs from node ${node}'s: one of them is wrong`,

@@ -153,7 +153,7 @@ const markerFormat = 4
 /** Positions reserved for an open segment whose content was lost, so that none of its LSNs is reused. */
 export const lostSpan = 2 ** 32
 
-/** Most segments in one chain; bounds the metastore value and the number of open handles. */
+/** Only recoveries add more segments (virtual-log/chain-capacity.ts). It bounds the number of open handles. */
 export const segmentsMax = 10_000
 export const holesMax = 1000
 
@@ -344,10 +344,6 @@ export function validate(chain: Chain): Chain {
   if (!isListOf(chain.abandoned, id => typeof id === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of abandoned loglets')
   if (segments.length === 0) throw new ChainInvalidError('the chain has no segment')
-  if (segments.length > segmentsMax)
-    throw new ChainInvalidError(
-      `the chain has ${segments.length} segments, the limit is ${segmentsMax}: trim the log`,
-    )
   const ids = new Set<string>()
   segments.forEach((segment, i) => {
     const violation = segmentViolation(segment, segments[i - 1], i === segments.length - 1)

@@ -27,4 +27,9 @@ export class Knob {
   isExceededBy(count: number): boolean {
     return this.isReachedBy(count - 1)
   }
+
+  /** `Math.min(count, value)`, for an integer. */
+  clamp(count: number): number {
+    return this.isExceededBy(count) ? this.value : count
+  }
 }

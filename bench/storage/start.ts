@@ -119,7 +119,7 @@ function section({ rows }: Result, p: Params): Section {
       `A broker with \`--storage\` writes batches of 64 KiB at full load and gets SIGKILL. Its replacement starts
       with an empty directory, and ${p.delayMs} ms is added to each request to MinIO. The time includes Node's own
       startup. Each size is measured ${p.restarts} times, at least ${bytesText(p.stepBytes)} apart. Most requests read
-      the headers of the up to ${pageBlocks} blocks that have no index page yet: once to check that the bucket is
+      the headers of the up to ${pageBlocks.value} blocks that have no index page yet: once to check that the bucket is
       complete, and once to open the log.`,
       table(
         ['log', 'seconds to first ack', 'requests', 'MB downloaded'],

@@ -101,7 +101,7 @@ export class LogImport {
     const { id, index, spec } = lastSegment(imported)
     await this.retryWhileUnavailable(async () => {
       if (lastSegment(log.chain).id === id)
-        await log.reconfigure(index, spec, 'imported into a cluster')
+        await log.reconfigure(index, spec, 'imported into a cluster', { isRecovery: true })
     })
   }
 

@@ -83,9 +83,11 @@ export async function monitorPlacement(
     if (segment.end !== undefined && corruptNodes(options.members(), segment).length > 0)
       backOff(segment)
     try {
-      if (segment.index === log.chain.segments.at(-1)?.index)
-        await log.reconfigure(segment.index, segment.spec, `placement: ${reason}`)
-      else if ((await log.modify(segment.index, segment.spec)).installed) {
+      if (segment.index === log.chain.segments.at(-1)?.index) {
+        await log.reconfigure(segment.index, segment.spec, `placement: ${reason}`, {
+          isRecovery: true,
+        })
+      } else if ((await log.modify(segment.index, segment.spec)).installed) {
         hasCopied = true
         logger.info({ segment: segment.index, reason }, 'a sealed segment was relocated')
       }

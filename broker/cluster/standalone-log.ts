@@ -81,7 +81,9 @@ export async function ownChainOf(metaStore: MetaStore): Promise<Chain | undefine
 async function settle(log: VirtualLog): Promise<void> {
   const { index, spec } = lastSegment(log.chain)
   const isVolatile = log.isVolatile(spec)
-  await log.reconfigure(index, isVolatile ? 'file' : spec, 'about to be imported into a cluster')
+  await log.reconfigure(index, isVolatile ? 'file' : spec, 'about to be imported into a cluster', {
+    isRecovery: true,
+  })
   // This process created the volatile segment, so it is empty rather than lost.
   if (isVolatile) await log.modify(index, 'file')
   if ((await log.pendingSpecs()).some(isLocal)) await log.collectOrphans()

@@ -4,10 +4,11 @@
 //
 // A broker that disagrees with the majority must stop. In a tie, all brokers must stop.
 
+import { Knob } from '../../loglets/knob.ts'
 import type { HashSample } from '../state/state-hash.ts'
 
 /** Log positions between two samples. */
-export const hashCheckEvery = 1024
+export const hashCheckEvery = new Knob('hashCheck.interval', 1024)
 const samplesMax = 256
 
 export class HashChecks {
@@ -18,13 +19,13 @@ export class HashChecks {
   private readonly agreeing = new Map<number, boolean>()
 
   constructor(applied: number) {
-    this.passed = Math.floor(applied / hashCheckEvery)
+    this.passed = Math.floor(applied / hashCheckEvery.value)
   }
 
   /** Must be called whenever the applied position advances. */
   sample(applied: number, hash: () => string): void {
-    const at = Math.floor(applied / hashCheckEvery)
-    if (at === this.passed) return
+    if (!hashCheckEvery.isReachedBy(applied - this.passed * hashCheckEvery.value)) return
+    const at = Math.floor(applied / hashCheckEvery.value)
     this.passed = at
     this.newest = { at, hash: hash() }
     this.samples.set(at, this.newest.hash)

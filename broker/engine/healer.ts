@@ -82,7 +82,7 @@ export class Healer {
       this.lastAttemptAt = clock.now()
       this.attempts++
       const spec = log.chain.segments.at(-1)?.spec as string
-      await log.reconfigure(index, spec, `failure: ${reason}`)
+      await log.reconfigure(index, spec, `failure: ${reason}`, { isRecovery: true })
       this.lastProblem = undefined
     } catch (error) {
       if (this.stopping.signal.aborted) return

@@ -6,6 +6,7 @@ import type { CheckpointRecord } from '../../loglets/checkpoint-record.ts'
 import { LogletRefusedError, LogletSpecError } from '../../loglets/contract.ts'
 import { describeDurability, durabilityLosses } from '../../loglets/durability.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
+import { ChainFullError } from '../../loglets/virtual-log/chain-capacity.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
@@ -340,6 +341,10 @@ async function withSpecErrors<T>(check: () => Promise<T>): Promise<T> {
 /** Maps a storage error to a protocol error, so that the operator sees the cause instead of INTERNAL. */
 export function operatorError(error: unknown): unknown {
   if (error instanceof NotOwnerError) return notOwner(error)
+  if (error instanceof ChainFullError) {
+    const { limit, used: actual } = error.usage
+    return new LogloomError('LIMIT_EXCEEDED', error.message, { limit, actual }, { cause: error })
+  }
   if (error instanceof Error && 'code' in error && error.code === 'EIO') {
     const options = { cause: error, hint: "check the broker's disk, or use another broker" }
     return new LogloomError(

@@ -1,7 +1,7 @@
 // The process's file descriptor limit. Node raises the soft limit to the hard limit at startup.
 
 import { readFileSync } from 'node:fs'
-import { OpenFiles, openFilesMax } from '../../loglets/file/open-files.ts'
+import { OpenFiles } from '../../loglets/file/open-files.ts'
 import { LogloomError } from '../../wire/errors.ts'
 
 /** The broker warns below this: it needs 256 segment files, the state store, about 64 stripes, and connections. */
@@ -15,7 +15,7 @@ export function lowFileLimit(): number | undefined {
 
 /** The readers' pool of segment files gets at most a quarter of the limit, leaving the rest for connections. */
 export function openSegmentFiles(): OpenFiles {
-  return new OpenFiles(Math.min(openFilesMax, Math.floor(fileLimit() / 4)))
+  return new OpenFiles(Math.floor(fileLimit() / 4))
 }
 
 /** Infinite if it is unknown. */

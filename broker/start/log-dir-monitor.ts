@@ -41,7 +41,9 @@ export async function monitorLogDirs(
     reported = unused
     const reason = misplacement(options, open)
     try {
-      if (reason !== undefined) await log.reconfigure(open.index, open.spec, `placement: ${reason}`)
+      if (reason !== undefined) {
+        await log.reconfigure(open.index, open.spec, `placement: ${reason}`, { isRecovery: true })
+      }
       failures = 0
     } catch (error) {
       failures++

@@ -1,5 +1,7 @@
 // A map with string keys in ascending order: a two-level B+ tree, which suits up to a few million entries.
 
+import { Knob } from '../../loglets/knob.ts'
+
 interface Leaf<V> {
   readonly keys: string[]
   readonly values: V[]
@@ -7,7 +9,7 @@ interface Leaf<V> {
 
 export type Entry<V> = readonly [key: string, value: V]
 
-const leafEntriesMax = 256
+const leafEntriesMax = new Knob('rows.leafEntries', 256)
 
 export class SortedMap<V> {
   size = 0
@@ -44,8 +46,8 @@ export class SortedMap<V> {
     this.size++
     keys.splice(at, 0, key)
     values.splice(at, 0, value)
-    if (keys.length <= leafEntriesMax) return
-    const half = leafEntriesMax / 2
+    if (!leafEntriesMax.isExceededBy(keys.length)) return
+    const half = leafEntriesMax.value / 2
     this.leaves.splice(index + 1, 0, { keys: keys.splice(half), values: values.splice(half) })
   }
 

@@ -160,7 +160,11 @@ export class StateMachine {
     })
     this.producerMachine = new ProducerMachine(producers, hash)
     const { meter, producerMachine, restores } = this
-    const transactions = new TransactionMachine(store, { ...common, producerMachine })
+    const transactions = new TransactionMachine(store, {
+      ...common,
+      producerMachine,
+      level: () => this.level,
+    })
     this.transactions = transactions
     this.appendMachine = new AppendMachine({ ...common, transactions })
     this.topicMachine = new TopicMachine({ ...common, transactions, restores, meter })

@@ -99,7 +99,11 @@ export class Blocks {
     if (block !== openPage.next || this.sealed) return
     extend(openPage, header)
     this.sealed = header.kind === 'seal'
-    if (!this.sealed && openPage.next % pageBlocks === 0) {
+    if (
+      !this.sealed &&
+      pageBlocks.isReachedBy(openPage.next) &&
+      openPage.next % pageBlocks.value === 0
+    ) {
       this.unstoredPages.push(openPage)
       this.openPage = new IndexPage(openPage.resumePoint)
     }
@@ -125,7 +129,7 @@ export class Blocks {
   async at(block: number): Promise<Block | undefined> {
     const indexPage =
       [...this.unstoredPages, this.openPage].findLast(page => page.block <= block) ??
-      (await this.page(Math.floor(block / pageBlocks) - this.firstPage))
+      (await this.page(Math.floor(block / pageBlocks.value) - this.firstPage))
     return indexPage?.at(block)
   }
 
@@ -139,7 +143,7 @@ export class Blocks {
       )
         if (next.count > 0) return next
     // A reader that needs the page gets the error.
-    this.page(Math.floor((block + 1) / pageBlocks) - this.firstPage).catch(() => {})
+    this.page(Math.floor((block + 1) / pageBlocks.value) - this.firstPage).catch(() => {})
     return undefined
   }
 
@@ -208,8 +212,9 @@ export class Blocks {
     const end = seal === undefined ? undefined : await store.get(seal.key)
     // If the last page is corrupt, `catchUp` finds the end by reading the blocks.
     const indexPage = end === undefined ? undefined : IndexPage.decode(end)
-    this.firstPage = Math.floor(start.block / pageBlocks)
-    const limit = indexPage === undefined ? Number.POSITIVE_INFINITY : indexPage.block / pageBlocks
+    this.firstPage = Math.floor(start.block / pageBlocks.value)
+    const limit =
+      indexPage === undefined ? Number.POSITIVE_INFINITY : indexPage.block / pageBlocks.value
     this.pageTails = await this.listPages(this.firstPage, limit)
     const last = await this.page(this.pageTails.length - 1)
     // Likewise if pages are missing.
@@ -268,10 +273,10 @@ export class Blocks {
   private async rebuild(i: number): Promise<IndexPage> {
     const { markers, readHeader } = this.options
     const start = markers.trim?.resumePoint ?? origin
-    const first = (this.firstPage + i) * pageBlocks
+    const first = (this.firstPage + i) * pageBlocks.value
     const before = start.block < first ? await this.page(i - 1) : undefined
     const indexPage = new IndexPage(before?.resumePoint ?? start)
-    while (indexPage.next < first + pageBlocks) {
+    while (indexPage.next < first + pageBlocks.value) {
       const bytes = await readHeader(indexPage.next)
       if (bytes === undefined) break
       extend(indexPage, this.decode(indexPage.next, bytes))
@@ -284,7 +289,7 @@ export class Blocks {
     const { store, id, markers, writesChecksums } = this.options
     try {
       for (let [full] = this.unstoredPages; full !== undefined; [full] = this.unstoredPages) {
-        const page = Math.floor(full.block / pageBlocks)
+        const page = Math.floor(full.block / pageBlocks.value)
         await store.create(pageKey(id, page, full.tail), [full.encode(writesChecksums())])
         if (this.unstoredPages[0] !== full) return
         if (this.pageTails.length === 0) this.firstPage = page

@@ -8,6 +8,7 @@
 // is detected from their length.
 
 import { crc32 } from '../../wire/bytes/crc32.ts'
+import { Knob } from '../knob.ts'
 import { upperBound } from '../upper-bound.ts'
 import { endsWithCrc } from './format.ts'
 import type { ResumePoint } from './keys.ts'
@@ -22,7 +23,7 @@ export interface Block {
   readonly bytes: number
 }
 
-export const pageBlocks = 256
+export const pageBlocks = new Knob('block.pageBlocks', 256)
 const pageHeaderBytes = 24
 
 export class IndexPage {

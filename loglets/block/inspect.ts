@@ -142,7 +142,7 @@ class Inspector {
     const { seal } = markers
     if (seal !== undefined) return seal.tail > blocks.tail ? `${seal.key} covers it` : undefined
     const { block } = blocks.end
-    const after = beforePage(id, Math.floor(block / pageBlocks))
+    const after = beforePage(id, Math.floor(block / pageBlocks.value))
     const [[page], later] = await Promise.all([
       store.list(pagePrefix(id), { after, limit: 1 }),
       this.listBlocks(block + store.concurrency, listPageSize),

@@ -107,7 +107,7 @@ export class Trimmer {
     const { id } = this.options
     const { block } = trim.resumePoint
     await this.removeAll(blockPrefix(id), key => key < blockKey(id, block))
-    const firstPage = beforePage(id, Math.floor(block / pageBlocks))
+    const firstPage = beforePage(id, Math.floor(block / pageBlocks.value))
     await this.removeAll(pagePrefix(id), key => key < firstPage)
     const newest = trimKey(id, trim)
     await this.removeAll(trimPrefix(id), key => key > newest, newest)

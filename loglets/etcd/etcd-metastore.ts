@@ -32,6 +32,7 @@ interface VersionedValue {
 }
 
 export class EtcdMetaStore implements MetaStore {
+  readonly valueBytesMax: number = valueBytesMax
   private readonly client: EtcdClient
   private readonly key: string
   private readonly random: Random

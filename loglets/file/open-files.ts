@@ -2,10 +2,11 @@
 // thousand times has thousands of files, while a process may be limited to a thousand file descriptors.
 
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
+import { Knob } from '../knob.ts'
 import type { SegmentFile } from './segment-file.ts'
 
 /** Each open file also keeps its index in memory. */
-export const openFilesMax = 256
+const openFilesMax = new Knob('file.openFiles', 256)
 /** Memory for the entry tables of the open files: about 2.8 million entries. */
 const tableBytesDefault = 32 << 20
 /** Each read may have to open a closed file. */
@@ -18,7 +19,8 @@ export class OpenFiles {
   private readonly used = new Map<SegmentFile, () => Promise<boolean>>()
   private readonly reads = new WeightedSemaphore(concurrentReadsMax)
 
-  constructor(max = openFilesMax, tableBytesMax = tableBytesDefault) {
+  /** `max` lowers the limit on open files. */
+  constructor(max = Infinity, tableBytesMax = tableBytesDefault) {
     this.max = max
     this.tableBytesMax = tableBytesMax
   }
@@ -33,7 +35,7 @@ export class OpenFiles {
     this.used.delete(segment)
     this.used.set(segment, close)
     let busy = 0
-    while (this.used.size - busy > (this.tableBytes() > this.tableBytesMax ? 1 : this.max)) {
+    while (this.isOverLimit(this.used.size - busy)) {
       const [oldest, closeOldest] = this.used.entries().next().value as [
         SegmentFile,
         () => Promise<boolean>,
@@ -48,6 +50,11 @@ export class OpenFiles {
   /** Forgets a removed file. */
   forget(segment: SegmentFile): void {
     this.used.delete(segment)
+  }
+
+  private isOverLimit(files: number): boolean {
+    if (this.tableBytes() > this.tableBytesMax) return files > 1
+    return files > this.max || openFilesMax.isExceededBy(files)
   }
 
   private tableBytes(): number {

@@ -60,6 +60,8 @@ type SeenState = Header & Pick<KnownMetaStoreState, 'instance'>
 
 const format = 1
 const fileName = 'seen.json'
+/** Enough for a header with 100 members. */
+const headerReserveBytes = 16 << 10
 const attemptsMax = 12
 const pollMsMin = 1000
 /** The poll interval is at least this multiple of the duration of the last poll. */
@@ -94,6 +96,11 @@ export class BackendMetaStore implements ClusterMetaStore {
 
   get writeDelayMs(): number {
     return this.options.store.writeDelayMs ?? 0
+  }
+
+  get valueBytesMax(): number | undefined {
+    const { valueBytesMax } = this.options.store
+    return valueBytesMax === undefined ? undefined : valueBytesMax - headerReserveBytes
   }
 
   get birth(): string | undefined {

@@ -39,6 +39,7 @@ const fileName = 'register'
 const valueBytesMax = 64 << 20
 
 export class FileMetaStore implements MetaStore {
+  readonly valueBytesMax: number = valueBytesMax
   readonly notes: NoteStore
   private readonly disk: Disk
   private readonly dir: string

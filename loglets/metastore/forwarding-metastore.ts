@@ -41,6 +41,10 @@ export class ForwardingMetaStore<T extends ClusterMetaStore> implements ClusterM
     return this.current.isVoted
   }
 
+  get valueBytesMax(): number | undefined {
+    return this.current.valueBytesMax
+  }
+
   get birth(): string | undefined {
     return this.origin.birth
   }

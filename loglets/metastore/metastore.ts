@@ -7,6 +7,8 @@ export interface MetaStore {
   readonly writeDelayMs?: number
   /** Whether reads and writes are rounds of a consensus protocol, so that a read can delay a write. Default false. */
   readonly isVoted?: boolean
+  /** The size of the largest value that `write` accepts. Default: no limit. */
+  readonly valueBytesMax?: number | undefined
   /** The current value. Version 0 and no value before the first write. Linearizable. */
   read(): Promise<{ readonly value: Uint8Array | undefined; readonly version: number }>
   /**

@@ -7,8 +7,9 @@
 
 import { type Entry, type EntryItem, position } from '../contract.ts'
 import { copyHead, headLength } from '../entry-head.ts'
+import { Knob } from '../knob.ts'
 
-const cacheBytesMax = 2 << 20
+const cacheBytesMax = new Knob('replica.headCacheBytes', 2 << 20)
 const positionsMax = 8192
 /** Longer heads are read from disk. */
 const headBytesMax = 256 << 10
@@ -38,7 +39,7 @@ export class HeadCache {
     this.dropBelow(at + 1 - positionsMax)
     this.heads.set(at, head)
     this.bytes += head.length
-    while (this.bytes > cacheBytesMax) this.dropBelow(this.first + 1)
+    while (cacheBytesMax.isExceededBy(this.bytes)) this.dropBelow(this.first + 1)
   }
 
   /** The head, or all of a small entry. */
@@ -48,7 +49,7 @@ export class HeadCache {
   }
 
   /** The consecutive heads from `from` on, below `to` and up to about `maxBytes`. Empty if `from` is not cached. */
-  read(from: number, to: number, maxBytes = cacheBytesMax): EntryItem[] {
+  read(from: number, to: number, maxBytes = cacheBytesMax.value): EntryItem[] {
     const items: EntryItem[] = []
     let bytes = 0
     for (let at = from; at < to && (at === from || bytes < maxBytes); at++) {

@@ -11,6 +11,7 @@ import { type LogItem, position, type Slice, type SliceResult } from '../contrac
 import type { FileLoglet, FileLogletLocation } from '../file/file-loglet.ts'
 import { isNoSpace } from '../file/segment-create.ts'
 import { gapItem } from '../file/segment-file.ts'
+import { Knob } from '../knob.ts'
 import { positionOfSlice, readSorted } from '../slices.ts'
 import { BackfillFile } from './backfill/backfill-file.ts'
 import {
@@ -26,7 +27,7 @@ import { covers, includes, intersect, type Ranges, span, subtract, union } from 
 type Source = Pick<BackfillFile, 'name' | 'from' | 'to' | 'gaps' | 'read' | 'readSlices'>
 
 /** About the most that a restart has to read of an open replica. */
-const unindexedBytesMax = 32 << 20
+const unindexedBytesMax = new Knob('replica.unindexedBytes', 32 << 20)
 
 export class ReplicaFiles {
   readonly location: FileLogletLocation
@@ -215,7 +216,9 @@ export class ReplicaFiles {
 
   /** Writes the gap index if the gaps have changed, or if enough was appended. */
   async updateIndex(isSealed: boolean): Promise<void> {
-    const isDue = this.unindexedBytes > (isSealed ? 0 : unindexedBytesMax)
+    const isDue = isSealed
+      ? this.unindexedBytes > 0
+      : unindexedBytesMax.isExceededBy(this.unindexedBytes)
     if (this.isMeasured && !this.isIndexOutdated && !isDue) return
     await this.measure(false)
     await this.indexing.run(async () => {

@@ -58,7 +58,7 @@ export interface CopyResult {
 
 const placeholder = Uint8Array.of(0)
 /** A trimmed prefix up to this length is cheap to copy, so the segment keeps its range. */
-const trimmedPrefixMax = 1000
+const trimmedPrefixMax = new Knob('copy.trimmedPrefix', 1000)
 const copyHolesMax = new Knob('copy.holes', holesMax)
 
 /**
@@ -160,11 +160,11 @@ async function startOfCopy(
   { isFirst, isTrimmed, trimPoint }: CopyOptions,
 ): Promise<Lsn> {
   const { start, end = start } = source.segment
-  if (!isFirst || end - start <= trimmedPrefixMax) return start
+  if (!isFirst || end - start <= trimmedPrefixMax.value) return start
   // Another process may have trimmed the log, so ask the loglet too.
   const stored = isTrimmed ? start : await sourceTrimPoint(source)
   const trimmed = Math.min(Math.max(trimPoint(), stored), end)
-  return trimmed - start > trimmedPrefixMax ? lsn(trimmed) : start
+  return trimmedPrefixMax.isExceededBy(trimmed - start) ? lsn(trimmed) : start
 }
 
 function unrecordedLoss({ segment }: SegmentReader, { from, to }: Omit<Hole, 'gap'>): Error {

@@ -19,6 +19,7 @@ import {
   LogletUnavailableError,
 } from '../contract.ts'
 import { backendOf } from '../durability.ts'
+import { Knob } from '../knob.ts'
 import type { Note } from '../metastore/metastore.ts'
 import { forget, isGarbage, isReserved, reserve, revoke, sourceOf } from './chain-notes.ts'
 import type { ChainView } from './chain-view.ts'
@@ -44,7 +45,7 @@ const closingRemoveMs = 2000
 /** Most concurrent deletions. On a storage backend each takes seconds, regardless of its size. */
 const concurrentRemovalsMax = 32
 /** No more loglets of a spec are reserved while it has this many notes, which bounds the chain during an outage. */
-const chainNotesMax = 1000
+const chainNotesMax = new Knob('chain.notes', 1000)
 /** The owner of reservations that are made before {@link LogletLifecycle.owners} is set. It is never running. */
 const unknownOwner = -1
 
@@ -80,9 +81,9 @@ export class LogletLifecycle {
     const { options, ownership } = this.view
     const { registry, random } = options
     await ownership.require(spec)
-    if (!this.hasRoomFor(spec))
+    if (!this.hasRoomFor(spec, undefined))
       throw new LogletUnavailableError(
-        `${chainNotesMax} unused loglets on ${spec} are not deleted yet: check that the broker may delete there`,
+        `${chainNotesMax.value} unused loglets on ${spec} are not deleted yet: check that the broker may delete there`,
       )
     const placement = registry.place(spec)
     const id = `${prefix}-${random.hex(6)}`
@@ -214,7 +215,11 @@ export class LogletLifecycle {
     try {
       await metaStore.notes?.put({ ...expectation, ...source })
       // Without room, only the local note remains: a reconfiguration must not depend on deletions.
-      if (hasNotes && backendOf(spec) !== undefined && this.hasRoomFor(spec))
+      if (
+        hasNotes &&
+        backendOf(spec) !== undefined &&
+        this.hasRoomFor(spec, expectation.expectedIndex)
+      )
         await this.reserve(source, expectation.expectedIndex)
       const loglet = await registry.create(id, spec, { clock, random }, placement)
       this.view.prepare(id, loglet)
@@ -231,8 +236,14 @@ export class LogletLifecycle {
     }
   }
 
-  private hasRoomFor(spec: string): boolean {
-    return (this.view.chain.notes ?? []).filter(note => note.spec === spec).length < chainNotesMax
+  /** Failed reconfigurations keep their notes until one succeeds, so those do not count against other reservations. */
+  private hasRoomFor(spec: string, expectedIndex: number | undefined): boolean {
+    const { chain } = this.view
+    const notes = (chain.notes ?? []).filter(note => note.spec === spec)
+    const pending = notes.filter(note => note.expectedIndex === lastSegment(chain).index)
+    return !chainNotesMax.isReachedBy(
+      notes.length - (expectedIndex === undefined ? pending.length : 0),
+    )
   }
 
   private async reserve(source: LogletSource, expectedIndex: number | undefined): Promise<void> {

@@ -18,6 +18,7 @@ import {
 } from '../chain.ts'
 import { type Loglet, LogletLostError, type Lsn, type Scope, type TailState } from '../contract.ts'
 import { locationOf } from '../durability.ts'
+import { findOverflow, requireBelowLimits } from './chain-capacity.ts'
 import type { ChainView } from './chain-view.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
 import type { LogletLifecycle, NewLoglet } from './loglet-lifecycle.ts'
@@ -33,7 +34,12 @@ export interface ReconfigureResult {
   readonly totalMs: number
 }
 
-export interface ReconfigureRequest {
+export interface ReconfigureOptions {
+  /** The log needs it to stay available or to get shorter, so it may exceed the chain's limits. Default false. */
+  readonly isRecovery?: boolean
+}
+
+export interface ReconfigureRequest extends ReconfigureOptions {
   readonly expectedIndex: number
   readonly spec: string
   readonly reason: string
@@ -48,7 +54,7 @@ export async function reconfigure(
   lifecycle: LogletLifecycle,
   request: ReconfigureRequest,
 ): Promise<ReconfigureResult> {
-  const { clock, onEvent, registry } = view.options
+  const { clock, metaStore, onEvent, registry } = view.options
   const startedAt = clock.now()
   registry.validate(request.spec, request.scope)
   if (lastSegment(view.chain).index < request.expectedIndex) await view.refresh()
@@ -63,17 +69,24 @@ export async function reconfigure(
   // Use only this reader from here on: another reconfiguration may win while the new loglet is created, and its segment
   // must stay open.
   const expected = view.last
-  const { expectedIndex, spec } = request
+  const { expectedIndex, spec, reason } = request
+  if (request.isRecovery !== true) requireBelowLimits(view.chain, metaStore)
   if (request.isAlone) await assertNoForeignSeal(view, request.expectedIndex)
   // `create` checks ownership for the new spec.
   if (expected.segment.spec !== spec) await view.ownership.require(expected.segment.spec)
   // If this fails, the write does all of its work, and reports the error.
-  const prepared = Promise.allSettled([view.options.metaStore.prepareWrite?.()])
+  const prepared = Promise.allSettled([metaStore.prepareWrite?.()])
   const created = await lifecycle.create(expectedIndex + 1, spec, { expectedIndex })
   // Appends continue during these waits, but not after the seal.
   await prepared
-  const { writeDelayMs = 0 } = view.options.metaStore
+  const { writeDelayMs = 0 } = metaStore
   if (writeDelayMs > 0) await sleepUnless(clock, writeDelayMs, view.closing.signal)
+  const plan = { ...created.source, createdAt: clock.wall(), reason }
+  const overflow = view.last === expected ? findOverflow(view.chain, metaStore, plan) : undefined
+  if (overflow !== undefined) {
+    await lifecycle.discard(created.source)
+    throw overflow
+  }
   const sealingAt = clock.now()
   const end = await findEnd(view, request, lifecycle, expected, created)
   const sealMs = clock.now() - sealingAt

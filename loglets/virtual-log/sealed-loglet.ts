@@ -12,10 +12,11 @@ import {
   type SliceResult,
   type TailState,
 } from '../contract.ts'
+import { Knob } from '../knob.ts'
 import { readEntries } from '../read-entries.ts'
 
 /** Most sealed remote loglets that are open at the same time. */
-const sealedOpenMax = 256
+const sealedOpenMax = new Knob('log.openSealedLoglets', 256)
 
 /** An LRU cache of the open loglets. */
 export class SealedLogletCache {
@@ -24,7 +25,7 @@ export class SealedLogletCache {
   touch(loglet: SealedLoglet): void {
     this.loglets.delete(loglet)
     this.loglets.add(loglet)
-    if (this.loglets.size <= sealedOpenMax) return
+    if (!sealedOpenMax.isExceededBy(this.loglets.size)) return
     for (const each of this.loglets)
       if (each !== loglet && each.evict()) {
         this.loglets.delete(each)

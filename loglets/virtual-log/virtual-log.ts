@@ -9,7 +9,6 @@
 // retries.
 
 import { abortable } from '../../wire/async/abortable.ts'
-
 import {
   type Chain,
   clampTrim,
@@ -20,7 +19,6 @@ import {
   startOf,
   withPlacements,
 } from '../chain.ts'
-
 import {
   type Entry,
   type Loglet,
@@ -37,6 +35,7 @@ import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
 import { joinResults, readSorted, runEnd } from '../slices.ts'
 import { AppendError } from './append-error.ts'
+import { type ChainUsage, measureChain } from './chain-capacity.ts'
 import { ChainView } from './chain-view.ts'
 import { CheckpointStore } from './checkpoint-store.ts'
 import { type Completeness, checkCompleteness } from './completeness.ts'
@@ -48,7 +47,7 @@ import { LogletLifecycle, type Owners } from './loglet-lifecycle.ts'
 import { type ModifyOptions, modifySegment } from './modify.ts'
 import { type OpenChainOptions, openChain } from './open-log.ts'
 import type { OwnershipOptions } from './ownership.ts'
-import { type ReconfigureResult, reconfigure } from './reconfigure.ts'
+import { type ReconfigureOptions, type ReconfigureResult, reconfigure } from './reconfigure.ts'
 import type { LsnItem, LsnSlice, SegmentReader } from './segment.ts'
 import { trimPointOf, trimSegments, truncateChain } from './trim.ts'
 
@@ -107,7 +106,10 @@ export class VirtualLog {
       view: this.view,
       takeoverMs: options.sealTakeoverMs ?? sealTakeoverMsDefault,
       busy: () => this.reconfiguring > 0,
-      takeOver: index => this.reconfigure(index, lastSegment(this.view.chain).spec, 'takeover'),
+      takeOver: index =>
+        this.reconfigure(index, lastSegment(this.view.chain).spec, 'takeover', {
+          isRecovery: true,
+        }),
     })
   }
 
@@ -131,6 +133,11 @@ export class VirtualLog {
 
   get chain(): Chain {
     return this.view.chain
+  }
+
+  /** The chain's size, and the limits at which {@link reconfigure} allows only recoveries. */
+  get chainUsage(): readonly ChainUsage[] {
+    return measureChain(this.chain, this.view.options.metaStore)
   }
 
   /** First position that is not trimmed. */
@@ -339,13 +346,18 @@ export class VirtualLog {
   /**
    * Seals exactly the segment `expectedIndex`, and continues the log with a new loglet. Returns `installed: false` if
    * another reconfiguration of that segment won. If creating the loglet fails, nothing is sealed.
-   * @throws {LogletSpecError} before anything has changed
+   * @throws {LogletSpecError}, {ChainFullError} before anything has changed
    */
-  reconfigure(expectedIndex: number, newSpec: string, reason: string): Promise<ReconfigureResult> {
+  reconfigure(
+    expectedIndex: number,
+    newSpec: string,
+    reason: string,
+    options: ReconfigureOptions = {},
+  ): Promise<ReconfigureResult> {
     this.view.closing.signal.throwIfAborted()
     this.reconfiguring++
     const { isAlone, scope } = this
-    const request = { expectedIndex, spec: newSpec, reason, scope, isAlone }
+    const request = { ...options, expectedIndex, spec: newSpec, reason, scope, isAlone }
     return this.track(
       reconfigure(this.view, this.lifecycle, request).finally(() => {
         this.reconfiguring--
@@ -529,7 +541,8 @@ export class VirtualLog {
     const open = lastSegment(this.chain)
     if (this.isAlone) await assertNoForeignSeal(this.view, open.index)
     await this.view.ownership.takeOver()
-    if (isRemote(open)) await this.reconfigure(open.index, open.spec, 'ownership takeover')
+    if (!isRemote(open)) return
+    await this.reconfigure(open.index, open.spec, 'ownership takeover', { isRecovery: true })
   }
 
   /** Ends all waits with LOGLET_CLOSED and closes every loglet. Idempotent. */

@@ -19,6 +19,7 @@ import {
   type Position,
   position,
 } from '../contract.ts'
+import { Knob } from '../knob.ts'
 import { isConnectionError, isRejection } from './errors.ts'
 import { commitWrites, countParts, discardDraft, guards, partWrites } from './large-entry.ts'
 import {
@@ -42,7 +43,7 @@ const groupEntriesMax = 256
 const inFlightBytesMax = 1 << 20
 const inFlightGroupsMax = 8
 /** ZooKeeper's counters overflow at 2^30 entries. This leaves a margin for other writers' in-flight appends. */
-const positionsMax = 1_000_000_000
+const positionsMax = new Knob('zookeeper.positions', 1_000_000_000)
 
 /** Attempts per entry before the append fails. */
 const attemptsMax = 5
@@ -138,7 +139,7 @@ export class Appender {
   private admissionError(length: number): Error | undefined {
     if (this.endError !== undefined) return this.endError()
     const { options, watch } = this.store
-    if (watch.tail >= positionsMax)
+    if (positionsMax.isReachedBy(watch.tail))
       return new LogletUnavailableError(
         `${options.name} has ${watch.tail} entries, close to ZooKeeper's counter limit: ` +
           'the log must continue in a new segment',

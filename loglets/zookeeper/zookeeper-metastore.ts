@@ -33,6 +33,7 @@ interface VersionedValue {
 }
 
 export class ZooKeeperMetaStore implements MetaStore {
+  readonly valueBytesMax: number = nodeBytesMax
   private readonly options: ZooKeeperMetaStoreOptions
   private readonly clock: Clock
 

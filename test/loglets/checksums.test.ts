@@ -95,7 +95,7 @@ describe('blocks on S3 and etcd', () => {
   })
 
   it('rebuild corrupt and unlisted index pages from the blocks', async () => {
-    const texts = Array.from({ length: 2 * pageBlocks + 3 }, (_, i) => `entry ${i}`)
+    const texts = Array.from({ length: 2 * pageBlocks.value + 3 }, (_, i) => `entry ${i}`)
     const { store, read, objectsOf } = await written(
       texts.map(text => [text]),
       true,

@@ -17,4 +17,20 @@ export const limitBugs: readonly PlantedBug[] = [
     replace: `{ ...rest, ...target, ...(old.fillerMarker && { fillerMarker: old.fillerMarker }),`,
     scenario: 'moves',
   },
+  {
+    name: 'limits: a full chain rejects a failover',
+    file: 'loglets/virtual-log/reconfigure.ts',
+    find: `if (request.isRecovery !== true) requireBelowLimits`,
+    replace: `requireBelowLimits`,
+    scenario: 'brokers',
+    lowersLimits: true,
+  },
+  {
+    name: 'limits: aborts by the broker overflow the producer epoch',
+    file: 'broker/state/transactions/transaction-machine.ts',
+    find: `!isExhausted || isOpen(before)`,
+    replace: `true`,
+    scenario: 'kafka',
+    lowersLimits: true,
+  },
 ]

@@ -18,6 +18,7 @@ import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
 import { type Attempt, FullDiskClients, toDecision } from './full-disk-clients.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
+import { chainLimitErrors } from './lowered-limits.ts'
 import { SimDisk } from './sim-disk.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
 import { type Codes, type LogLines, Strict } from './strict.ts'
@@ -286,7 +287,7 @@ export class BrokerRun {
       } catch (error) {
         this.strict.expect(
           'switch',
-          this.isClosing ? [...switchErrors, 'LOGLET_CLOSED'] : switchErrors,
+          [...switchErrors, ...chainLimitErrors(), ...(this.isClosing ? ['LOGLET_CLOSED'] : [])],
           error,
         )
       }

@@ -21,6 +21,7 @@ import { GroupClients, type GroupClientsOptions } from './group-clients.ts'
 import { KeyedClient, moveOne } from './keyed-client.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
+import { chainLimitErrors } from './lowered-limits.ts'
 import { RollingUpgrade } from './rolling-upgrade.ts'
 import { ShareClients } from './share-clients.ts'
 import type { SimBlockStore } from './sim-block-store.ts'
@@ -355,10 +356,14 @@ export class BrokersRun {
     for (;;) {
       await process.sleep(100 + rng.next() * 500)
       if (!this.chaotic) return
-      await this.strict.call('switch', brokerErrors.switch, async () => {
-        await broker.switchLog(rng.pick(this.cluster.specs))
-        this.reached('switch')
-      })
+      await this.strict.call(
+        'switch',
+        [...brokerErrors.switch, ...chainLimitErrors()],
+        async () => {
+          await broker.switchLog(rng.pick(this.cluster.specs))
+          this.reached('switch')
+        },
+      )
     }
   }
 

@@ -15,6 +15,7 @@ import { crashDisk } from './crash.ts'
 import { expectAppendError, expectEvent } from './expected-errors.ts'
 import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
 import { InvariantError, LogModel } from './log-model.ts'
+import { chainLimitErrors } from './lowered-limits.ts'
 import { SimDisk } from './sim-disk.ts'
 import { type Codes, Strict } from './strict.ts'
 import { Process, World } from './world.ts'
@@ -320,9 +321,13 @@ export class LogRun {
       await process.sleep(rng.next() * 60)
       const last = log.chain.segments.at(-1)
       if (last === undefined) continue
-      await this.strict.call('reconfigure', flakyErrors, async () => {
-        await log.reconfigure(last.index, rng.pick(specs), 'operator')
-      })
+      await this.strict.call(
+        'reconfigure',
+        [...flakyErrors, ...chainLimitErrors('CHAIN_FULL')],
+        async () => {
+          await log.reconfigure(last.index, rng.pick(specs), 'operator')
+        },
+      )
     }
   }
 

@@ -4,19 +4,19 @@
 import { type Knob, knobs } from '../../loglets/knob.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { limitTable } from './limit-table.ts'
-import type { RunResult } from './log-scenario.ts'
 import { Rng } from './world.ts'
 
 /** Values by the name of the knob. */
 export type LoweredLimits = Readonly<Record<string, number>>
 
 const loweringChance = 0.2
+let current: LoweredLimits = {}
 
 export function drawLimits(scenario: string, seed: number): LoweredLimits {
   const drawn = Object.entries(limitTable).flatMap(([name, { values, only }]) => {
     const rng = new Rng(crc32(Buffer.from(`${name} ${scenario} ${seed}`)))
-    const isLowered = (only?.includes(scenario) ?? true) && rng.chance(loweringChance)
-    return isLowered ? [[name, rng.pick(values)] as const] : []
+    const isDrawn = (only?.includes(scenario) ?? true) && rng.chance(loweringChance)
+    return isDrawn ? [[name, rng.pick(values)] as const] : []
   })
   return Object.fromEntries(drawn)
 }
@@ -27,16 +27,18 @@ export function lowerLimits(limits: LoweredLimits): () => void {
   for (const [name, value] of Object.entries(limits)) {
     Object.assign(findKnob(name), { value, wasReached: false })
   }
+  current = limits
   return () => {
+    current = {}
     for (const [knob, value] of saved) knob.value = value
   }
 }
 
 /** Adds the state "limit reached: NAME" or "limit not reached: NAME" for each lowered limit. */
-export async function withLoweredLimits(
+export async function withLoweredLimits<T extends { readonly states: ReadonlyMap<string, number> }>(
   limits: LoweredLimits,
-  run: () => Promise<RunResult>,
-): Promise<RunResult> {
+  run: () => Promise<T>,
+): Promise<T> {
   const restore = lowerLimits(limits)
   try {
     const result = await run()
@@ -48,6 +50,13 @@ export async function withLoweredLimits(
   } finally {
     restore()
   }
+}
+
+export const isLowered = (name: string): boolean => name in current
+
+/** The error code of a reconfiguration, if this run has lowered a limit of the chain. */
+export function chainLimitErrors(code = 'LIMIT_EXCEEDED'): readonly string[] {
+  return ['chain.segments', 'chain.bytes'].some(isLowered) ? [code] : []
 }
 
 function findKnob(name: string): Knob {

@@ -218,7 +218,7 @@ async function expectAgreement(cluster: ClusterOfProcesses): Promise<void> {
 async function passHashCheck(client: Client): Promise<void> {
   const admin = client.admin()
   const { tail } = await admin.describeLog()
-  const next = Math.ceil(tail / hashCheckEvery) * hashCheckEvery
+  const next = Math.ceil(tail / hashCheckEvery.value) * hashCheckEvery.value
   // Only a log that stops growing times out, not a slow one.
   for (let reached = tail; reached <= next; ) {
     const previous = reached

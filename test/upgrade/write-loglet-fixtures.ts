@@ -66,7 +66,7 @@ async function fill({ client }: Release, url: string, spec: string): Promise<voi
   await admin.switchLog(spec)
   await admin.moveSegment(0, spec)
   // More blocks than one index page has, and an entry that etcd and ZooKeeper store in parts.
-  await send(pageBlocks + 4, 'sealed')
+  await send(pageBlocks.value + 4, 'sealed')
   await send(1, 'large '.repeat(150_000))
   await admin.switchLog(spec)
   await send(5, 'open')

@@ -255,8 +255,11 @@ export class Decommission {
     await this.startDraining(node)
     const open = lastSegment(log.chain)
     // Afterwards it may be too late to seal it.
-    if (force && usesNode(open, node) && this.placementProblem(node) === undefined)
-      await log.reconfigure(open.index, open.spec, `placement: node ${node} is removed`)
+    if (force && usesNode(open, node) && this.placementProblem(node) === undefined) {
+      await log.reconfigure(open.index, open.spec, `placement: node ${node} is removed`, {
+        isRecovery: true,
+      })
+    }
   }
 
   /** The change succeeds only for the members that the check saw, so concurrent removals cannot each pass it. */

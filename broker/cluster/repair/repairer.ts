@@ -7,6 +7,7 @@
 // deletes the replica only for a later chain. By then the compare-and-set has either succeeded or become impossible.
 
 import { type Chain, segmentByIndex } from '../../../loglets/chain.ts'
+import { Knob } from '../../../loglets/knob.ts'
 import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-messages.ts'
 import { encodePlacement, type LogServerId } from '../../../loglets/native/placement.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
@@ -43,7 +44,7 @@ const retryMs = 3000
 /** Requests at a time to one server. Their entries are still copied one chunk at a time. */
 const concurrency = 4
 /** Leaves per change of the chain. Each broker reopens their segments before it adopts a later chain. */
-const changesMax = 32
+const changesMax = new Knob('repair.changes', 32)
 
 export class Repairer {
   private readonly options: RepairerOptions
@@ -113,7 +114,8 @@ export class Repairer {
         change?.isReady && !change.awaited.some(server => this.isBackingOff(leaf.id, server)),
     )
     const placements = new Map<string, readonly string[]>()
-    await forEachConcurrent(ready.slice(0, changesMax), concurrency, async plan => {
+    const batch = ready.slice(0, changesMax.clamp(ready.length))
+    await forEachConcurrent(batch, concurrency, async plan => {
       const { segment, leaf, sequencer } = plan.leaf
       if (log.chain.version !== chain.version || !(await this.confirm(plan, chain.version))) return
       const placement = encodePlacement({ sequencer, servers: plan.change?.servers ?? [] })

@@ -1,6 +1,7 @@
 // Trims the log, once enough checkpoints cover the new trim point (architecture.md 5.2).
 
 import type { Lsn } from '../../../loglets/contract.ts'
+import { Knob } from '../../../loglets/knob.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { sourceTopicName } from '../../../wire/topic-name.ts'
@@ -24,7 +25,7 @@ export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' |
 }
 
 /** Batches of one partition deleted per command, so that applying it takes a few milliseconds. */
-export const deleteBatchesMax = 500
+export const deleteBatchesMax = new Knob('trim.batches', 500)
 /** Partitions processed per event loop iteration. */
 const partitionsPerSlice = 100
 const protectedHint =
@@ -97,13 +98,13 @@ export class LogTrimmer {
           // Same rule as `startPast`.
           if (entry.lsn < before) offset = entry.base + entry.span
           else if (entry.base >= partition.movedTo) break
-          if (++work < deleteBatchesMax) continue
+          if (!deleteBatchesMax.isReachedBy(++work)) continue
           deleteBefore()
           await settle()
         }
         deleteBefore()
-        work += deleteBatchesMax / partitionsPerSlice
-        if (work >= deleteBatchesMax) await settle()
+        work += deleteBatchesMax.value / partitionsPerSlice
+        if (work >= deleteBatchesMax.value) await settle()
       }
     await settle()
   }

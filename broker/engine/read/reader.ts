@@ -5,6 +5,7 @@
 // silently.
 
 import type { Chain } from '../../../loglets/chain.ts'
+import { Knob } from '../../../loglets/knob.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
@@ -98,7 +99,7 @@ const noneGone: RawRead['gone'] = new Map()
 /** How many times a read follows a relocated batch. The cleaner cannot relocate it more often during one read. */
 const relocationsMax = 10
 /** Maximum batches per result, regardless of their size. */
-const batchesPerReadMax = 512
+const batchesPerReadMax = new Knob('read.batches', 512)
 
 export interface ReadOptions {
   /** Speeds up sequential reads by remembering the index position. */
@@ -162,7 +163,7 @@ export class Reader {
     maxBytes: number,
     until?: number,
     {
-      coldMax = batchesPerReadMax,
+      coldMax = batchesPerReadMax.value,
       cursor,
       isStrict = false,
       prefetched,
@@ -192,9 +193,13 @@ export class Reader {
         bytes += entry.length
         // In the first batch, only records at or past `from` count.
         records += Math.min(entry.count, entry.base + entry.span - from)
-        if (coldMax < batchesPerReadMax && entry.length > 0 && this.cached(entry) === undefined)
+        if (
+          coldMax < batchesPerReadMax.value &&
+          entry.length > 0 &&
+          this.cached(entry) === undefined
+        )
           uncached++
-        const isFull = entries.length >= batchesPerReadMax || uncached >= coldMax
+        const isFull = batchesPerReadMax.isReachedBy(entries.length) || uncached >= coldMax
         if (bytes >= maxBytes || records >= recordsMax || isFull) {
           holeTo = undefined
           break

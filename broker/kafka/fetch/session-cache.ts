@@ -7,6 +7,7 @@
 // Guarantees: sessions and their partitions are bounded; beyond that, clients fetch without a session. A session serves
 // one request at a time, and only the principal that created it. It survives a reconnect.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { userKey } from '../../security/subject.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
@@ -14,7 +15,7 @@ import type { ClusterMetadata } from '../cluster-metadata.ts'
 import { kafkaError } from '../errors.ts'
 import { type FetchRequest, FetchSession } from './session.ts'
 
-const sessionsMax = 10_000
+const sessionsMax = new Knob('kafka.fetchSessions', 10_000)
 /** The partitions of all sessions may use memory equal to this fraction of the memory budget. */
 const memoryShare = 1 / 8
 /** Memory for a partition and its listener. */
@@ -104,7 +105,7 @@ export class FetchSessionCache {
   }
 
   private add(cached: CachedSession, caller: Caller): void {
-    while (this.sessions.size >= sessionsMax) if (!this.evictOne()) return
+    while (sessionsMax.isReachedBy(this.sessions.size)) if (!this.evictOne()) return
     if (!this.resize(cached)) return
     const { session } = cached
     while (session.id === 0 || this.sessions.has(session.id)) {

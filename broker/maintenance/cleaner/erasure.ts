@@ -26,7 +26,9 @@ export async function eraseOldSegments(
     segmentAgeMs(createdAt, now(), clock) >= eraseIntervalMs
   const last = log.chain.segments.findLast(isDue)
   if (last === undefined) return
-  if (last.end === undefined) await log.reconfigure(last.index, last.spec, 'erasure')
+  if (last.end === undefined) {
+    await log.reconfigure(last.index, last.spec, 'erasure', { isRecovery: true })
+  }
   // Continue at once, because the new segment may already be due at the next check.
   const end = log.chain.segments.find(({ index }) => index === last.index)?.end
   if (end !== undefined && (await relocation.evacuate(end, signal))) await trim(end)

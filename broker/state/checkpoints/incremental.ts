@@ -10,6 +10,7 @@
 // whole cycle. A checkpoint thus writes four times what changed, and its files total 4/3 of the state: one cycle, and
 // the changes during that cycle. A full checkpoint inherits nothing and sweeps one whole cycle.
 
+import { Knob } from '../../../loglets/knob.ts'
 import type { Disk } from '../../../loglets/ports/ports.ts'
 import { metaKey } from '../store/keys.ts'
 import type { StoreOp } from '../store/store.ts'
@@ -31,7 +32,7 @@ const sweepRatio = 3
 /** A cycle takes at most this many checkpoints, which bounds the number of files. */
 const checkpointsPerCycleMax = 256
 /** Bounds the time to decode a file of small rows. */
-const opsPerFileMax = 1 << 15
+const opsPerFileMax = new Knob('checkpoint.opsPerFile', 1 << 15)
 
 export interface CheckpointSizes {
   /** A data file is closed at this size. */
@@ -160,8 +161,9 @@ class Writer {
     signal.throwIfAborted()
     for (const page of pages) {
       if (page.length > 0) bytes += this.file.add(page)
-      if (this.file.bytes >= sizes.fileBytes || this.file.ops >= opsPerFileMax) await this.flush()
-      else await new Promise<void>(defer)
+      if (this.file.bytes >= sizes.fileBytes || opsPerFileMax.isReachedBy(this.file.ops)) {
+        await this.flush()
+      } else await new Promise<void>(defer)
       signal.throwIfAborted()
     }
     return bytes

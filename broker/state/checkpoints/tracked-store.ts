@@ -7,6 +7,7 @@
 // Nothing is recorded while there is no base, except during a checkpoint. The base is dropped once so much has changed
 // that a full checkpoint is cheaper, which bounds the log. All writes to the store MUST go through this class.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { keyText } from '../../../wire/bytes/key-range.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { changeLogHeadKey, changeLogKey } from '../store/keys.ts'
@@ -16,7 +17,7 @@ import { unpackTrusted } from '../trusted-frame.ts'
 import { pageBytesMax, rowsPerPage } from './scan.ts'
 
 /** Keys remembered as already logged. Forgetting them only causes duplicates in the log. */
-const loggedKeysMax = 1 << 17
+const loggedKeysMax = new Knob('checkpoint.loggedKeys', 1 << 17)
 const loggedBytesMax = 8 << 20
 const idleLoggedKeysMax = 1 << 13
 /** Operations examined per event loop iteration. */
@@ -217,7 +218,7 @@ export class TrackedStore implements StateStore {
   private isFirstChange(key: Uint8Array): boolean {
     const text = keyText(key)
     if (this.logged.has(text)) return false
-    if (this.logged.size === loggedKeysMax || this.loggedBytes >= loggedBytesMax)
+    if (loggedKeysMax.isReachedBy(this.logged.size) || this.loggedBytes >= loggedBytesMax)
       this.logged.clear()
     this.loggedBytes = key.length + (this.logged.size === 0 ? 0 : this.loggedBytes)
     this.logged.add(text)

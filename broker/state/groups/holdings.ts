@@ -1,12 +1,13 @@
 // Indexes a group's claims by owner, and tracks which members must be notified, so that a change costs work only for
 // the members that it affects. Derived from the claims; not part of the replicated state.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Claim } from './claim.ts'
 
 const none: ReadonlySet<Claim> = new Set()
 /** Changed claims tracked per member. Beyond this, the member rechecks all its partitions. */
-const movedClaimsMax = 10_000
+const movedClaimsMax = new Knob('groups.movedClaims', 10_000)
 /** Never reused, even if a group is created again under the same name. */
 let revisions = 0
 
@@ -113,8 +114,9 @@ export class Holdings {
   /** Marks the member for notification because this claim changed, or any claim if none is given. */
   markChanged(memberId: string, claim?: Claim): void {
     const moved = this.movedOf.get(memberId)
-    if (moved !== undefined && claim !== undefined && moved.size < movedClaimsMax) moved.add(claim)
-    else if (moved !== undefined) this.movedOf.set(memberId, undefined)
+    if (moved !== undefined && claim !== undefined && !movedClaimsMax.isReachedBy(moved.size)) {
+      moved.add(claim)
+    } else if (moved !== undefined) this.movedOf.set(memberId, undefined)
     if (memberId === this.lastMarked) return
     this.lastMarked = memberId
     this.revisionOf.set(memberId, ++revisions)

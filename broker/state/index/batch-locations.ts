@@ -5,6 +5,7 @@
 // they are still live, so nothing is written when a batch dies, and windows below the trim point are deleted in bulk.
 // They are not part of the state hash, and apply does not depend on them.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
 import { locationKey, locationOfKey, prefixRange } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
@@ -19,7 +20,7 @@ import {
 } from './location-window.ts'
 
 /** The cleaner holds the live batches of one window in memory. */
-const windowBatchesMax = 32_768
+const windowBatchesMax = new Knob('index.windowBatches', 32_768)
 /** Bounds the time for encoding and decoding a window. */
 const windowRangesMax = 4096
 /** Rows of single batches that are read as one window. */
@@ -63,7 +64,7 @@ export class BatchLocations {
     const window = this.open ?? this.openWindow()
     window.addBatch(topicId, partition, base, span)
     moveTo(window.last, entry)
-    if (++this.openBatches === windowBatchesMax || window.rangeCount === windowRangesMax)
+    if (windowBatchesMax.isReachedBy(++this.openBatches) || window.rangeCount === windowRangesMax)
       this.open = undefined
   }
 

@@ -7,6 +7,7 @@
 //
 // Below that level, a row is a single entry of fixed size. A store can have both kinds.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { getU32, putU32, putU64, readU64 } from '../../../wire/bytes/u64.ts'
 import { VarintReader, VarintWriter } from '../../../wire/bytes/varint-buffer.ts'
 import { rowBytes, rowCopy } from '../store/row-bytes.ts'
@@ -18,7 +19,7 @@ export type IndexRow = readonly [base: number, value: Uint8Array]
 /** A single entry starts with the top byte of a safe integer, which is 0. */
 const blockMarker = Uint8Array.of(0xff)
 /** Four blocks with their keys fill an LMDB page of 4 KiB. */
-const blockBytesMax = 984
+const blockBytesMax = new Knob('index.blockBytes', 984)
 const singleEntryBytes = 52
 
 const flags = { hasHole: 1, isSparse: 2, isMoved: 4 } as const
@@ -37,7 +38,7 @@ export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow
   for (const entry of entries) {
     const { length } = writer
     if (previous !== undefined) writeEntry(entry, previous)
-    if (previous === undefined || writer.length > blockBytesMax) {
+    if (previous === undefined || blockBytesMax.isExceededBy(writer.length)) {
       if (previous !== undefined) yield [base, rowCopy(writer.bytes.subarray(0, length))]
       base = entry.base
       writer.truncate()

@@ -4,6 +4,7 @@
 //   marks   lsn 0 ------- lsn 812 ------- lsn 1650 ---      total
 //           0 bytes       65 KiB          131 KiB           bytes of all entries ever applied
 
+import { Knob } from '../../../loglets/knob.ts'
 import { upperBound } from '../../../loglets/upper-bound.ts'
 import { getU64, putU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
@@ -16,7 +17,7 @@ interface Mark {
   readonly below: number
 }
 
-const markBytesMin = 64 << 10
+const markBytesMin = new Knob('meter.markBytes', 64 << 10)
 /** The distance between marks is less than the log's size divided by this. */
 const marksPerLog = 4096
 
@@ -51,8 +52,11 @@ export class LogMeter {
   add(lsn: number, bytes: number): void {
     const last = this.marks.at(-1)
     const inLog = this.total - (this.marks[0]?.below ?? 0)
-    const step = Math.max(markBytesMin, inLog / marksPerLog)
-    if (last === undefined || this.total - last.below >= step) {
+    const distance = this.total - (last?.below ?? 0)
+    if (
+      last === undefined ||
+      (markBytesMin.isReachedBy(distance) && distance >= inLog / marksPerLog)
+    ) {
       const mark = { lsn, below: this.total }
       this.marks.push(mark)
       this.unsaved.push(mark)

@@ -3,6 +3,7 @@
 // Guarantees: a lookup gives the same lane whenever commits happen and whatever was evicted, so all brokers decide
 // alike. Memory holds the lanes with uncommitted changes, and evicts others beyond `cachedLanesMax`.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
@@ -12,7 +13,7 @@ import { Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 
 /** A cached lane takes about 450 bytes. */
-export const cachedLanesMax = 100_000
+export const cachedLanesMax = new Knob('producers.cachedLanes', 100_000)
 /** Lanes considered for eviction when one is added to a full cache. More than one, so that the cache can shrink. */
 const evictionChecks = 4
 
@@ -151,8 +152,8 @@ export class PartitionLanes {
 
   private evictIfFull(): void {
     // An idle iterator would retain each table that the set has outgrown.
-    if (this.cached.size < cachedLanesMax) this.evictionCursor = undefined
-    for (let i = 0; i < evictionChecks && this.cached.size >= cachedLanesMax; i++) {
+    if (this.cached.size < cachedLanesMax.value) this.evictionCursor = undefined
+    for (let i = 0; i < evictionChecks && cachedLanesMax.isReachedBy(this.cached.size); i++) {
       this.evictionCursor ??= this.cached.values()
       const lane = this.evictionCursor.next().value
       if (lane === undefined) this.evictionCursor = undefined

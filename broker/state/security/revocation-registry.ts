@@ -13,7 +13,7 @@ export const revocationsPerMinterMax = 50_000
 export class RevocationRegistry {
   private readonly onChange: (op: StoreOp) => void
   private readonly byMinter = new Map<string, Map<string, Revocation>>()
-  private count = 0
+  count = 0
 
   constructor(onChange: (op: StoreOp) => void) {
     this.onChange = onChange

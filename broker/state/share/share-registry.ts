@@ -1,5 +1,6 @@
 // All share groups, in memory, backed by one state store row per group and one per partition.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { GroupMap } from '../groups/group-map.ts'
 import { addTo, removeFrom } from '../set-map.ts'
@@ -21,6 +22,8 @@ import { offsetsPerPage, recordLocksMax, SharePartition } from './share-partitio
 
 /** Maximum share groups in the cluster. */
 export const shareGroupsMax = 10_000
+/** A partition with more unfinished records stores them in pages. */
+const unpagedRecordsMax = new Knob('queues.unpagedRecords', recordLocksMax)
 
 export class ShareRegistry {
   readonly byName = new GroupMap<ShareGroup>('share groups', shareGroupsMax, 'shareGroupsMax')
@@ -173,7 +176,7 @@ export class ShareRegistry {
     }
     this.dirtyGroups.clear()
     for (const [partition, { id }] of this.dirtyPartitions) {
-      const isPaged = partition.records.size > recordLocksMax
+      const isPaged = unpagedRecordsMax.isExceededBy(partition.records.size)
       ops.push({
         type: 'put',
         key: sharePartitionKey(id, partition.topicId, partition.partition),

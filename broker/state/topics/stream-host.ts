@@ -1,5 +1,6 @@
 // Creates, changes and deletes the topics of streams for their application (application.ts). Runs inside apply.
 
+import { Knob } from '../../../loglets/knob.ts'
 import type { StreamTopics } from '../application.ts'
 import { rejected } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
@@ -9,8 +10,8 @@ import { partitionsMax } from './topics.ts'
 import type { TouchedPartitions } from './touched-partitions.ts'
 
 /** Streams leave some partitions and ids unused, so that topics can still be created. */
-export const streamsMax = partitionsMax - 10_000
-export const streamIdsMax = 2 ** 31 - 2 ** 24
+export const streamsMax = new Knob('streams.count', partitionsMax - 10_000)
+export const streamIdsMax = new Knob('streams.ids', 2 ** 31 - 2 ** 24)
 
 export interface StreamHostDependencies {
   readonly topics: TopicRegistry
@@ -34,18 +35,18 @@ export function streamTopicsIn(deps: StreamHostDependencies): StreamTopics {
     configure,
     create(name, config, { time, effectLsn }) {
       const { partitionCount, nextTopicId } = topics
-      if (partitionCount >= streamsMax)
+      if (streamsMax.isReachedBy(partitionCount))
         return rejected(
           'LIMIT_EXCEEDED',
-          `the cluster has ${partitionCount} streams and partitions, the limit is ${streamsMax} (streamsMax): ` +
+          `the cluster has ${partitionCount} streams and partitions, the limit is ${streamsMax.value} (streamsMax): ` +
             'delete streams, or give them a shorter TTL',
-          { limit: streamsMax, actual: partitionCount + 1 },
+          { limit: streamsMax.value, actual: partitionCount + 1 },
         )
-      if (nextTopicId > streamIdsMax)
+      if (streamIdsMax.isExceededBy(nextTopicId))
         return rejected(
           'LIMIT_EXCEEDED',
-          `this log has used ${streamIdsMax} topic ids (streamIdsMax): restore a snapshot into a new cluster`,
-          { limit: streamIdsMax, actual: nextTopicId },
+          `this log has used ${streamIdsMax.value} topic ids (streamIdsMax): restore a snapshot into a new cluster`,
+          { limit: streamIdsMax.value, actual: nextTopicId },
         )
       const topic = topics.create(name, 1, { ...config, 'retention.ms': '-1' }, time, effectLsn)
       topics.skipToFirstOffset(topic.partitions)

@@ -8,6 +8,7 @@
 // A row is complete if it also lists the transactions that remain open, which ends the scan. That costs nothing when
 // there are none. Otherwise one row in 64 is complete, so that a long transaction does not cause long scans.
 
+import { Knob } from '../../../loglets/knob.ts'
 import { getU64, setU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import type { PendingCommit } from '../steps.ts'
@@ -36,7 +37,7 @@ export interface TransactionsAt {
 }
 
 /** Rows that a partition keeps for log positions that compaction has passed. */
-export const compactedTransactionsMax = 1000
+export const compactedTransactionsMax = new Knob('transactions.compacted', 1000)
 
 export class TransactionEnds {
   private readonly topics: TopicRegistry
@@ -102,7 +103,7 @@ export class TransactionEnds {
   compacted(partition: PartitionState, lsn: number): void {
     let seen = 0
     for (const { at } of this.rows.before(partition, lsn)) {
-      if (++seen <= compactedTransactionsMax) continue
+      if (!compactedTransactionsMax.isExceededBy(++seen)) continue
       this.dropBefore(partition, at + 1)
       return
     }

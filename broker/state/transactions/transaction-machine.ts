@@ -3,6 +3,7 @@
 // A transaction's batches and offsets take effect atomically. Nothing is added to a transaction that has ended, and a
 // request to end one transaction never ends another.
 
+import { Knob } from '../../../loglets/knob.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import {
   type ApplyContext,
@@ -14,6 +15,7 @@ import {
   wrongGroupKind,
 } from '../decisions.ts'
 import type { BatchSummary } from '../entry/batch-summary.ts'
+import { longRunLevel } from '../feature-level.ts'
 import type { ProducerMachine } from '../producers/producer-machine.ts'
 import type { Producer } from '../producers/producers.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
@@ -30,7 +32,7 @@ type Of<T extends TransactionCommand['type']> = TransactionCommand & { readonly 
 type Produce = ParsedCommand & { readonly type: 'produce' }
 
 /** Kafka's epochs have 15 bits; the last one is reserved for fencing. */
-const lastEpoch = 32_766
+export const lastEpoch = new Knob('producers.epoch', 32_766)
 /** Maximum partitions per transaction. Ending it processes all of them synchronously. */
 export const transactionPartitionsMax = 10_000
 /** Maximum groups whose offsets one transaction commits. Clients usually have one. */
@@ -38,6 +40,7 @@ export const transactionGroupsMax = 100
 
 export interface TransactionDependencies extends StateParts {
   readonly producerMachine: ProducerMachine
+  readonly level: () => number
 }
 
 export class TransactionMachine {
@@ -166,7 +169,7 @@ export class TransactionMachine {
       const { former } = known ?? {}
       // This is a retry of a request whose response was lost.
       if (former?.producerId === producerId && former.producerEpoch === producerEpoch)
-        return this.identity(named, context)
+        return this.resume(named, context)
       if (named.id !== producerId || named.epoch !== producerEpoch) return fencedBy(named, command)
     }
     if (known !== undefined) this.fenced(known.producerId, context)
@@ -193,7 +196,9 @@ export class TransactionMachine {
   /** Bumps the producer's epoch, or allocates a new producer id if its epochs are exhausted. */
   private bumpEpoch(producer: Producer, time: number): Producer {
     const { hash, producers } = this.deps
-    if (producer.epoch < lastEpoch) return producers.bump(producer.id, producer.epoch + 1, time)
+    if (!lastEpoch.isReachedBy(producer.epoch)) {
+      return producers.bump(producer.id, producer.epoch + 1, time)
+    }
     const before = this.registry.get(producer.id)
     const successor = producers.renew(producer, time)
     hash.number(successor.id)
@@ -203,6 +208,19 @@ export class TransactionMachine {
     Object.assign(after, { number, startedAt, state })
     this.registry.delete(before)
     return successor
+  }
+
+  /** The identity for a client that has the former one. The broker's abort may have used the last epoch to fence it. */
+  private resume(producer: Producer, context: ApplyContext): Decision {
+    const before = this.registry.get(producer.id)
+    const former = before?.former
+    const isExhausted = lastEpoch.isExceededBy(producer.epoch) && this.deps.level() >= longRunLevel
+    if (!isExhausted || isOpen(before)) return this.identity(producer, context)
+    const successor = this.bumpEpoch(producer, context.time)
+    const transaction = this.registry.get(successor.id) as Transaction
+    transaction.former = former
+    this.registry.changed(transaction)
+    return this.identity(successor, context)
   }
 
   private identity({ epoch, id }: Producer, context: ApplyContext): Decision {
@@ -272,7 +290,7 @@ export class TransactionMachine {
     const isRetry = former?.producerId === producerId && former.producerEpoch === producerEpoch
     if (bumps && named !== undefined && isRetry)
       return known?.state === outcome
-        ? this.identity(named, context)
+        ? this.resume(named, context)
         : invalidState(`the transaction is ${known?.state}`)
     const found = this.find(command)
     if ('ok' in found) return found

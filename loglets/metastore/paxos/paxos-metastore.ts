@@ -76,6 +76,7 @@ type Outcome =
   | { readonly kind: 'outbid'; readonly ballot: Ballot }
 
 export class PaxosMetaStore implements ClusterMetaStore {
+  readonly valueBytesMax: number = valueBytesMax
   readonly notes?: NoteStore
   readonly isVoted = true
   /** Availability is reported through the peer connections instead. */

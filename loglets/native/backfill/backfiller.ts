@@ -5,6 +5,7 @@
 import { formatBytes } from '../../../wire/text/units.ts'
 import type { LogItem } from '../../contract.ts'
 import { dataDirId, type LogDir } from '../../file/log-dir.ts'
+import { Knob } from '../../knob.ts'
 import { type Net, NetError, RemoteError } from '../../ports/net.ts'
 import type { Clock } from '../../ports/ports.ts'
 import { listField, parseItems, verbs } from '../messages.ts'
@@ -43,9 +44,9 @@ interface Step {
 }
 
 const stepMs = 2000
-const fileBytesMax = 64 << 20
+const fileBytesMax = new Knob('backfill.fileBytes', 64 << 20)
 /** Keeps a response of tiny entries within the limits of a frame. */
-const chunkEntriesMax = 4096
+const chunkEntriesMax = new Knob('backfill.chunkEntries', 4096)
 const fetchTimeoutMs = 20_000
 
 export class Backfiller {
@@ -156,7 +157,7 @@ export class Backfiller {
       const items = await this.fetch(
         step,
         writer.next,
-        Math.min(to, writer.next + chunkEntriesMax),
+        writer.next + chunkEntriesMax.clamp(to - writer.next),
         maxBytes,
       )
       if (items[0]?.kind === 'gap') await replica.trim(items[0].to)
@@ -171,7 +172,7 @@ export class Backfiller {
       await writer.write(entries)
       dir?.onSynced(bytes)
       stats.backfilledBytes += bytes
-      return writer.next < to && writer.bytes < fileBytesMax && !isOver()
+      return writer.next < to && !fileBytesMax.isReachedBy(writer.bytes) && !isOver()
     }
     let blocked: BackfillBlockedError | undefined
     try {

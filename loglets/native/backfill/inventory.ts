@@ -2,6 +2,7 @@
 // caller's revision.
 
 import { dataDirId } from '../../file/log-dir.ts'
+import { Knob } from '../../knob.ts'
 import type { Clock } from '../../ports/ports.ts'
 import type { ReplicaStore } from '../replica-store.ts'
 import { absentStatus, type InventoryPage, type ReplicaStatus } from './repair-messages.ts'
@@ -14,10 +15,10 @@ interface Revised {
 
 /** These keep a page within the limits of a frame. Ranges beyond the limit count as missing. */
 const rangesMax = 10_000
-const pageItemsMax = 20_000
+const pageItemsMax = new Knob('inventory.pageItems', 20_000)
 const itemsPerStatus = 10
 /** Removed replicas that are remembered. A caller that has missed one that was forgotten starts over. */
-const removedMax = 1000
+const removedMax = new Knob('inventory.removed', 1000)
 /** Longer than the time between attempts. */
 const problemMs = 30_000
 
@@ -72,7 +73,9 @@ export class Inventory {
     let items = 0
     for (const { revision, status } of this.revised.values()) {
       if (revision <= since) continue
-      if (items >= pageItemsMax) return { replicas, revision: revision - 1, isFirst, isLast: false }
+      if (pageItemsMax.isReachedBy(items)) {
+        return { replicas, revision: revision - 1, isFirst, isLast: false }
+      }
       replicas.push(status)
       items += itemsPerStatus + status.held.length
     }
@@ -82,7 +85,7 @@ export class Inventory {
   private update(): void {
     const { revised, problems, replicas } = this
     for (const [id, { until }] of problems) if (until < this.clock.now()) problems.delete(id)
-    if (revised.size > replicas.known.size + problems.size + removedMax) {
+    if (removedMax.isExceededBy(revised.size - replicas.known.size - problems.size)) {
       revised.clear()
       this.oldestRevision = this.revision + 1
     }

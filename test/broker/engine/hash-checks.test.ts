@@ -6,7 +6,7 @@ import { HashChecks, hashCheckEvery } from '../../../broker/engine/hash-checks.t
 /** The other brokers have sessions 2, 3, … */
 function checks(): HashChecks {
   const made = new HashChecks(0)
-  made.sample(hashCheckEvery, () => 'mine')
+  made.sample(hashCheckEvery.value, () => 'mine')
   return made
 }
 const note = (hash: string): { at: number; hash: string } => ({ at: 1, hash })

@@ -132,10 +132,10 @@ it('the cache evicts only lanes whose changes are stored', () => {
   runSteps(pending.encode(ops))
   expect(ops).toHaveLength(3)
   const fill = (producerId: number): void => {
-    for (let i = 0; i < cachedLanesMax + 10; i++) lanes.get(producerId, 0, 1, i)
+    for (let i = 0; i < cachedLanesMax.value + 10; i++) lanes.get(producerId, 0, 1, i)
   }
   fill(2)
-  expect(lanes.size).toBe(cachedLanesMax)
+  expect(lanes.size).toBe(cachedLanesMax.value)
   expect(lanes.get(1, 0, 1, 0)).toBe(changed[0])
   for (const op of ops) if (op.type === 'put') rows.set(op.key.join(), op.value)
   pending.done()

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
+import { longRunLevel } from '../../../broker/state/feature-level.ts'
 import { committed } from '../../../broker/state/groups/group.ts'
 import { lastStableOffset } from '../../../broker/state/topics/topics.ts'
 import { transactionalBatch } from '../engine/kafka-batches.ts'
@@ -213,6 +214,30 @@ describe('a transactional id', () => {
     expect(world.send(next, 0)).toMatchObject({ ok: true })
     expect(world.send({ ...first, producerEpoch: 32_766 }, 0).ok).toBe(false)
   })
+
+  it.each([
+    ['InitProducerId', (world: World, old: Identity) => world.init(old)],
+    ['EndTxn', (world: World, old: Identity) => identityOf(world.end(old, false, { bumps: true }))],
+  ])(
+    'gets a new producer id from %s after the broker has aborted at the last epoch',
+    (_, resume) => {
+      const world = new World()
+      world.fed.machine.producers.bump(world.init().producerId, 32_765, 0)
+      const last = world.init()
+      world.add(last)
+      world.fed.propose({
+        type: 'abortTransaction',
+        transactionalId,
+        transaction: world.number,
+        isOverdue: false,
+      })
+      expect(resume(world, last)).toEqual({ ...last, producerEpoch: 32_767 })
+      world.fed.propose({ type: 'finalizeLevel', level: longRunLevel })
+      const next = { producerId: last.producerId + 1, producerEpoch: 0 }
+      expect([resume(world, last), resume(world, last)]).toEqual([next, next])
+      expect(world.send(next, 0, { joins: true })).toMatchObject({ ok: true })
+    },
+  )
 
   it('is also fenced by a native client', () => {
     const world = new World()

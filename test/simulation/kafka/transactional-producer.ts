@@ -4,6 +4,7 @@
 // Each transaction also commits its serial number as a group offset. The offset reveals the outcome of a commit whose
 // response was lost, and must agree with the records that readers see.
 
+import { lastEpoch } from '../../../broker/state/transactions/transaction-machine.ts'
 import { offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
 import {
   addOffsetsToTxn,
@@ -14,6 +15,7 @@ import {
   txnOffsetCommit,
   writeTxnMarkers,
 } from '../../../wire/kafka/messages/transactions.ts'
+import { isLowered } from '../lowered-limits.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
 import {
   check,
@@ -28,8 +30,15 @@ import { allPartitions, eventsTopic, type Outcome, type RecordModel } from './re
 
 const transactionTimeoutMs = 1000
 const noIdentity = { producerId: -1, producerEpoch: -1 }
+/** A producer that is fenced at its last epoch also loses its id. */
+const replacedIdErrors = (): readonly ErrorName[] =>
+  isLowered('producers.epoch') ? ['invalidProducerIdMapping', 'unknownProducerId'] : []
 /** A timeout or a delayed InitProducerId can fence the producer at any time. */
-const fencedErrors = [...transactionErrors, 'producerFenced'] as const
+const fencedErrors = (): readonly ErrorName[] => [
+  ...transactionErrors,
+  'producerFenced',
+  ...replacedIdErrors(),
+]
 const endings = ['commit', 'commit', 'commit', 'abort', 'timeout', 'takeover', 'operator'] as const
 
 type Ending = (typeof endings)[number]
@@ -110,7 +119,7 @@ export class TransactionalProducer {
           addPartitionsToTxn,
           3,
           { ...identity, topics },
-          fencedErrors,
+          fencedErrors(),
         )
         if (error !== undefined) return false
       }
@@ -119,7 +128,10 @@ export class TransactionalProducer {
       const send = this.sequencer.next(partition, outcome)
       let result: number | ErrorName | undefined
       while (result === undefined)
-        result = await send(client, bumpsEpochs ? 12 : 9, ['invalidProducerEpoch'])
+        result = await send(client, bumpsEpochs ? 12 : 9, [
+          'invalidProducerEpoch',
+          ...replacedIdErrors(),
+        ])
       if (typeof result !== 'number') return false
     }
     return this.writeOffset()
@@ -128,13 +140,13 @@ export class TransactionalProducer {
   private async writeOffset(): Promise<boolean> {
     const target = { ...this.identity, groupId: this.groupId }
     if (!this.bumpsEpochs) {
-      const { error } = await this.client.call(addOffsetsToTxn, 3, target, fencedErrors)
+      const { error } = await this.client.call(addOffsetsToTxn, 3, target, fencedErrors())
       if (error !== undefined) return false
     }
     const topics = [
       { name: eventsTopic, partitions: [{ index: 0, offset: this.serial, metadata: '' }] },
     ]
-    const errors = [...groupErrors, 'invalidProducerEpoch'] as const
+    const errors = [...groupErrors, 'invalidProducerEpoch', ...replacedIdErrors()] as const
     const { error } = await this.coordinator.call(
       txnOffsetCommit,
       this.bumpsEpochs ? 5 : 3,
@@ -180,6 +192,7 @@ export class TransactionalProducer {
       await client.call(writeTxnMarkers, 1, { markers }, [
         ...writeErrors,
         'invalidProducerEpoch',
+        ...replacedIdErrors(),
         'invalidTxnState',
       ])
     } else {
@@ -195,7 +208,7 @@ export class TransactionalProducer {
   private async end(committed: boolean): Promise<boolean> {
     const { bumpsEpochs, client, identity } = this
     // With an epoch per transaction, this is the error for one that the broker has aborted.
-    const errors = bumpsEpochs ? ([...fencedErrors, 'invalidTxnState'] as const) : fencedErrors
+    const errors = bumpsEpochs ? ([...fencedErrors(), 'invalidTxnState'] as const) : fencedErrors()
     const { body, error } = await client.call(
       endTxn,
       bumpsEpochs ? 5 : 3,
@@ -209,7 +222,7 @@ export class TransactionalProducer {
   /** Gets a new epoch (KIP-360), or starts as a new instance if this one is fenced. */
   private async initialize(): Promise<void> {
     const request = { ...this.identity, transactionTimeoutMs }
-    let reply = await this.client.call(initProducerId, 4, request, fencedErrors)
+    let reply = await this.client.call(initProducerId, 4, request, fencedErrors())
     if (reply.error !== undefined) {
       reply = await this.client.call(
         initProducerId,
@@ -222,7 +235,12 @@ export class TransactionalProducer {
   }
 
   private adopt({ producerId, producerEpoch }: typeof noIdentity): void {
-    check(producerEpoch > this.identity.producerEpoch, `epoch ${producerEpoch} was issued again`)
+    const isNewId = isLowered('producers.epoch') && producerId > this.identity.producerId
+    check(
+      isNewId || producerEpoch > this.identity.producerEpoch,
+      `epoch ${producerEpoch} was issued again`,
+    )
+    check(producerEpoch <= lastEpoch.value + 1, `epoch ${producerEpoch} overflows its field`)
     this.identity = { ...this.identity, producerId, producerEpoch }
     this.sequencer = new BatchSequencer(this.cluster, this.model, this.identity)
   }

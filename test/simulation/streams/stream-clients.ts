@@ -6,6 +6,7 @@ import { LogloomError, type WireError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { streamTopic } from '../../../wire/streams.ts'
 import { brokerErrors } from '../broker-errors.ts'
+import { isLowered } from '../lowered-limits.ts'
 import { check, checkEqual } from '../service/checks.ts'
 import { formats } from '../service/readers.ts'
 import type { Item } from '../service/responses.ts'
@@ -22,6 +23,9 @@ export const longTtlMs = 60_000
 const names = ['a', 'a/b', 'c', 'd']
 const ttls = [300, 300, shortTtlMsMax, longTtlMs, undefined]
 const contentType = 'text/plain'
+
+const limitErrors = (): readonly 'LIMIT_EXCEEDED'[] =>
+  ['streams.count', 'streams.ids'].some(isLowered) ? ['LIMIT_EXCEEDED'] : []
 
 /** Creates or opens streams, and appends to each for a while, with one request in flight. */
 export class StreamWriter {
@@ -46,6 +50,7 @@ export class StreamWriter {
       const fields = { stream, contentType, ttlMs: rng.pick(ttls), ifNotExists: true }
       // The stream may be waiting for its initial content, or be deleted before the response.
       const opened = await client.tryWrite('createStream', fields, [
+        ...limitErrors(),
         'TOPIC_EXISTS',
         'UNKNOWN_TOPIC',
       ])
@@ -106,7 +111,13 @@ export class StreamWriter {
 /** Creates streams with initial content, as the HTTP adapter does. It does not retry. */
 export function createWithContent(cluster: ServiceCluster, model: StreamModel): Promise<void> {
   const { rng, strict } = cluster
-  const errors = [...writeErrors, ...brokerErrors.stopped, 'TOPIC_EXISTS', 'UNKNOWN_TOPIC']
+  const errors = [
+    ...writeErrors,
+    ...brokerErrors.stopped,
+    ...limitErrors(),
+    'TOPIC_EXISTS',
+    'UNKNOWN_TOPIC',
+  ]
   return repeat(cluster, 500, async () => {
     const append = model.begin(undefined, 1)
     const request = {

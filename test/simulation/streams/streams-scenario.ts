@@ -9,6 +9,7 @@ import { streamsLevel } from '../../../broker/state/feature-level.ts'
 import { isStreamTopic, streamTopic } from '../../../wire/streams.ts'
 import { healMs } from '../cluster-scenario.ts'
 import type { RunResult } from '../log-scenario.ts'
+import { isLowered } from '../lowered-limits.ts'
 import { check, checkEqual, checkFields } from '../service/checks.ts'
 import { repeat, ServiceClient } from '../service/service-client.ts'
 import { type ServiceCluster, simulateServices, type Workload } from '../service/service-cluster.ts'
@@ -102,7 +103,8 @@ class Streams implements Workload {
     for (const life of this.history.current.filter(each => isVisible(lastVersion(each))))
       await this.readToEnd(life, life.topicId)
     await this.restore(archive)
-    await this.keepByReading()
+    // It needs two new streams.
+    if (!isLowered('streams.count') && !isLowered('streams.ids')) await this.keepByReading()
     await this.expectNothingLeft()
     model.verifyHistory()
   }

@@ -239,7 +239,7 @@ describe('a read as of a position', () => {
     world.write(['open'], true, () => {
       position = world.fed.machine.applied
     })
-    for (let i = 0; i <= compactedTransactionsMax; i++) world.write(['later'], true)
+    for (let i = 0; i <= compactedTransactionsMax.value; i++) world.write(['later'], true)
     await world.fed.commit()
     const { topicId } = world
     world.fed.propose({
@@ -251,7 +251,7 @@ describe('a read as of a position', () => {
     expect(await world.read(position)).toEqual(['incomplete', 'compacted 0-1'])
     await world.fed.commit()
     const rows = world.fed.store.range({ low: Uint8Array.of(23), high: Uint8Array.of(24) })
-    expect(rows).toHaveLength(compactedTransactionsMax + 1)
+    expect(rows).toHaveLength(compactedTransactionsMax.value + 1)
     const { compacting, historyFrom } = world.fed.partition(topicId)
     expect((await world.fed.rebuilt()).topics.partition(topicId, 0)).toMatchObject({
       compacting,
