@@ -73,8 +73,8 @@ export interface CheckedArchive extends ArchiveSummary {
 /** The number of items in the pages of each application. */
 export type ApplicationTotals = Readonly<Record<string, number>>
 
-/** Selects topics by their name in the archive. */
-export type TopicFilter = (topic: string) => boolean
+/** Called once for each topic, in archive order. */
+export type TopicFilter = (topic: TopicRow) => boolean
 
 const order: readonly ChunkType[] = [
   'head',
@@ -301,7 +301,7 @@ export class ArchiveCheck {
     this.topics.push(topic)
     this.totals.topics++
     this.totals.partitions += topic.ranges.length
-    if (!this.isSelected(topic.topic)) return
+    if (!this.isSelected(topic)) return
     this.selectedTopics.add(this.topics.length - 1)
     this.selected.topics++
     this.selected.partitions += topic.ranges.length

@@ -195,6 +195,12 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
       return writeText(`dropped ${pluralize(topics, 'topic')} of an unfinished restore\n`)
     }
     const result = await restoreSnapshot(connection, file, options).finally(() => bar.end())
+    for (const topic of result.kept ?? []) {
+      warn(
+        `${topic} already exists and is kept: to restore it too, use --prefix or --rename`,
+        o.format,
+      )
+    }
     if (result.archive.rights > 0 && o.withSecurity !== true && o.dryRun !== true) {
       const { rights } = result.archive
       const warning = `${rights} API keys, ACLs and quotas were not restored: see --with-security`

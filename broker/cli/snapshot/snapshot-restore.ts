@@ -10,14 +10,8 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { checkStreamName, isStreamTopic, streamNameOf } from '../../../wire/streams.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
-import {
-  checkNewTopicName,
-  isInternalTopicName,
-  sourceTopicName,
-} from '../../../wire/topic-name.ts'
-import { canaryTopic } from '../../metrics/canary.ts'
+import { isInternalTopicName } from '../../../wire/topic-name.ts'
 import { ArchiveReader, type Chunk } from '../../snapshot/archive-reader.ts'
 import {
   type ApplicationTotals,
@@ -30,14 +24,15 @@ import { type ChunkType, chunkBytesMax, corrupt } from '../../snapshot/format.ts
 import { parseItems } from '../../snapshot/items.ts'
 import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
 import { formatList } from '../base/table.ts'
+import {
+  renamedGroups,
+  renameGroups,
+  selectTopics,
+  type TopicSelection,
+  topicFilter,
+} from './restore-names.ts'
 
-export interface RestoreOptions {
-  /** Topics to restore, by their names in the archive. Default: all. */
-  readonly topics?: readonly string[] | undefined
-  /** Prepended to each topic name. */
-  readonly prefix?: string | undefined
-  /** Maps archive names to new names. */
-  readonly rename?: Readonly<Record<string, string>> | undefined
+export interface RestoreOptions extends TopicSelection {
   /** Checks everything but writes nothing. */
   readonly dryRun?: boolean | undefined
   /** Also creates API keys, ACLs and quotas that do not exist yet. */
@@ -63,6 +58,8 @@ export interface RestoreResult {
   readonly position: number
   readonly time: number
   readonly topics: readonly RestoredTopic[]
+  /** Topics that belong to a selected one, but were not restored because they exist. */
+  readonly kept?: readonly string[]
   /** Totals for the selected topics. */
   readonly totals: Totals
   /** Totals of the whole archive. */
@@ -88,17 +85,13 @@ export async function restoreSnapshot(
   o: RestoreOptions = {},
 ): Promise<RestoreResult> {
   const progress = o.onProgress ?? (() => {})
-  const archive = await checkArchive(
+  const { archive, selected, restore, restorer, restored, conflicts, kept } = await planRestore(
+    connection,
     path,
-    (done, total) => progress('checking', done, total),
-    topic => isSelected(topic, o),
+    o,
   )
-  const selected = selectTopics(archive, o)
-  const restore = restoreId(archive, selected, o)
+  if (conflicts.length > 0) throw topicsExist(conflicts)
   const withApplications = includesApplications(archive, o)
-  const restorer = new SnapshotRestorer(connection, path, archive, selected, restore)
-  const restored = await restorer.describe()
-  await restorer.checkConflicts(restored)
   const isDone = restored.size === selected.size && [...restored.values()].every(({ done }) => done)
   const report = (outcome: RestoreResult['outcome']): RestoreResult => ({
     restore,
@@ -110,6 +103,7 @@ export async function restoreSnapshot(
     applications: withApplications ? archive.applications : {},
     sentBytes: restorer.sentBytes,
     skippedBytes: restorer.skippedBytes,
+    ...(kept.length > 0 && { kept }),
     outcome,
   })
   if (o.dryRun === true) {
@@ -137,8 +131,7 @@ export async function dropRestore(
   path: string,
   o: RestoreOptions = {},
 ): Promise<number> {
-  const archive = await checkArchive(path)
-  const restore = restoreId(archive, selectTopics(archive, o), o)
+  const { restore } = await planRestore(connection, path, o)
   const response = await connection.call(
     'dropRestore',
     { restore },
@@ -147,49 +140,60 @@ export async function dropRestore(
   return uint(response, 'topics')
 }
 
-/** Maps archive topic indexes to their names in the cluster. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
-function selectTopics({ topics }: CheckedArchive, o: RestoreOptions): ReadonlyMap<number, string> {
-  const { topics: requested, prefix = '', rename = {} } = o
-  const names = new Set(topics.map(({ topic }) => sourceTopicName(topic)))
-  for (const name of [...(requested ?? []), ...Object.keys(rename)])
-    if (!names.has(name))
-      throw new LogloomError(
-        'UNKNOWN_TOPIC',
-        `the archive has no topic ${JSON.stringify(name)}`,
-        { topic: name },
-        { hint: 'list its topics with --dry-run' },
-      )
-  const selected = new Map<number, string>()
-  const taken = new Set<string>()
-  for (const [index, { topic }] of topics.entries()) {
-    if (!isSelected(topic, o)) continue
-    const source = sourceTopicName(topic)
-    const target = Object.hasOwn(rename, source)
-      ? (rename[source] as string)
-      : source.replace(/^\/?/, slash => slash + prefix)
-    if (target !== source) checkTarget(source, target)
-    const name = `${target}${topic.slice(source.length)}`
-    if (taken.has(name))
-      throw new LogloomError('INVALID_REQUEST', `two topics would have the name ${name}`, {
-        topic: name,
-      })
-    taken.add(name)
-    selected.set(index, name)
+interface RestorePlan extends Pick<RestoreResult, 'restore'> {
+  readonly archive: CheckedArchive
+  readonly selected: ReadonlyMap<number, string>
+  readonly restorer: SnapshotRestorer
+  readonly restored: ReadonlyMap<number, TopicProgress>
+  /** The names that other topics have. */
+  readonly conflicts: readonly string[]
+  readonly kept: readonly string[]
+}
+
+/** Verifies the archive, and compares it with the cluster. Writes nothing. */
+async function planRestore(
+  connection: Connection,
+  path: string,
+  o: RestoreOptions,
+  kept: readonly string[] = [],
+): Promise<RestorePlan> {
+  const archive = await checkArchive(
+    path,
+    (done, total) => o.onProgress?.('checking', done, total),
+    topicFilter(o, kept),
+  )
+  const selected = selectTopics(archive.topics, o, kept)
+  const restore = restoreId(archive, selected, o)
+  const restorer = new SnapshotRestorer(connection, path, archive, selected, restore)
+  const restored = await restorer.describe()
+  const conflicts = await restorer.findConflicts(restored)
+  // Deleting a queue leaves its failed jobs, which must not prevent its restore.
+  const { topics = [] } = o
+  const existing = conflicts
+    .filter(
+      ([index, name]) =>
+        archive.topics[index]?.topic === name && topics.length > 0 && !topics.includes(name),
+    )
+    .map(([, name]) => name)
+  if (existing.length > 0 && kept.length === 0) return planRestore(connection, path, o, existing)
+  return {
+    archive,
+    selected,
+    restore,
+    restorer,
+    restored,
+    conflicts: conflicts.map(([, name]) => name),
+    kept,
   }
-  return selected
 }
 
-/** @throws INVALID_TOPIC_NAME, INVALID_REQUEST */
-function checkTarget(source: string, target: string): void {
-  if (!isStreamTopic(source)) return checkNewTopicName(target)
-  if (isStreamTopic(target)) return checkStreamName(streamNameOf(target))
-  throw new LogloomError('INVALID_REQUEST', `${source} is a stream: rename it to /${target}`)
-}
-
-/** Skips the canary topic unless it is named: the broker creates its own. */
-function isSelected(topic: string, { topics = [], rename = {} }: RestoreOptions): boolean {
-  if (topics.length > 0) return topics.includes(sourceTopicName(topic))
-  return topic !== canaryTopic || Object.hasOwn(rename, topic)
+function topicsExist(conflicts: readonly string[]): LogloomError {
+  return new LogloomError(
+    'TOPIC_EXISTS',
+    `these topics already exist: ${formatList(conflicts, conflictsShown)}`,
+    { topics: conflicts.slice(0, conflictsShown), actual: conflicts.length },
+    { hint: 'restore into a fresh cluster, or under other names with --prefix or --rename' },
+  )
 }
 
 function includesApplications(archive: CheckedArchive, o: RestoreOptions): boolean {
@@ -261,19 +265,14 @@ class SnapshotRestorer {
     return restored
   }
 
-  /** @throws TOPIC_EXISTS naming the conflicting topics */
-  async checkConflicts(restored: ReadonlyMap<number, TopicProgress>): Promise<void> {
+  /** The indexes and names of the selected topics whose name is taken. */
+  async findConflicts(
+    restored: ReadonlyMap<number, TopicProgress>,
+  ): Promise<readonly [number, string][]> {
     const response = await this.call('listTopics', {})
     const names = new Set((array(response, 'topics') as Frame[]).map(row => str(row, 'topic')))
-    const conflicts = [...this.selected]
-      .filter(([index, name]) => names.has(name) && restored.get(index)?.done !== true)
-      .map(([, name]) => name)
-    if (conflicts.length === 0) return
-    throw new LogloomError(
-      'TOPIC_EXISTS',
-      `these topics already exist: ${formatList(conflicts, conflictsShown)}`,
-      { topics: conflicts.slice(0, conflictsShown), actual: conflicts.length },
-      { hint: 'restore into a fresh cluster, or under other names with --prefix or --rename' },
+    return [...this.selected].filter(
+      ([index, name]) => names.has(name) && restored.get(index)?.done !== true,
     )
   }
 
@@ -346,10 +345,12 @@ class SnapshotRestorer {
   }
 
   async sendPages(types: readonly ChunkType[]): Promise<void> {
+    const groups = renamedGroups(this.archive.topics, this.selected)
     for await (const { type, payload } of this.chunks()) {
       if (type === 'batches' || type === 'footer') break
       if (type === 'topicState' && !this.selected.has(parseTopicStatePage(payload).index)) continue
-      if (types.includes(type)) await this.call('restoreState', { kind: type, page: payload })
+      if (!types.includes(type)) continue
+      await this.call('restoreState', { kind: type, page: renameGroups(type, payload, groups) })
     }
   }
 

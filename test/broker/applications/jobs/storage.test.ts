@@ -308,6 +308,44 @@ describe('a snapshot', () => {
     expect(await listed(target.client.jobs('old-b'), 'scheduled')).toMatchObject([{ value: 'b' }])
   })
 
+  async function withFailedJob(): ReturnType<typeof start> {
+    const source = await start()
+    const jobs = source.client.jobs<string>('mail')
+    for (const id of ['done', 'bad']) await jobs.add(id, { id })
+    void jobs.work(({ value }) => expect(value).toBe('done'), { ...quiet, attempts: 1 })
+    await expectCounts(jobs, { failed: 1 })
+    await jobs.close()
+    await source.client.admin().createTopics(['plain', 'plain.failed'])
+    return source
+  }
+
+  it.each<[RestoreOptions, string, number]>([
+    [{ topics: ['mail', 'plain'] }, 'mail', 3],
+    [{ topics: ['mail'], prefix: 'old-' }, 'old-mail', 2],
+    [{ topics: ['mail'], rename: { mail: 'post' } }, 'post', 2],
+    [{ rename: { mail: 'post' }, prefix: 'old-' }, 'post', 4],
+  ])('restores the failed and finished jobs of a queue with %j', async (options, name, topics) => {
+    const { client } = await restored((await withFailedJob()).running, options)
+    expect(await client.admin().listTopics()).toHaveLength(topics)
+    expect(await client.admin().listGroups()).toMatchObject([{ group: `${name}.workers` }])
+    await expectCounts(client.jobs(name), { failed: 1 })
+    expect(await client.jobs(name).retry({ id: 'bad' })).toBe(1)
+    await expectCounts(client.jobs(name), { waiting: 1 })
+  })
+
+  it('restores a deleted queue next to its failed jobs', async () => {
+    const { client, running } = await withFailedJob()
+    await connected(running.url, to => createSnapshot(to, fixture.snapshot))
+    await client.admin().deleteTopic('mail')
+    for (const outcome of ['restored', 'already restored']) {
+      const result = await connected(running.url, to =>
+        restoreSnapshot(to, fixture.snapshot, { topics: ['mail'] }),
+      )
+      expect(result).toMatchObject({ outcome, kept: ['mail.failed'], totals: { topics: 1 } })
+    }
+    expect(await client.jobs('mail').retry({ id: 'bad' })).toBe(1)
+  })
+
   it('has each job once, although jobs become due while it is taken', async () => {
     const { client, running } = await start()
     const jobs = client.jobs<number>('work')
