@@ -50,6 +50,7 @@ import { possibleServers } from './placement-monitor.ts'
 import { Replication } from './repair/replication.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
+import { TlsProbe } from './rpc/tls-probe.ts'
 import {
   describeMissingQuorum,
   type MembershipView,
@@ -102,6 +103,7 @@ export class ClusterNode {
   readonly checkDirectory: () => void
   /** Resolves when an operator has removed this node. It should stop then. */
   readonly removed: Promise<void>
+  private readonly tlsProbe: TlsProbe | undefined
   private readonly config: ClusterConfig
   private readonly removal: RemovalListener
   private readonly peers: PeerList
@@ -145,6 +147,8 @@ export class ClusterNode {
     this.incarnation = incarnation
     this.checkDirectory = checkDirectory
     this.certificate = certificate
+    this.tlsProbe =
+      certificate && new TlsProbe(certificate, () => net.peers(), this.stopping.signal)
     const { adminToken, config, disk, directory, version, onFatal } = options
     const { store } = directory
     this.peers = peers
@@ -557,6 +561,7 @@ export class ClusterNode {
             ),
           ]),
       ...(this.certificate?.findings(Date.now()) ?? []),
+      ...(this.tlsProbe?.findings() ?? []),
     ]
   }
 

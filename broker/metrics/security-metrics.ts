@@ -21,7 +21,7 @@ export function securityMetrics(
   )
   families.gauge(
     'logloom_tls_cert_expiry_timestamp_seconds',
-    'Expiry of the certificate for clients or nodes, in Unix time',
+    'Earliest expiry in the certificate chain for clients or nodes, in Unix time',
     ['listener'],
     function* () {
       for (const { listener, expiresAt } of certificates())

@@ -1,19 +1,26 @@
 // Loads a TLS certificate and its key from files, and reloads them periodically so that rotation needs no restart.
 //
-// A new certificate is reported and ignored if its files are unreadable or do not match, if it has expired or has the
-// wrong name, if another user owns its key, or if another user can modify its CA file. The previous certificate then
-// stays in use. At startup there is no previous one, so an expired or misnamed certificate is reported and used until
-// the files are replaced. Both files are read on every check, which detects replacement by rename, by symlink or in
-// place.
+// New files are reported and ignored if they are unreadable or do not match, if peers would reject the certificate, if
+// another user owns the key, or if another user can modify the CA file. The previous files then stay in use. At startup
+// there are none, so a certificate that peers would reject is reported and used until the files are replaced. All files
+// are read on every check, which detects replacement by rename, by symlink or in place.
 
-import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { checkServerIdentity, createSecureContext, type SecureContext } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
 import { LogloomError } from '../../wire/errors.ts'
 import { decodeLeniently } from '../../wire/text/text-input.ts'
 import { degraded, type Finding, noted } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import {
+  buildChain,
+  type CertificateChain,
+  type ChainLink,
+  firstToExpire,
+  parseCertificates,
+} from './certificate-chain.ts'
 import { readOwnedFile } from './file-owner.ts'
+import { tryHandshake } from './trial-handshake.ts'
 import { readTrustAnchor } from './trust-anchor.ts'
 
 export interface CertificateFiles {
@@ -41,11 +48,15 @@ const warnMs = 7 * dayMs
 const urgentMs = (lifetimeMs: number): number => Math.min(2 * dayMs, lifetimeMs / 10)
 /** A check can run between the replacement of the certificate and of the key, so a failure is rechecked. */
 const recheckMs = 1000
+/** The OIDs of serverAuth and anyExtendedKeyUsage (RFC 5280, 4.2.1.12). */
+const serverUsages = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0']
 
 interface Loaded {
   readonly material: TlsMaterial
   readonly context: SecureContext
-  readonly parsed: X509Certificate
+  readonly chain: CertificateChain
+  /** Why the trial handshake failed. */
+  readonly rejection?: string | undefined
 }
 
 export class Certificate {
@@ -55,6 +66,9 @@ export class Certificate {
   private readonly logger: BrokerLogger
   private readonly listeners = new Set<() => void>()
   private loaded: Loaded
+  private verifying: Loaded | undefined
+  /** The last files that passed the trial handshake. */
+  private accepted: TlsMaterial | undefined
   private reportedError: string | undefined
   /** The error from the last check. It is reported once, and only if it persists. */
   private lastError: string | undefined
@@ -78,16 +92,7 @@ export class Certificate {
     try {
       const certificate = new Certificate(listener, files, logger)
       certificate.timer = setInterval(() => certificate.check(false), reloadMs).unref()
-      const fault = certificate.fault()
-      if (fault !== undefined)
-        logger.error(
-          {
-            listener,
-            error: `${files.certSetting}: ${fault}`,
-            hint: `replace the file (no restart needed)${files.name === undefined ? '' : ', or correct --node'}`,
-          },
-          'peers will reject this certificate',
-        )
+      certificate.verify(certificate.loaded, loaded => certificate.start(loaded))
       return certificate
     } catch (error) {
       throw new LogloomError(
@@ -113,9 +118,9 @@ export class Certificate {
     return this.loaded.context
   }
 
-  /** Unix time in ms. */
+  /** The earliest expiry in its chain, as Unix time in ms. */
   get expiresAt(): number {
-    return expiryOf(this.loaded)
+    return firstToExpire(this.loaded.chain).expiresAt
   }
 
   /** Why peers would reject the current certificate, as far as can be determined locally. */
@@ -128,18 +133,19 @@ export class Certificate {
     this.listeners.add(fn)
   }
 
-  /** Checks the files now, and reports errors immediately. */
+  /** Checks the files now, and reports errors without a recheck. With a CA file, that takes a few milliseconds. */
   reload(): void {
     this.check(true)
   }
 
   findings(now: number): readonly Finding[] {
-    const { certFile } = this.files
-    const { expiresAt } = this
+    const first = firstToExpire(this.loaded.chain)
+    const { expiresAt } = first
     const fault = this.fault(now)
     const remainingMs = expiresAt - now
-    const lifetimeMs = expiresAt - new Date(this.loaded.parsed.validFrom).getTime()
-    const expiry = `replace the certificate ${certFile}: it expires at ${new Date(expiresAt).toISOString()}`
+    const lifetimeMs = expiresAt - first.startsAt
+    const subject = first === this.loaded.chain[0] ? 'the certificate' : `${describeCa(first)} in`
+    const expiry = `replace ${subject} ${first.file}: it expires at ${new Date(expiresAt).toISOString()}`
     return [
       ...(this.reportedError === undefined
         ? []
@@ -159,65 +165,108 @@ export class Certificate {
   }
 
   close(): void {
+    this.verifying = undefined
     clearInterval(this.timer)
     clearTimeout(this.recheckTimer)
   }
 
+  private start(loaded: Loaded): void {
+    const { files, listener } = this
+    this.loaded = loaded
+    const fault = this.fault()
+    if (fault === undefined) return
+    const hint = `replace the file (no restart needed)${files.name === undefined ? '' : ', or correct --node'}`
+    this.logger.error(
+      { listener, error: `${files.certSetting}: ${fault}`, hint },
+      'peers will reject this certificate',
+    )
+  }
+
   private check(isExplicit: boolean): void {
     clearTimeout(this.recheckTimer)
+    this.verifying = undefined
     try {
-      const loaded = load(this.files)
-      const fault = faultOf(loaded, this.files, Date.now())
-      const isWorse = this.fault() === undefined || expiryOf(loaded) < this.expiresAt
-      if (fault !== undefined && isWorse) throw new Error(fault)
-      this.lastError = undefined
-      this.reportedError = undefined
-      const { cert, key, ca } = this.loaded.material
-      const { material } = loaded
-      if (material.cert === cert && material.key === key && material.ca === ca) return
-      this.loaded = loaded
-      this.logger.info(
-        { listener: this.listener, expiresAt: new Date(this.expiresAt).toISOString() },
-        'loaded a new certificate',
-      )
-      for (const fn of this.listeners) fn()
+      this.verify(load(this.files), loaded => this.adopt(loaded, isExplicit))
     } catch (error) {
-      const reason = `${this.files.certSetting}: ${(error as Error).message}`
-      const isNew = this.reportedError !== reason
-      if (isNew && (isExplicit || this.lastError === reason)) {
-        this.reportedError = reason
-        this.logger.error(
-          { listener: this.listener, error: reason },
-          'ignoring the new certificate',
-        )
-      } else if (isNew) this.recheckTimer = setTimeout(() => this.check(false), recheckMs).unref()
-      this.lastError = reason
+      this.reject((error as Error).message, isExplicit)
     }
+  }
+
+  /** Calls `then` at once, unless a handshake is needed. A later check cancels the call. */
+  private verify(loaded: Loaded, then: (verified: Loaded) => void): void {
+    const { material } = loaded
+    if (material.ca === undefined || faultOf(loaded, this.files, Date.now()) !== undefined)
+      return then(loaded)
+    if (isDeepStrictEqual(material, this.accepted)) return then(loaded)
+    this.verifying = loaded
+    void tryHandshake({ ...material, minVersion }).then(rejection => {
+      if (rejection === undefined) this.accepted = material
+      if (this.verifying === loaded) then({ ...loaded, rejection })
+    })
+  }
+
+  private adopt(loaded: Loaded, isExplicit: boolean): void {
+    const isChanged = !isDeepStrictEqual(loaded.material, this.current)
+    const fault = faultOf(loaded, this.files, Date.now())
+    const isWorse =
+      this.fault() === undefined || firstToExpire(loaded.chain).expiresAt < this.expiresAt
+    if (isChanged && fault !== undefined && isWorse) return this.reject(fault, isExplicit)
+    this.lastError = undefined
+    this.reportedError = undefined
+    // The same files can have another chain by now.
+    this.loaded = loaded
+    if (!isChanged) return
+    this.logger.info(
+      { listener: this.listener, expiresAt: new Date(this.expiresAt).toISOString() },
+      'loaded a new certificate',
+    )
+    for (const fn of this.listeners) fn()
+  }
+
+  private reject(message: string, isExplicit: boolean): void {
+    const reason = `${this.files.certSetting}: ${message}`
+    const isNew = this.reportedError !== reason
+    if (isNew && (isExplicit || this.lastError === reason)) {
+      this.reportedError = reason
+      this.logger.error({ listener: this.listener, error: reason }, 'ignoring the new certificate')
+    } else if (isNew) this.recheckTimer = setTimeout(() => this.check(false), recheckMs).unref()
+    this.lastError = reason
   }
 }
 
-function expiryOf({ parsed }: Loaded): number {
-  return new Date(parsed.validTo).getTime()
-}
-
 function faultOf(
-  loaded: Loaded,
-  { certFile, name }: CertificateFiles,
+  { chain, rejection }: Loaded,
+  { certFile, caFile, name }: CertificateFiles,
   now: number,
 ): string | undefined {
-  const { parsed } = loaded
-  const startsAt = new Date(parsed.validFrom)
-  if (expiryOf(loaded) <= now)
-    return `${certFile} contains a certificate that expired at ${new Date(expiryOf(loaded)).toISOString()}`
-  // The message omits the current time so that it is identical on each check and is reported only once.
-  if (startsAt.getTime() > now)
-    return `${certFile} contains a certificate that is not valid until ${startsAt.toISOString()} by this host's clock`
+  const [leaf] = chain
+  for (const link of chain) {
+    const subject = `${link.file} contains ${link === leaf ? 'a certificate that' : `${describeCa(link)}, which`}`
+    if (link.expiresAt <= now)
+      return `${subject} expired at ${new Date(link.expiresAt).toISOString()}`
+    // The message omits the current time so that it is identical on each check and is reported only once.
+    if (link.startsAt > now)
+      return `${subject} is not valid until ${new Date(link.startsAt).toISOString()} by this host's clock`
+  }
   const mismatch =
-    name === undefined ? undefined : checkServerIdentity(name, parsed.toLegacyObject())
-  return (
-    mismatch &&
-    `${certFile} contains a certificate that does not match this node's name ${name}: ${mismatch.message}`
-  )
+    name === undefined ? undefined : checkServerIdentity(name, leaf.certificate.toLegacyObject())
+  if (mismatch !== undefined) {
+    return `${certFile} contains a certificate that does not match this node's name ${name}: ${mismatch.message}`
+  }
+  // Node's `keyUsage` is the extended key usage.
+  const usages = leaf.certificate.keyUsage as readonly string[] | undefined
+  if (usages?.some(usage => serverUsages.includes(usage)) === false) {
+    return `${certFile} contains a certificate whose extended key usage lacks serverAuth`
+  }
+  if (rejection === undefined) return undefined
+  const remedy = rejection.startsWith('INVALID_PURPOSE')
+    ? 'its key usage must allow serverAuth and clientAuth, and its issuers must be CAs'
+    : 'the CA file of each node must list its root CA, and its intermediates must follow it'
+  return `${certFile} fails verification against ${caFile} (${rejection}): ${remedy}`
+}
+
+function describeCa({ certificate }: ChainLink): string {
+  return `the CA certificate "${String(certificate.subject).replaceAll('\n', ', ')}"`
 }
 
 /** @throws if the files are unreadable or do not match; the message never includes their content */
@@ -226,11 +275,15 @@ function load(files: CertificateFiles): Loaded {
   const key = readKey(files.keyFile)
   const ca = files.caFile === undefined ? undefined : readTrustAnchor(files.caFile)
   const material = { cert, key, ...(ca === undefined ? {} : { ca }) }
-  const parsed = inFile(files.certFile, () => new X509Certificate(cert))
+  const parse = (pem: string, file: string): readonly ChainLink[] =>
+    inFile(file, () => parseCertificates(pem, file))
+  const [leaf, ...sent] = parse(cert, files.certFile)
+  if (leaf === undefined) throw new Error(`${files.certFile}: the file has no PEM certificate`)
+  const trusted = files.caFile === undefined ? undefined : parse(ca ?? '', files.caFile)
   const context = inFile(`${files.certFile} with ${files.keyFile}`, () =>
     createSecureContext({ ...material, minVersion }),
   )
-  return { material, context, parsed }
+  return { material, context, chain: buildChain([leaf, ...sent], trusted, Date.now()) }
 }
 
 function readKey(file: string): string {

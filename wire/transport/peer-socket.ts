@@ -77,7 +77,7 @@ export function dialPeer(
 }
 
 /** Options that ws passes on to `tls.connect`; its types do not include all of them. */
-function tlsOptions({ context, name }: { context: SecureContext; name: string }): object {
+export function tlsOptions({ context, name }: { context: SecureContext; name: string }): object {
   return {
     secureContext: context,
     servername: name,

@@ -1,6 +1,12 @@
 // Generates CAs and certificates (X.509 v3, ECDSA on P-256), so that tests need no checked-in keys or external tools.
 
-import { generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto'
+import {
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+  sign,
+} from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -9,13 +15,19 @@ export interface Issued {
   readonly key: string
 }
 
-export interface CertificateOptions {
+export interface CertificateOptions extends Validity {
   /** DNS names, and IPv4 addresses. */
   readonly names: readonly string[]
+  /** The extended key usage; unrestricted by default. */
+  readonly usage?: keyof typeof usages
+}
+
+interface Validity {
   readonly notBefore?: Date
   readonly notAfter?: Date
 }
 
+const usages = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
 const day = 86_400_000
 
 export class TestCa {
@@ -24,22 +36,32 @@ export class TestCa {
   private readonly name: string
   private readonly privateKey: KeyObject
 
-  constructor(name = 'Logloom tests') {
-    const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  /** With a `parent`, it is an intermediate CA. */
+  constructor(
+    name = 'Logloom tests',
+    { parent, ...times }: Validity & { readonly parent?: TestCa } = {},
+  ) {
     this.name = name
-    this.privateKey = privateKey
-    this.cert = pem(
-      this.certificate(name, publicKey, [extension('2.5.29.19', seq(bool(true)))], {}),
-    )
+    this.privateKey = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey
+    this.cert = (parent ?? this).certify(this, times)
   }
 
-  issue({ names, ...times }: CertificateOptions): Issued {
+  /** Another certificate for a CA's name and key. */
+  certify({ name, privateKey }: TestCa, times: Validity, isCa = true): string {
+    const constraints = extension('2.5.29.19', seq(bool(isCa)))
+    return pem(this.certificate(name, createPublicKey(privateKey), [constraints], times))
+  }
+
+  issue({ names, usage, ...times }: CertificateOptions): Issued {
     const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
     const alternatives = seq(...names.map(generalName))
     const der = this.certificate(
       names[0] ?? '',
       publicKey,
-      [extension('2.5.29.17', alternatives)],
+      [
+        extension('2.5.29.17', alternatives),
+        ...(usage ? [extension('2.5.29.37', seq(oid(usages[usage])))] : []),
+      ],
       times,
     )
     return { cert: pem(der), key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string }
@@ -49,7 +71,7 @@ export class TestCa {
     subject: string,
     publicKey: KeyObject,
     extensions: readonly Buffer[],
-    times: { readonly notBefore?: Date; readonly notAfter?: Date },
+    times: Validity,
   ): Buffer {
     const { notBefore = new Date(Date.now() - day), notAfter = new Date(Date.now() + 30 * day) } =
       times
