@@ -369,6 +369,11 @@ export function segmentIdOf(leafId: string): string {
   return leafId.split('.')[0] as string
 }
 
+/** The index of the segment that a loglet or leaf was created for; NaN if its id has none. */
+export function segmentIndexOf(id: string): number {
+  return Number(/^(\d+)-/.exec(id)?.[1])
+}
+
 /** The ids of a loglet's leaves, in the order of its placement. */
 export function leafIdsOf(id: string, specText: string, placement: Placement): readonly string[] {
   const idsOf = (at: string, spec: LogletSpec): readonly string[] =>

@@ -64,6 +64,11 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     incarnation: options.incarnation,
     onScrubError: (loglet, { message }) =>
       logger.warn({ node, loglet, error: message }, 'a replica could not be checked; retrying'),
+    onCompactionError: ({ code, message }: NodeJS.ErrnoException) =>
+      logger.warn(
+        { node, code, error: message },
+        'the cleanup of removed replicas failed: check the data disk; retrying',
+      ),
     onFull: isFull => {
       if (isFull)
         logger.error(

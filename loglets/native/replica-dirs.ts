@@ -7,6 +7,7 @@ import { type LogDirsProvider, noTargetError } from '../file/log-dirs-provider.t
 import { isNoSpace } from '../file/segment-create.ts'
 import { makeDir } from '../metastore/atomic-file.ts'
 import { segmentIdOf } from '../registry.ts'
+import { isRemoved, readRemoved } from './removed-replicas.ts'
 import {
   metadataFileName,
   type ReplicaMetadata,
@@ -122,13 +123,16 @@ export class ReplicaDirs {
     const { all, data } = this.provider.dirs
     for (const dir of all) {
       if (dir === data || dir.state === 'offline') continue
+      const removed = await readRemoved(data.disk)
       for (const id of await dir.disk.list(logletsRoot)) {
         if (this.located.get(id) === dir.id) continue
         const metadata = await readMetadata(data.disk, `${logletsRoot}/${id}`).catch(
-          () => undefined,
+          (): ReplicaMetadata => ({}),
         )
         const isReplaced = metadata?.complete === true && metadata.dir !== dir.id
-        if (metadata?.removed === true || isReplaced) await this.provider.filesOf(dir).remove(id)
+        const hasTombstone =
+          metadata === undefined ? isRemoved(removed, id) : metadata.removed === true
+        if (hasTombstone || isReplaced) await this.provider.filesOf(dir).remove(id)
       }
     }
   }

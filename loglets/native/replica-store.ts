@@ -5,6 +5,7 @@
 // A replica is created once, by an explicit request. After that a missing replica is reported as unknown, which does
 // not count toward any quorum. A removed replica leaves a tombstone, so that a delayed create cannot bring it back
 // empty and unsealed. Only a backfill creates it again: sealed, and after the chain has ended the loglet.
+// Tombstones never expire, since a process can be paused for any time, but they are compacted (removed-replicas.ts).
 
 import { LogletExistsError, LogletLostError, type LogletParams } from '../contract.ts'
 import type { FileLoglet } from '../file/file-loglet.ts'
@@ -16,6 +17,13 @@ import type { Message } from '../ports/net.ts'
 import type { Disk } from '../ports/ports.ts'
 import { NativeError, nativeErrors, stringField } from './messages.ts'
 import { decodePlacement } from './placement.ts'
+import {
+  isRemoved,
+  type RemovedReplicas,
+  readRemoved,
+  removedFileName,
+  writeRemoved,
+} from './removed-replicas.ts'
 import { Replica } from './replica.ts'
 import type { ReplicaDirs } from './replica-dirs.ts'
 import {
@@ -58,6 +66,9 @@ export class ReplicaStore {
   private readonly changes = new KeyedQueue()
   /** Serializes backfills and removals, which only each other wait for. */
   private readonly tasks = new KeyedQueue()
+  /** The removed replicas that still have a directory. Complete once `listAll` has resolved. */
+  private readonly tombstones = new Set<string>()
+  private removed: RemovedReplicas | undefined
   private isClosing = false
 
   constructor(options: ReplicaStoreOptions) {
@@ -121,8 +132,8 @@ export class ReplicaStore {
       await this.changes.run(id, async () => {
         // Opening it will report the error.
         const metadata = await this.readMetadata(id).catch((): ReplicaMetadata => ({}))
-        if (metadata !== undefined && metadata.removed !== true && !this.known.has(id))
-          this.known.set(id, { metadata })
+        if (metadata?.removed === true) this.tombstones.add(id)
+        else if (metadata !== undefined && !this.known.has(id)) this.known.set(id, { metadata })
       })
     }
   }
@@ -149,9 +160,30 @@ export class ReplicaStore {
       // Write the tombstone first: after a crash in between, the files that remain are never opened again.
       await this.resetMetadata(id, { removed: true })
       this.known.delete(id)
+      this.tombstones.add(id)
       await (dirs?.remove(id) ?? files.clear(id, metadataFileName))
     }
     return this.tasks.run(id, () => this.changes.run(id, remove))
+  }
+
+  /** Replaces the directories of removed replicas with one file. `firstIndex` is a chain's. One call at a time. */
+  async compactTombstones(firstIndex: number): Promise<void> {
+    const { disk, files } = this.options
+    const before = await this.loadRemoved()
+    const ids = [...this.tombstones]
+    if (ids.length === 0 && firstIndex <= before.firstIndex && before.isCorrupt !== true) return
+    const highest = Math.max(firstIndex, before.firstIndex)
+    this.removed = await writeRemoved(disk, highest, [...before.ids, ...ids])
+    for (const id of ids) {
+      if (this.isClosing) break
+      await this.changes.run(id, async () => {
+        // A backfill may have created it again.
+        if ((await this.readMetadata(id))?.removed === true) await files.remove(id)
+        this.tombstones.delete(id)
+      })
+    }
+    if (before.isCorrupt === true)
+      throw new Error(`${removedFileName} was corrupt, and has been replaced`)
   }
 
   /** Opens a replica again, as a restart would. */
@@ -353,11 +385,19 @@ export class ReplicaStore {
   /** Corrupt metadata is empty, like that of a lost replica. */
   private async readMetadata(id: string): Promise<ReplicaMetadata | undefined> {
     try {
-      return await readMetadata(this.options.disk, `${this.options.root}/${id}`)
+      const metadata = await readMetadata(this.options.disk, `${this.options.root}/${id}`)
+      return metadata ?? (isRemoved(await this.loadRemoved(), id) ? { removed: true } : undefined)
     } catch (error) {
       if (error instanceof SyntaxError) return {}
       throw error
     }
+  }
+
+  private async loadRemoved(): Promise<RemovedReplicas> {
+    const stored = this.removed ?? (await readRemoved(this.options.disk))
+    // A compaction may have finished during the read.
+    this.removed ??= stored
+    return this.removed
   }
 
   private writeMetadata(id: string, metadata: ReplicaMetadata): Promise<void> {

@@ -53,7 +53,7 @@ export class Inventories {
   /** Each inventory in the result is newer than the call. One call at a time. */
   async poll(
     servers: readonly LogServerId[],
-    fields: Pick<InventoryRequest, 'version' | 'isBusy'>,
+    fields: Pick<InventoryRequest, 'version' | 'isBusy' | 'firstIndex'>,
     signal: AbortSignal,
   ): Promise<Reports> {
     const found = await Promise.all(servers.map(server => this.fetch(server, fields, signal)))
@@ -63,7 +63,7 @@ export class Inventories {
 
   private async fetch(
     { node, store }: LogServerId,
-    fields: Pick<InventoryRequest, 'version' | 'isBusy'>,
+    fields: Pick<InventoryRequest, 'version' | 'isBusy' | 'firstIndex'>,
     signal: AbortSignal,
   ): Promise<ServerInventory | undefined> {
     const before = this.last.get(node)

@@ -11,7 +11,7 @@ import { Knob } from '../../../loglets/knob.ts'
 import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-messages.ts'
 import { encodePlacement, type LogServerId } from '../../../loglets/native/placement.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { segmentIdOf } from '../../../loglets/registry.ts'
+import { segmentIdOf, segmentIndexOf } from '../../../loglets/registry.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
@@ -223,7 +223,7 @@ function findGarbage(
         each => each.server.node !== server.node && isComplete(each.status, leaf.required),
       )
     }
-    const index = Number(/^(\d+)-/.exec(id)?.[1])
+    const index = segmentIndexOf(id)
     if (index < (chain.segments[0]?.index ?? 0)) return true
     // Any other loglet may be about to enter the chain, unless a backfill shows that it has been there.
     return version > 0 && segmentByIndex(chain, index)?.id !== segmentIdOf(id)

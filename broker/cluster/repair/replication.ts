@@ -11,7 +11,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { LaggingReplicas } from '../../../wire/responses/log.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
 import type { Finding } from '../../host/health.ts'
-import { operationsLevel } from '../../state/feature-level.ts'
+import { longRunLevel, operationsLevel } from '../../state/feature-level.ts'
 import {
   isPlacementLeader,
   monitorPlacement,
@@ -265,9 +265,12 @@ export class Replication {
       const servers = members().flatMap(({ node, store }) =>
         store === undefined || !this.isTracking ? [] : [{ node, store }],
       )
+      // Earlier releases do not read compacted tombstones.
+      const mayCompact = members().some(({ finalized = 0 }) => finalized >= longRunLevel)
+      const firstIndex = chain.segments[0]?.index ?? 0
       const reports = await this.inventories.poll(
         servers,
-        { version: chain.version, isBusy: this.load.isBusy },
+        { version: chain.version, isBusy: this.load.isBusy, ...(mayCompact && { firstIndex }) },
         signal,
       )
       const observation = this.observe(chain, reports)

@@ -51,6 +51,8 @@ export type InventoryRequest = {
   readonly version: number
   /** Clients are writing, so background work should leave more time to them. */
   readonly isBusy: boolean
+  /** The lowest segment index in that chain. It is sent once the feature level allows compacting tombstones. */
+  readonly firstIndex?: number
 }
 
 export type InventoryPage = {

@@ -24,10 +24,13 @@ export interface RepairServiceOptions {
   readonly incarnation?: string
   /** Called when a replica could not be checked or scrubbed. It is tried again. */
   readonly onScrubError?: (id: string, error: Error) => void
+  /** Called when the tombstones could not be compacted. It is tried again. */
+  readonly onCompactionError?: (error: Error) => void
 }
 
 /** How long a broker's report of client writes applies. */
 const busyMs = 5000
+const compactionRetryMs = 60_000
 
 export class RepairService {
   readonly stats: RepairStats = {
@@ -45,6 +48,8 @@ export class RepairService {
   private readonly unregisters: readonly (() => void)[]
   private listing: Promise<void> | undefined
   private background: Promise<unknown> | undefined
+  private compaction: Promise<void> | undefined
+  private compactsFrom = Number.NEGATIVE_INFINITY
   private busyUntil = Number.NEGATIVE_INFINITY
   private chainVersion = 0
 
@@ -77,7 +82,7 @@ export class RepairService {
   async close(): Promise<void> {
     for (const stop of this.unregisters) stop()
     this.closing.abort(new NativeError(nativeErrors.closing, 'the log server is closing'))
-    await Promise.allSettled([this.listing, this.background])
+    await Promise.allSettled([this.listing, this.background, this.compaction])
   }
 
   private async listChanges(request: Message): Promise<InventoryPage> {
@@ -91,9 +96,24 @@ export class RepairService {
     })
     await this.listing
     this.background ??= Promise.all([this.scrubber.runChecks(), this.scrubber.runScrubs()])
+    if (request.firstIndex !== undefined) this.startCompaction(countField(request, 'firstIndex'))
     const since = request.incarnation === incarnation ? countField(request, 'revision') : 0
     const page = this.inventory.changesSince(since)
     return { ...page, incarnation, version: this.chainVersion, stats: { ...this.stats } }
+  }
+
+  private startCompaction(firstIndex: number): void {
+    const { clock, onCompactionError } = this.options
+    if (clock.now() < this.compactsFrom || this.closing.signal.aborted) return
+    this.compaction ??= this.replicas
+      .compactTombstones(firstIndex)
+      .catch((error: Error) => {
+        this.compactsFrom = clock.now() + compactionRetryMs
+        onCompactionError?.(error)
+      })
+      .finally(() => {
+        this.compaction = undefined
+      })
   }
 
   /** A failure becomes part of the status, so that all brokers report it. */
