@@ -4,6 +4,9 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 
+/** After a longer pause of the process, it visits only the ticks that have callbacks. */
+const catchUpTicksMax = 1000
+
 export class Timers {
   private readonly tickMs: number
   private readonly buckets = new Map<number, Set<() => void>>()
@@ -41,11 +44,17 @@ export class Timers {
 
   private tick(): void {
     const now = this.tickAt(this.clock.now())
-    while (this.lastTick < now) {
-      this.lastTick++
-      const bucket = this.buckets.get(this.lastTick)
-      this.buckets.delete(this.lastTick)
-      if (bucket !== undefined) for (const fn of bucket) fn()
+    if (now - this.lastTick > catchUpTicksMax) {
+      const due = [...this.buckets.keys()].filter(at => at <= now).sort((a, b) => a - b)
+      this.lastTick = now
+      for (const at of due) this.fire(at)
     }
+    while (this.lastTick < now) this.fire(++this.lastTick)
+  }
+
+  private fire(tick: number): void {
+    const bucket = this.buckets.get(tick)
+    this.buckets.delete(tick)
+    if (bucket !== undefined) for (const fn of bucket) fn()
   }
 }

@@ -10,6 +10,7 @@ export type Latencies = { readonly first: number; readonly counts: readonly numb
 
 export class LatencyRecorder {
   private readonly counts = new Float64Array(bucketCount)
+  private isEmpty = true
 
   observe(ms: number, times = 1): void {
     const bucket = ms > lowestMs ? Math.floor(Math.log2(ms / lowestMs) * bucketsPerDoubling) : 0
@@ -22,6 +23,8 @@ export class LatencyRecorder {
 
   /** Returns what was recorded, and starts again. */
   take(): Latencies {
+    if (this.isEmpty) return { first: 0, counts: [] }
+    this.isEmpty = true
     const { counts } = this
     const first = Math.max(0, counts.findIndex(Boolean))
     const taken = Array.from(counts.subarray(first, counts.findLastIndex(Boolean) + 1))
@@ -30,6 +33,7 @@ export class LatencyRecorder {
   }
 
   private increment(bucket: number, times: number): void {
+    this.isEmpty = false
     this.counts[bucket] = (this.counts[bucket] as number) + times
   }
 }
