@@ -203,6 +203,13 @@ export class GatewayStats {
     return traffic
   }
 
+  /** Drops the series of deleted and expired groups. */
+  keepGroups(exists: (name: string) => boolean): void {
+    for (const name of this.groupCommits.keys()) {
+      if (name !== overflowTopic && !exists(name)) this.groupCommits.delete(name)
+    }
+  }
+
   /** Drops the series of deleted topics. */
   keepTopics(exists: (name: string) => boolean): void {
     for (const name of this.traffic.keys())

@@ -75,6 +75,7 @@ export function groupMetrics(families: Families, options: GroupMetricsOptions): 
     'Offset commits accepted by this broker',
     'group',
     function* () {
+      gateway.keepGroups(group => broker()?.group(group) !== undefined)
       for (const [group, count] of gateway.groupCommits) yield [groupLabel(group), count]
       for (const group of uncounted(broker()?.groups(), gateway.groupCommits, groupsMax))
         yield [groupLabel(group), 0]

@@ -70,10 +70,16 @@ export interface Metrics {
   list(): Promise<readonly MetricDescription[]>
 }
 
+/** The collectors cannot be stopped, so in a broker's registry they would keep that broker in memory after its close. */
+let processRegistry: Registry | undefined
+
 /** Uses its own registry, so that several brokers can run in one process. */
 export function createMetrics(options: MetricsOptions): Metrics {
-  const registry = new Registry()
-  collectDefaultMetrics({ register: registry })
+  if (processRegistry === undefined) {
+    processRegistry = new Registry()
+    collectDefaultMetrics({ register: processRegistry })
+  }
+  const registry = Registry.merge([processRegistry])
   const { broker, gateway, perPartition } = options
   const families = new Families(registry)
   const groups = { broker, gateway, groupsMax: gateway.topicsMax, perPartition }
