@@ -163,7 +163,9 @@ export class ClusterNode {
     )
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
-    this.logServer = servesLog ? createLogServer({ ...options, net, dirs, incarnation }) : undefined
+    this.logServer = servesLog
+      ? createLogServer({ ...options, net, dirs, incarnation, sequencers: () => this.sequencers })
+      : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, {
       localServer: this.logServer,
       onReplicated: options.onReplicated,
@@ -697,6 +699,8 @@ export class ClusterNode {
     place: (spec: string) => readonly string[] | undefined,
   ): Promise<void> {
     this.log = log
+    // A node without a log server runs sequencers too.
+    log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
     this.place = place
     await this.pendingImport?.fence(log)
     this.watching = this.replication.run(log, place)

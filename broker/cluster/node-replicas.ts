@@ -6,6 +6,7 @@ import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
+import type { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -29,6 +30,7 @@ export interface NodeLogServerOptions {
   readonly directory: Pick<DataDirectory, 'store'>
   readonly dirs: ReplicaDirs
   readonly incarnation: string
+  readonly sequencers: () => Sequencers
   readonly logger: BrokerLogger
 }
 
@@ -62,6 +64,8 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     files: dirs.dataFiles,
     dirs,
     incarnation: options.incarnation,
+    onRemove: id => options.sequencers().release(id),
+    onFirstIndex: index => options.sequencers().releaseBefore(index),
     onScrubError: (loglet, { message }) =>
       logger.warn({ node, loglet, error: message }, 'a replica could not be checked; retrying'),
     onCompactionError: ({ code, message }: NodeJS.ErrnoException) =>

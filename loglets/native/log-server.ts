@@ -28,6 +28,8 @@ export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOpti
   readonly onFull?: (isFull: boolean) => void
   /** Called once for each replica in which a read finds a corrupt entry. */
   readonly onCorrupt?: (id: string) => void
+  /** Called when a loglet is removed from all its servers. */
+  readonly onRemove?: (id: string) => void
 }
 
 /** What the sequencers and clients in a log server's process call directly, instead of through the Net. */
@@ -203,7 +205,9 @@ export class LogServer implements LocalServer {
   }
 
   private async remove(request: Message): Promise<Message> {
-    await this.replicas.remove(this.replicas.validatedId(request))
+    const id = this.replicas.validatedId(request)
+    this.options.onRemove?.(id)
+    await this.replicas.remove(id)
     return {}
   }
 

@@ -18,6 +18,7 @@ import {
 } from '../contract.ts'
 import type { Message, MessageValue, Net, NodeId, Stream, StreamListener } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
+import { segmentIndexOf } from '../registry.ts'
 import { RequestDeduplicator } from '../request-deduplicator.ts'
 import type { LocalServer } from './log-server.ts'
 import {
@@ -52,8 +53,9 @@ export class Sequencers {
   private readonly net: Net
   private readonly clock: Clock
   private readonly running = new Map<string, Running>()
-  /** Every id that ever ran here: starting one again would assign positions twice. */
+  /** Every id that ran here, from the segment `firstIndex` on: starting one again would assign positions twice. */
   private readonly started = new Set<string>()
+  private firstIndex = 0
   private readonly unregisters: readonly (() => void)[]
 
   private readonly onReplicated: ((ms: number) => void) | undefined
@@ -96,6 +98,7 @@ export class Sequencers {
       node !== this.self.node ||
       incarnation !== this.self.incarnation ||
       this.started.has(id) ||
+      segmentIndexOf(id) < this.firstIndex ||
       this.started.size >= startedMax
     )
       throw new NativeError(
@@ -135,6 +138,22 @@ export class Sequencers {
     this.running.delete(id)
   }
 
+  /** Frees the sequencer of a loglet that has ended. A writer with an outdated chain sees a seal. */
+  release(id: string): void {
+    this.find(id)?.onSealed()
+    this.stop(id)
+  }
+
+  /** Frees all that is left of the segments before a chain's first index. */
+  releaseBefore(firstIndex: number): void {
+    if (firstIndex <= this.firstIndex) return
+    this.firstIndex = firstIndex
+    for (const id of [...this.started].filter(each => segmentIndexOf(each) < firstIndex)) {
+      this.release(id)
+      this.started.delete(id)
+    }
+  }
+
   close(): void {
     for (const stop of this.unregisters) stop()
     for (const id of this.running.keys()) this.stop(id)
@@ -172,7 +191,7 @@ export class Sequencers {
 }
 
 const createTimeoutMs = 3000
-/** Most sequencers that one process may start; after that it must be restarted. */
+/** Most sequencers that one process may start for untrimmed segments; after that it must be restarted. */
 const startedMax = 1_000_000
 
 /** The sequencer's end of a `log.append` stream. The results of one commit share a message. */

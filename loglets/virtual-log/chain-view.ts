@@ -156,7 +156,6 @@ export class ChainView {
   async waitClosed(id: string): Promise<void> {
     await this.adoption.settled()
     await this.leaving.get(id)
-    this.leaving.delete(id)
   }
 
   /**
@@ -289,12 +288,12 @@ export class ChainView {
     this.readers = readers
     this.tailReader = readers.get(lastSegment(chain).id) as SegmentReader
     this.current = chain
-    for (const { id, loglet } of removed)
-      if (loglet !== undefined)
-        this.leaving.set(
-          id,
-          loglet.close().catch(() => {}),
-        )
+    for (const { id, loglet } of removed) {
+      if (loglet === undefined) continue
+      const closing = loglet.close().catch(() => {})
+      this.leaving.set(id, closing)
+      void closing.then(() => this.leaving.delete(id))
+    }
     for (const listener of this.listeners) listener(chain)
   }
 

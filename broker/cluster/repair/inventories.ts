@@ -77,7 +77,10 @@ export class Inventories {
           signal,
         })) as InventoryPage
         if (page.isFirst) replicas.clear()
-        for (const status of page.replicas.map(parseStatus)) replicas.set(status.id, status)
+        for (const status of page.replicas.map(parseStatus)) {
+          if (status.condition === 'absent' && status.problem === '') replicas.delete(status.id)
+          else replicas.set(status.id, status)
+        }
         incarnation = page.incarnation
         revision = page.revision
         const { version, stats } = page

@@ -26,6 +26,8 @@ export interface RepairServiceOptions {
   readonly onScrubError?: (id: string, error: Error) => void
   /** Called when the tombstones could not be compacted. It is tried again. */
   readonly onCompactionError?: (error: Error) => void
+  /** Called with the first segment index of a broker's chain. */
+  readonly onFirstIndex?: (index: number) => void
 }
 
 /** How long a broker's report of client writes applies. */
@@ -103,7 +105,8 @@ export class RepairService {
   }
 
   private startCompaction(firstIndex: number): void {
-    const { clock, onCompactionError } = this.options
+    const { clock, onCompactionError, onFirstIndex } = this.options
+    onFirstIndex?.(firstIndex)
     if (clock.now() < this.compactsFrom || this.closing.signal.aborted) return
     this.compaction ??= this.replicas
       .compactTombstones(firstIndex)

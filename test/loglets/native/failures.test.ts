@@ -197,6 +197,20 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it('has no sequencer once its segment is trimmed, and looks sealed to its writers', async () => {
+    const { cluster, placement, clients } = await threeNodes()
+    const { sequencers } = cluster.at(0)
+    sequencers.releaseBefore(Number.parseInt(id, 10))
+    await client(clients, 0).append(entry(0))
+    sequencers.releaseBefore(Number.parseInt(id, 10) + 1)
+    expect(sequencers.find(id)).toBeUndefined()
+    await expect(client(clients, 0).append(entry(1))).rejects.toMatchObject({
+      code: 'LOGLET_SEALED',
+    })
+    expect(() => sequencers.start(id, placement[0] ?? '', {})).toThrow(/cannot run here/)
+    await cluster.close()
+  })
+
   it('is not sequenced a second time by the same process', async () => {
     const { cluster, placement } = await threeNodes()
     const [text = ''] = placement
