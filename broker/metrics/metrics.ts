@@ -70,7 +70,7 @@ export interface Metrics {
   list(): Promise<readonly MetricDescription[]>
 }
 
-/** The collectors cannot be stopped, so in a broker's registry they would keep that broker in memory after its close. */
+/** The collectors cannot be stopped, so in a broker's registry they would keep it in memory after its close. */
 let processRegistry: Registry | undefined
 
 /** Uses its own registry, so that several brokers can run in one process. */

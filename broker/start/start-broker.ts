@@ -72,7 +72,7 @@ export interface RunningBroker {
   /** Spec of the open segment. */
   readonly loglet: string
   readonly broker: Broker
-  /** Reloads the certificates now, a node's after a trial handshake. Problems are reported in the log and in `health`. */
+  /** Reloads the certificates now, a node's after a trial handshake. The log and `health` report problems. */
   reloadCertificates(): void
   /**
    * Adds and removes log directories while the broker runs. Pass the same settings at the next start.
