@@ -9,6 +9,8 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, transform } from 'esbuild'
 import type { PlantedBug } from './bugs.ts'
 
+export type Substitution = Pick<PlantedBug, 'name' | 'file' | 'find' | 'replace'>
+
 export type Verdict =
   | { readonly outcome: 'found'; readonly seeds: number; readonly message: string }
   | { readonly outcome: 'survived'; readonly seeds: number; readonly message: string }
@@ -23,7 +25,7 @@ export const root = ((): string => {
 })()
 
 /** The text of the file with the bug in it. @throws when the list is stale */
-export async function mutate(bug: PlantedBug): Promise<string> {
+export async function mutate(bug: Substitution): Promise<string> {
   const text = await readFile(join(root, bug.file), 'utf8')
   const parts = text.split(bug.find)
   if (parts.length !== 2)
@@ -73,16 +75,28 @@ export async function bundle(name: string, bug?: PlantedBug): Promise<string> {
 }
 
 /** Writes a launcher into `directory` that runs the CLI from `dist`, with the bug; returns its path. */
-export async function cliWith(bug: PlantedBug, directory: string): Promise<string> {
-  const urlOf = (path: string): string => JSON.stringify(pathToFileURL(join(root, path)).href)
-  const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node20' })
-  const source = JSON.stringify(code.replaceAll(/(from "\.[^"]+)\.ts"/g, '$1.js"'))
-  const hooks = `export const load = (url, context, next) =>
-    url === ${urlOf(`dist/${bug.file.replace(/\.ts$/, '.js')}`)}
-      ? { format: 'module', source: ${source}, shortCircuit: true }
-      : next(url, context)`
+export function cliWith(bug: PlantedBug, directory: string): Promise<string> {
+  return programWith([bug], 'broker/cli/logloom.cjs', directory)
+}
+
+/** Like {@link cliWith}, for any program and for bugs in different files. */
+export async function programWith(
+  bugs: readonly Substitution[],
+  program: string,
+  directory: string,
+): Promise<string> {
+  const urlOf = (path: string): string => pathToFileURL(join(root, path)).href
+  const sources: Record<string, string> = {}
+  for (const bug of bugs) {
+    const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node20' })
+    const url = urlOf(`dist/${bug.file.replace(/\.ts$/, '.js')}`)
+    sources[url] = code.replaceAll(/(from "\.[^"]+)\.ts"/g, '$1.js"')
+  }
+  const hooks = `const sources = ${JSON.stringify(sources)}
+    export const load = (url, context, next) =>
+      url in sources ? { format: 'module', source: sources[url], shortCircuit: true } : next(url, context)`
   const launcher = `require('node:module').register('./hooks.mjs', require('node:url').pathToFileURL(__filename))
-    void import(${urlOf('broker/cli/logloom.cjs')})`
+    void import(${JSON.stringify(urlOf(program))})`
   await writeFile(join(directory, 'hooks.mjs'), hooks)
   await writeFile(join(directory, 'logloom.cjs'), launcher)
   return join(directory, 'logloom.cjs')

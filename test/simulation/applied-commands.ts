@@ -1,12 +1,24 @@
 // Counts the commands that any state machine accepts during a run, as the states "applied TYPE" and
 // "applied APPLICATION.TYPE".
 
+import { applications } from '../../broker/applications/index.ts'
 import type { ApplicationCommand, ParsedCommand } from '../../broker/state/commands.ts'
+import { typeCodes } from '../../broker/state/entry/command-format.ts'
 import { StateMachine } from '../../broker/state/state-machine.ts'
 import type { RunResult } from './log-scenario.ts'
 
+/** Those of the core and of the applications. */
+export const commandTypes: readonly string[] = [
+  ...Object.keys(typeCodes),
+  ...applications
+    .flatMap(({ state }) => state ?? [])
+    .flatMap(({ name, commands }) => Object.keys(commands).map(type => `${name}.${type}`)),
+]
+
 /** Adds the counts to the result. It spies on the prototype, so runs must not overlap. */
-export async function withAppliedCommands(run: () => Promise<RunResult>): Promise<RunResult> {
+export async function withAppliedCommands<R extends Partial<RunResult>>(
+  run: () => Promise<R>,
+): Promise<R & Pick<RunResult, 'states'>> {
   const counts = new Map<string, number>()
   const { prototype } = StateMachine
   const apply = Reflect.get(prototype, 'apply')
@@ -21,7 +33,7 @@ export async function withAppliedCommands(run: () => Promise<RunResult>): Promis
   }
   try {
     const result = await run()
-    return { ...result, states: new Map([...result.states, ...counts]) }
+    return { ...result, states: new Map([...(result.states ?? []), ...counts]) }
   } finally {
     prototype.apply = apply
   }

@@ -16,7 +16,7 @@ export interface ProducerIdentity {
 }
 
 export function encodeBatch(
-  records: readonly SimRecord[],
+  records: readonly Pick<SimRecord, 'key' | 'value'>[],
   producer: ProducerIdentity,
   sequence: number,
   timestamp: number,

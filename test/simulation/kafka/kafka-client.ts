@@ -136,7 +136,8 @@ export class KafkaClient {
   }
 }
 
-function errorsIn(value: unknown): ErrorName[] {
+/** The error codes anywhere in a response. */
+export function errorsIn(value: unknown): ErrorName[] {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return []
   return Object.entries(value).flatMap(([key, field]) => {
     if (key !== 'errorCode' && key !== 'acknowledgeErrorCode') return errorsIn(field)

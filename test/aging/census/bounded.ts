@@ -1,0 +1,20 @@
+// Owners in the heap that may grow, because the test does not reach their bound. Each entry names that bound.
+
+export const boundedOwners: Readonly<Record<string, string>> = {
+  'BatchConverter.cache': 'convertedBytesMax',
+  'FetchSessionCache.sessions': 'sessionsMax',
+  'FetchSessionCache.detached': 'sessionsMax',
+  'IdempotentPublisher.partitions': 'keysPerPartitionMax',
+  'Inventory.revised': 'removedMax',
+  'variable compiled': 'compiledMax, for the patterns of groups',
+
+  'JobClient.#opened': 'openTopicsMax',
+  'RouteCache.#entries': 'routesMax',
+  'MetadataCache.#retained': 'routesMax',
+  'MetadataCache.#unretained': 'unretainedTopicsMax',
+  'MetadataCache.#counts': 'routesMax and unretainedTopicsMax',
+  'MetadataCache.#bytesMax': 'routesMax and unretainedTopicsMax',
+
+  'variable agingSamples': "the test's periodsMax",
+  'Counts.details': "the test's periodsMax",
+}
