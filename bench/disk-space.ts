@@ -1,7 +1,7 @@
 // Skips a scenario whose log would not fit on the disk.
 
 import { execFileSync } from 'node:child_process'
-import { statfsSync } from 'node:fs'
+import { readDiskSpaceSync } from '../loglets/ports/node-disk-space.ts'
 import { benchRoot } from './context.ts'
 import { bytesText } from './report/text.ts'
 import { NotRunError } from './scenario.ts'
@@ -11,12 +11,12 @@ const spareBytes = 4e9
 
 /** @throws {NotRunError} if there is no room for a log of `length` bytes */
 export function requireDiskSpace(length: number): void {
-  const { bavail, bsize } = statfsSync(benchRoot())
+  const { free } = readDiskSpaceSync(benchRoot())
   const needed = length * 1.2 + spareBytes
-  if (bavail * bsize < needed)
+  if (free < needed)
     throw new NotRunError(
       `a ${bytesText(length)} log needs ${bytesText(needed)} of disk space, ` +
-        `but only ${bytesText(bavail * bsize)} is free (set BENCH_DIR to use another disk)`,
+        `but only ${bytesText(free)} is free (set BENCH_DIR to use another disk)`,
     )
 }
 

@@ -1,7 +1,7 @@
 // The free space on the disk of a data directory, for `health` and the metrics.
 
-import { statfsSync } from 'node:fs'
 import { watermarkBytes } from '../../loglets/file/watermarks.ts'
+import { readDiskSpaceSync } from '../../loglets/ports/node-disk-space.ts'
 import { degraded, type Finding } from './health.ts'
 
 export interface DiskSpace {
@@ -12,8 +12,7 @@ export interface DiskSpace {
 /** Bytes that this user may still write, and the total; undefined if the system does not report them. */
 export function diskSpace(path: string): DiskSpace | undefined {
   try {
-    const { bavail, blocks, bsize } = statfsSync(path)
-    return { free: bavail * bsize, total: blocks * bsize }
+    return readDiskSpaceSync(path)
   } catch {
     return undefined
   }

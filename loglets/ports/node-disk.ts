@@ -18,6 +18,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { forEachConcurrentDrained } from '../../wire/async/map-concurrent.ts'
+import { readDiskSpace } from './node-disk-space.ts'
 import type { Disk, DiskFile, FileRange } from './ports.ts'
 import { rangeReadsMax } from './read-ranges.ts'
 import { ReadWorker } from './read-worker.ts'
@@ -63,10 +64,7 @@ export function nodeDisk(root: string): Disk {
     rename: (from, to) => promises.rename(at(from), at(to)),
     remove: path => promises.rm(at(path), { recursive: true, force: true }),
     syncDir: path => syncDirectory(at(path)),
-    space: async () => {
-      const { bavail, blocks, bsize } = await promises.statfs(root)
-      return { free: bavail * bsize, total: blocks * bsize }
-    },
+    space: () => readDiskSpace(root),
   }
 }
 

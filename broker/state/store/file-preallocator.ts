@@ -3,7 +3,8 @@
 // process. The file is therefore extended with real, non-sparse bytes beyond anything the next commit can need, so that
 // a full disk surfaces here as an ordinary error.
 
-import { type FileHandle, open, statfs } from 'node:fs/promises'
+import { type FileHandle, open } from 'node:fs/promises'
+import { readDiskSpace } from '../../../loglets/ports/node-disk-space.ts'
 
 const stepBytes = 1 << 20
 /** Left free for the small files of a trim or a start. */
@@ -64,11 +65,11 @@ export class FilePreallocator {
     this.file ??= await open(this.path, 'r+')
     this.size = (await this.file.stat()).size
     if (bytes <= this.size) return
-    const { bavail, blocks, bsize } = await statfs(this.path)
-    const left = blocks === 0 ? Infinity : bavail * bsize - (bytes - this.size)
+    const { free, total } = await readDiskSpace(this.path)
+    const left = total === 0 ? Infinity : free - (bytes - this.size)
     // A failed attempt must not take the space that the log needs for deletions.
     if (left < spareBytes) {
-      const message = `ENOSPC: ${this.path} must grow by ${bytes - this.size} bytes, and ${bavail * bsize} are free`
+      const message = `ENOSPC: ${this.path} must grow by ${bytes - this.size} bytes, and ${free} are free`
       throw Object.assign(new Error(message), { code: 'ENOSPC' })
     }
     while (this.size < bytes) {
