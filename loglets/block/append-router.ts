@@ -14,6 +14,7 @@ import { countField } from '../native/messages.ts'
 import { decodeAppendError } from '../native/sequencers.ts'
 import { NetError, type NodeId, RemoteError } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
+import { UploadTimeout } from '../upload-timeout.ts'
 import { notSequencedHereCode, otherIncarnationCode, type Sequencing } from './sequencing.ts'
 
 export interface AppendRouterOptions {
@@ -44,7 +45,7 @@ interface Append {
 }
 
 const timeoutMsMin = 5000
-/** The timeout grows with the bytes in flight, as if the store wrote no more than this. */
+/** The timeout allows for at least this slow a store, and for a slower one once it has been measured. */
 const bytesPerMsMin = 1000
 /** A node stops reading from a peer at 32 MiB of requests in progress, which would delay all other requests. */
 const forwardedBytesMax = 28 << 20
@@ -52,6 +53,7 @@ const forwardedBytesMax = 28 << 20
 const avoidMs = 3000
 
 export class AppendRouter {
+  private readonly timeout = new UploadTimeout(timeoutMsMin)
   private readonly options: AppendRouterOptions
   /** The current sequencer; undefined when writing directly. */
   private target: NodeId | undefined
@@ -191,13 +193,19 @@ export class AppendRouter {
     const { incarnation } = sequencing.members().find(member => member.node === node) ?? {}
     const [settled = request] = this.inFlight.keys()
     const fields = { id, incarnation, client, request, settled, entry }
-    const timeoutMs = timeoutMsMin + flushMs + Math.floor(this.inFlightBytes / bytesPerMsMin)
+    const bytes = this.inFlightBytes
+    const sentAt = clock.now()
+    const observe = (): void => this.timeout.observe(bytes, clock.now() - sentAt - flushMs)
     for (let isFirst = true; ; isFirst = false)
       try {
+        const initialMs = timeoutMsMin + Math.floor(bytes / bytesPerMsMin)
+        const timeoutMs = flushMs + Math.max(initialMs, this.timeout.msFor(bytes))
         const options = { timeoutMs, signal: closing }
         const response = await sequencing.net.call(node, `${kind}.append`, fields, options)
+        observe()
         return position(countField(response, 'position'))
       } catch (error) {
+        observe()
         const isResponse = error instanceof RemoteError
         if (!isResponse || error.code === otherIncarnationCode)
           this.avoided.set(node, clock.now() + avoidMs)

@@ -3,8 +3,10 @@
 // Guarantees: a write is retried only if it certainly had no effect, reads are linearizable, and every call has a
 // timeout. The client never writes to a server from a different cluster, which would split the log in two.
 
+import { sleepUnless } from '../../wire/async/abortable.ts'
 import type { BackendAddress } from '../backend-address.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { UploadTimeout } from '../upload-timeout.ts'
 import { EtcdError, responseError, transportError } from './errors.ts'
 import { GrpcConnections, type GrpcFailure, type TlsMaterial } from './grpc.ts'
 import {
@@ -49,6 +51,8 @@ export class EtcdClient {
   private readonly calls = new Set<AbortController>()
   /** The servers known to belong to `cluster`. */
   private readonly verifiedHosts = new Set<string>()
+  private readonly timeout = new UploadTimeout(requestTimeoutMs)
+  private inFlightBytes = 0
   private host: string
   private cluster: string | undefined
   private token: Promise<string | undefined> | undefined
@@ -209,15 +213,21 @@ export class EtcdClient {
     const abort = (): void => call.abort(signal?.reason)
     signal?.addEventListener('abort', abort, { once: true })
     this.calls.add(call)
-    this.options.clock.sleep(requestTimeoutMs, call.signal).then(
-      () => call.abort(new Error(`no response within ${requestTimeoutMs} ms`)),
-      () => {},
-    )
+    const { clock } = this.options
+    const sentAt = clock.now()
+    // Requests share a connection, so each may wait for the others' uploads.
+    this.inFlightBytes += message.length
+    const bytes = this.inFlightBytes
+    let progressAt = sentAt
+    const onProgress = (): void => {
+      progressAt = clock.now()
+    }
+    void this.abortWhenSilent(call, this.timeout.msFor(bytes), () => progressAt)
     // Makes a server without a leader fail fast instead of waiting for an election.
     const metadata = { hasleader: 'true', ...(token && { token }) }
     try {
       const response = await this.connections
-        .call(host, { path, message, metadata }, call.signal)
+        .call(host, { path, message, metadata, onProgress }, call.signal)
         .catch((failure: GrpcFailure) => {
           signal?.throwIfAborted()
           throw transportError(host, failure, this.cluster === undefined ? this.schemeHint : '')
@@ -233,9 +243,24 @@ export class EtcdClient {
       throw new EtcdError(next, reason, 'refused', error.message, error.cause)
     } finally {
       signal?.removeEventListener('abort', abort)
+      this.inFlightBytes -= message.length
+      this.timeout.observe(bytes, clock.now() - sentAt)
       this.calls.delete(call)
       call.abort()
     }
+  }
+
+  private async abortWhenSilent(
+    call: AbortController,
+    timeoutMs: number,
+    progressAt: () => number,
+  ): Promise<void> {
+    const { clock } = this.options
+    for (let ms = timeoutMs; ms > 0; ms = progressAt() + timeoutMs - clock.now()) {
+      await sleepUnless(clock, ms, call.signal)
+      if (call.signal.aborted) return
+    }
+    call.abort(new Error(`no response within ${timeoutMs} ms`))
   }
 
   private checkClusterId(host: string, cluster: string): void {

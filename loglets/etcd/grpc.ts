@@ -25,6 +25,8 @@ export interface GrpcRequest {
   readonly path: string
   readonly message: Uint8Array
   readonly metadata: Readonly<Record<string, string>>
+  /** Called for each part of the response. */
+  readonly onProgress?: () => void
 }
 
 /** `code` is the gRPC status: 0 for success, or -1 if the response was not gRPC. */
@@ -176,6 +178,7 @@ function send(
       status = { ...status, ...trailers }
     })
     stream.on('data', (part: Buffer) => {
+      request.onProgress?.()
       length += part.length
       if (length > responseBytesMax) fail(new Error('the response is too large'))
       else parts.push(part)

@@ -86,6 +86,7 @@ class SocketConnection implements Connection {
         {
           opened: () => void this.handshake().catch(error => this.fail(error)),
           received: frame => this.onResponse(frame),
+          progressed: () => this.timer?.refresh(),
           ended: reason =>
             this.fail(new KafkaError(`${this.name}: ${reason}${this.remedy(reason)}`)),
         },

@@ -14,6 +14,8 @@ export interface FrameEvents {
   opened(): void
   /** A view of what was received. */
   received(frame: Buffer): void
+  /** A part of a large frame has arrived. */
+  progressed?(): void
   /** The last event, emitted once, with the reason why the connection failed or closed. */
   ended(reason: string): void
 }
@@ -49,7 +51,10 @@ export function openFrames(
   const receive = (chunk: Buffer): void => {
     parts.push(chunk)
     size += chunk.length
-    if (size < needed) return
+    if (size < needed) {
+      events.progressed?.()
+      return
+    }
     const bytes = parts.length === 1 ? chunk : Buffer.concat(parts)
     let at = 0
     needed = 4

@@ -1,11 +1,13 @@
 // Hedged requests (Dean and Barroso, "The Tail at Scale"): a request that makes no progress for several times the
 // usual latency is sent again, and the first usable response wins.
 //
-// The delay follows the store's latency and the size of the upload. A token bucket limits the hedges to a tenth of the
-// requests, so they cannot overload a store that has become slow.
+// The delay follows the store's latency and the measured duration of uploads. A token bucket limits the hedges to a
+// tenth of the requests, so they cannot overload a store that has become slow. If the link has become slow instead,
+// hedges would slow it further: large uploads are hedged one at a time, and a download that resumes cancels its hedges.
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import type { Clock } from '../ports/ports.ts'
+import { smallUploadBytes, type Upload, UploadTimes } from './upload-times.ts'
 
 export interface AttemptContext {
   /** Aborted once another attempt has won. */
@@ -26,19 +28,23 @@ export interface HedgedRequest<T> {
 const delayMsMin = 300
 const latencyFactor = 3
 const latencyWeight = 0.2
-/** An upload is expected to reach 4 MB/s. */
-const uploadBytesPerMs = 4000
+const uploadFactor = 2
+/** The limit on the uploads of all hedges in flight, unless there is only one. */
+const hedgedBytesMax = 256 << 10
 /** After a stall of the event loop, timers fire before the responses that are waiting are read. */
 const pollMs = 10
+const recheckMs = 50
 const hedgesPerRequestMax = 2
 const tokensMax = 10
 const tokensPerRequest = 0.1
 
 export class Hedger {
   private readonly clock: Clock
-  /** A moving average of the time to the first byte, beyond the expected time of the upload. */
+  /** A moving average of a request's longest wait for response bytes, without large uploads. */
   private latencyMs = 0
   private tokens = tokensMax
+  private hedgedBytes = 0
+  private readonly uploads = new UploadTimes()
 
   constructor(clock: Clock) {
     this.clock = clock
@@ -49,62 +55,99 @@ export class Hedger {
     const { clock } = this
     signal.throwIfAborted()
     this.tokens = Math.min(tokensMax, this.tokens + tokensPerRequest)
-    const uploadMs = uploadBytes / uploadBytesPerMs
+    const upload = this.uploads.begin(uploadBytes)
     const done = new AbortController()
-    const abort = (): void => done.abort(signal.reason)
+    /** One for each hedge that was sent. */
+    const hedges: AbortController[] = []
+    const cancelHedges = (reason: unknown): void => {
+      for (const hedge of hedges) hedge.abort(reason)
+    }
+    const abort = (): void => {
+      done.abort(signal.reason)
+      cancelHedges(signal.reason)
+    }
     signal.addEventListener('abort', abort)
     let progressAt = clock.now()
-    let inFlight = 0
+    const inFlight = new Set<AbortSignal>()
     try {
       return await new Promise<T>((resolve, reject) => {
-        const start = async (isHedge: boolean): Promise<void> => {
-          const sentAt = clock.now()
-          let firstByteAt: number | undefined
+        const start = async (own: AbortSignal, isHedge: boolean): Promise<void> => {
+          let heardAt = clock.now()
+          let waitMs = 0
           const onProgress = (): void => {
             progressAt = clock.now()
-            firstByteAt ??= progressAt
+            waitMs = Math.max(waitMs, progressAt - heardAt)
+            heardAt = progressAt
+            if (!isHedge && uploadBytes === 0) cancelHedges(superseded)
           }
-          inFlight++
-          const result = await attempt({ signal: done.signal, isHedge, onProgress })
-          if (isFinal(result)) this.observe((firstByteAt ?? clock.now()) - sentAt - uploadMs)
-          if (--inFlight === 0 || isFinal(result)) resolve(result)
+          inFlight.add(own)
+          const result = await attempt({ signal: own, isHedge, onProgress })
+          inFlight.delete(own)
+          if (isFinal(result)) this.observe(upload, Math.max(waitMs, clock.now() - heardAt))
+          if (isFinal(result) || [...inFlight].every(({ aborted }) => aborted)) resolve(result)
         }
-        start(false).catch(reject)
-        this.hedge(
-          uploadMs,
-          () => progressAt,
-          () => void start(true).catch(reject),
-          done.signal,
-        ).catch(reject)
+        const sendHedge = (): void => {
+          const hedge = new AbortController()
+          hedges.push(hedge)
+          progressAt = clock.now()
+          this.hedgedBytes += uploadBytes
+          start(hedge.signal, true)
+            .finally(() => {
+              this.hedgedBytes -= uploadBytes
+            })
+            .catch(error => {
+              if (hedge.signal.reason !== superseded) reject(error)
+            })
+        }
+        start(done.signal, false).catch(reject)
+        this.hedge(upload, () => progressAt, sendHedge, done.signal).catch(reject)
       })
     } finally {
+      this.uploads.end(upload)
       signal.removeEventListener('abort', abort)
       done.abort(superseded)
+      cancelHedges(superseded)
     }
   }
 
   private async hedge(
-    uploadMs: number,
+    upload: Upload,
     progressAt: () => number,
     send: () => void,
     done: AbortSignal,
   ): Promise<void> {
     const { clock } = this
     for (let hedges = 0; hedges < hedgesPerRequestMax; ) {
-      const delayMs = Math.max(delayMsMin, latencyFactor * this.latencyMs) + uploadMs
-      await sleepUnless(clock, delayMs * 2 ** hedges, done)
+      // Other requests change the delay meanwhile.
+      const remainingMs = (): number =>
+        progressAt() + this.delayMs(upload) * 2 ** hedges - clock.now()
+      await sleepUnless(clock, Math.min(delayMsMin, Math.max(recheckMs, remainingMs())), done)
       await sleepUnless(clock, pollMs, done)
       if (done.aborted) return
-      if (clock.now() - progressAt() < delayMs || this.tokens < 1) continue
+      if (remainingMs() > 0 || !this.mayHedge(upload)) continue
       this.tokens--
       hedges++
       send()
     }
   }
 
-  private observe(ms: number): void {
+  private delayMs(upload: Upload): number {
+    const uploadMs = uploadFactor * this.uploads.expectedMs(upload)
+    return Math.max(delayMsMin, latencyFactor * this.latencyMs, this.latencyMs + uploadMs)
+  }
+
+  private mayHedge({ bytes }: Upload): boolean {
+    const { hedgedBytes, tokens } = this
+    const fits =
+      bytes <= smallUploadBytes || hedgedBytes === 0 || hedgedBytes + bytes <= hedgedBytesMax
+    return fits && tokens >= 1
+  }
+
+  private observe(upload: Upload, ms: number): void {
+    this.uploads.observe(upload, ms)
+    if (upload.bytes > smallUploadBytes) return
     // One outlier must not delay the next hedges much.
-    const sample = Math.min(Math.max(0, ms), delayMsMin + latencyFactor * this.latencyMs)
+    const sample = Math.min(ms, delayMsMin + latencyFactor * this.latencyMs)
     this.latencyMs += latencyWeight * (sample - this.latencyMs)
   }
 }

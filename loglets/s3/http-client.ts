@@ -2,7 +2,10 @@
 
 import * as http from 'node:http'
 import * as https from 'node:https'
+import type { Socket } from 'node:net'
 import { createSecureContext } from 'node:tls'
+import { nodeClock } from '../ports/node-clock.ts'
+import { UploadTimeout } from '../upload-timeout.ts'
 
 export interface HttpRequest {
   readonly method: string
@@ -39,7 +42,7 @@ export class HttpError extends Error {
   }
 }
 
-/** A connection that is inactive for this long is closed. */
+/** A connection that is inactive for this long is closed, unless it waits for a slow upload. */
 const idleTimeoutMs = 10_000
 /** Further requests wait for a free connection. */
 const socketsMax = 128
@@ -57,6 +60,7 @@ export class HttpClient {
   readonly isSecure: boolean
   private readonly agent: http.Agent
   private readonly unpooled: http.Agent
+  private readonly uploadTimeout = new UploadTimeout(idleTimeoutMs)
 
   /** `ca`: PEM. */
   constructor(isSecure: boolean, ca?: string) {
@@ -86,9 +90,14 @@ export class HttpClient {
         agent: request.needsNewConnection === true ? this.unpooled : this.agent,
         timeout: idleTimeoutMs,
       })
+      let timeoutMs = idleTimeoutMs
+      let sentAt: number | undefined
       let isConnected = false
       let isBodySent = false
       let continueTimer: NodeJS.Timeout | undefined
+      const observe = (): void => {
+        if (sentAt !== undefined) this.uploadTimeout.observe(length, nodeClock.now() - sentAt)
+      }
       const sendBody = (): void => {
         clearTimeout(continueTimer)
         if (isBodySent) return
@@ -98,8 +107,12 @@ export class HttpClient {
         outgoing.end()
         outgoing.uncork()
       }
-      const connected = (): void => {
+      const connected = (socket: Socket): void => {
         isConnected = true
+        sentAt = nodeClock.now()
+        timeoutMs = this.uploadTimeout.msFor(length)
+        // A reused socket still has the shorter timeout of the server's Keep-Alive header.
+        socket.setTimeout(timeoutMs)
         if (expectsContinue) continueTimer = setTimeout(sendBody, continueTimeoutMs)
       }
       const settle = (): void => {
@@ -115,15 +128,18 @@ export class HttpClient {
       // A request that waits for a connection emits no error when it is destroyed.
       const abort = (): void => fail(signal.reason as Error)
       outgoing.on('socket', socket => {
-        // A reused socket still has the shorter timeout of the server's Keep-Alive header.
-        socket.setTimeout(idleTimeoutMs)
-        if (socket.connecting) socket.once(this.isSecure ? 'secureConnect' : 'connect', connected)
-        else connected()
+        const event = this.isSecure ? 'secureConnect' : 'connect'
+        if (socket.connecting) socket.setTimeout(idleTimeoutMs).once(event, () => connected(socket))
+        else connected(socket)
       })
-      outgoing.on('timeout', () => fail(new Error(`no response for ${idleTimeoutMs / 1000} s`)))
+      outgoing.on('timeout', () => {
+        observe()
+        fail(new Error(`no response for ${Math.round(timeoutMs / 1000)} s`))
+      })
       outgoing.on('continue', sendBody)
       outgoing.on('error', fail)
       outgoing.on('response', response => {
+        observe()
         const { statusCode = 0, socket } = response
         // A server that rejects a body without reading it closes the connection, sometimes without saying so.
         const mustClose = statusCode >= 300 && length > 0

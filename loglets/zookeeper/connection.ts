@@ -110,6 +110,9 @@ export class Connection {
       this.#frames = openFrames(host, tls, {
         opened: () => this.#sendHandshake(),
         received: frame => this.#receive(frame),
+        progressed: () => {
+          this.#silentTicks = 0
+        },
         ended: reason => this.#finish(reason),
       })
     } catch (error) {

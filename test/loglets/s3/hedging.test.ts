@@ -75,3 +75,84 @@ it('leaves a large upload and a steady download alone', async () => {
   }
   expect(await measure(1, download)).toMatchObject({ hedges: 0 })
 })
+
+/** A link that its transfers share equally. An upload shows no progress. */
+class Link {
+  bytesPerMs: number
+  sentBytes = 0
+  private readonly clock: Process
+  private readonly hedger: Hedger
+  private transfers = 0
+
+  constructor(clock: Process, bytesPerMs: number) {
+    this.clock = clock
+    this.hedger = new Hedger(clock)
+    this.bytesPerMs = bytesPerMs
+  }
+
+  /** @returns its duration */
+  async request(kind: 'PUT' | 'GET' | 'unanswered PUT', bytes: number): Promise<number> {
+    const { clock } = this
+    const startedAt = clock.now()
+    const attempt = async ({ isHedge, onProgress, signal }: AttemptContext): Promise<void> => {
+      await clock.sleep(kind === 'unanswered PUT' && !isHedge ? 1e7 : 20, signal)
+      this.transfers++
+      try {
+        for (let left = bytes; left > 0; left -= 16_384) {
+          const part = Math.min(left, 16_384)
+          await clock.sleep((part * this.transfers) / this.bytesPerMs, signal)
+          this.sentBytes += part
+          if (kind === 'GET') onProgress()
+        }
+      } finally {
+        this.transfers--
+      }
+    }
+    const { signal } = new AbortController()
+    await this.hedger.run({
+      uploadBytes: kind === 'GET' ? 0 : bytes,
+      signal,
+      attempt,
+      isFinal: () => true,
+    })
+    return clock.now() - startedAt
+  }
+
+  /** Sends rounds of small requests and concurrent large ones. @returns the bytes sent per byte */
+  async load(kind: 'PUT' | 'GET', { rng }: World): Promise<number> {
+    let bytes = 0
+    this.sentBytes = 0
+    for (let round = 0; round < 8; round++) {
+      for (let i = 0; i < 10; i++) await this.request(kind, 200)
+      const sizes = Array.from({ length: rng.pick([1, 2, 8]) }, () => rng.pick([5e4, 3e5, 9e5]))
+      await Promise.all(sizes.map(size => this.request(kind, size)))
+      bytes += sizes.reduce((sum, size) => sum + size, 2000)
+    }
+    return this.sentBytes / bytes
+  }
+}
+
+it.each([250, 1250, 50_000])('sends little twice on a link of %i kB/s', async rate => {
+  for (const kind of ['PUT', 'GET'] as const) {
+    const world = new World(rate)
+    const link = new Link(new Process(world), rate)
+    await world.run(async () => {
+      expect(await link.load(kind, world), kind).toBeLessThan(1.05)
+      link.bytesPerMs /= 10
+      expect(await link.load(kind, world), `${kind} after a slowdown`).toBeLessThan(1.2)
+    }, 1e9)
+  }
+})
+
+it('hedges an unanswered large upload quickly, once a slow link has recovered', async () => {
+  const world = new World(1)
+  const link = new Link(new Process(world), 500)
+  await world.run(async () => {
+    await link.request('PUT', 9e5)
+    expect(await link.request('unanswered PUT', 200)).toBeLessThan(1000)
+    link.bytesPerMs = 50_000
+    for (let i = 0; i < 10; i++) await link.request('PUT', 9e5)
+    for (let i = 0; i < 100; i++) await link.request('PUT', 200)
+    expect(await link.request('unanswered PUT', 9e5)).toBeLessThan(1000)
+  }, 1e9)
+})
