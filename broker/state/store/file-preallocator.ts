@@ -3,8 +3,9 @@
 // process. The file is therefore extended with real, non-sparse bytes beyond anything the next commit can need, so that
 // a full disk surfaces here as an ordinary error.
 
-import { type FileHandle, open } from 'node:fs/promises'
+import { type FileHandle, open, truncate } from 'node:fs/promises'
 import { readDiskSpace } from '../../../loglets/ports/node-disk-space.ts'
+import type { StoreOp } from './store.ts'
 
 const stepBytes = 1 << 20
 /** Left free for the small files of a trim or a start. */
@@ -28,16 +29,34 @@ export interface CommitSize {
   /** Total sizes of the keys and of the values that are put. */
   readonly keyBytes: number
   readonly valueBytes: number
+  /** The pages of the values that are larger than one, which `valueBytes` may then omit. */
+  readonly valuePages?: number
+}
+
+/** At least the header of an overflow page. */
+const pageHeaderBytes = 64
+
+export function measureCommit(ops: readonly StoreOp[], pageSize: number): CommitSize {
+  const size = { keys: ops.length, keyBytes: 0, valueBytes: 0, valuePages: 0 }
+  for (const op of ops) {
+    if (op.type !== 'put') continue
+    const { length } = op.value
+    size.keyBytes += op.key.length
+    if (length <= pageSize) size.valueBytes += length
+    else size.valuePages += Math.ceil((length + pageHeaderBytes) / pageSize)
+  }
+  return size
 }
 
 /** An upper bound on the new pages that a commit needs, assuming that LMDB reuses none. */
 export function pagesNeeded(commit: CommitSize, tree: TreePages): number {
   const { pageSize, treeDepth, treeLeafPageCount, treeBranchPageCount, overflowPages } = tree
-  const { keys, keyBytes, valueBytes } = commit
+  const { keys, keyBytes, valueBytes, valuePages = 0 } = commit
   // Each page on the path to a key is copied once. A full leaf splits into two half-full ones. A value larger than half
   // a page gets overflow pages. Long keys make the tree deep, and fill as many branch pages as leaves.
   const copied = Math.min(keys, treeLeafPageCount) + Math.min(keys * treeDepth, treeBranchPageCount)
-  const filled = Math.ceil((6 * keyBytes + 3 * valueBytes) / pageSize) + Math.ceil(keys / 8)
+  const filled =
+    Math.ceil((6 * keyBytes + 3 * valueBytes) / pageSize) + Math.ceil(keys / 8) + valuePages
   // The free list is written too, at 8 bytes per page.
   const freed = copied + Math.min(keys, overflowPages) + (copied + filled) / 64
   return Math.ceil(copied + filled + freed / 64) + 64
@@ -50,13 +69,28 @@ export function pagesNeededToClear(tree: TreePages): number {
 }
 
 export class FilePreallocator {
-  private readonly path: string
+  /** LMDB's data file. */
+  path: string
+  size: number
   private file: FileHandle | undefined
-  private size = 0
 
-  /** `path` is LMDB's data file. */
-  constructor(path: string) {
+  constructor(path: string, size: number) {
     this.path = path
+    this.size = size
+  }
+
+  /** The free space of the disk; infinite if it reports no size. */
+  async freeBytes(): Promise<number> {
+    const { free, total } = await readDiskSpace(this.path)
+    return total === 0 ? Infinity : free
+  }
+
+  /** Returns what a large commit has left beyond `usedBytes`, if the disk is short of it. LMDB must not be writing. */
+  async releaseBeyond(usedBytes: number): Promise<void> {
+    const excess = this.size - usedBytes - stepBytes
+    if (excess <= 0 || excess < (await this.freeBytes()) / 16) return
+    this.size -= excess
+    await truncate(this.path, this.size)
   }
 
   /** Extends the file to at least `bytes`. LMDB must not be writing. @throws ENOSPC, EDQUOT, EIO */
@@ -65,8 +99,8 @@ export class FilePreallocator {
     this.file ??= await open(this.path, 'r+')
     this.size = (await this.file.stat()).size
     if (bytes <= this.size) return
-    const { free, total } = await readDiskSpace(this.path)
-    const left = total === 0 ? Infinity : free - (bytes - this.size)
+    const free = await this.freeBytes()
+    const left = free - (bytes - this.size)
     // A failed attempt must not take the space that the log needs for deletions.
     if (left < spareBytes) {
       const message = `ENOSPC: ${this.path} must grow by ${bytes - this.size} bytes, and ${free} are free`

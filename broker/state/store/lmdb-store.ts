@@ -11,62 +11,26 @@
 // Readers can see a partial commit, so they must not depend on the rows that it changes. After a crash, the next start
 // finishes the commit. An older release without journal support finds no `metaKey`, and rebuilds the store as after an
 // interrupted restore.
+//
+// A transaction needs new pages for all that it changes, also to delete. On a nearly full disk, commits are therefore
+// split into smaller groups, which reuse each other's pages.
 
-import { open as openFile, stat, truncate } from 'node:fs/promises'
-import { join } from 'node:path'
-import { open, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb'
+import { truncate } from 'node:fs/promises'
 import { nextSlice, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import { journalOf, readJournal } from './commit-journal.ts'
-import {
-  FilePreallocator,
-  pagesNeeded,
-  pagesNeededToClear,
-  type TreePages,
-} from './file-preallocator.ts'
 import { metaKey, prefixRange } from './keys.ts'
+import { type KeyedOp, type LmdbEnvironment, type TrackIo } from './lmdb-environment.ts'
+import { LmdbFile } from './lmdb-file.ts'
+import { encodedSizeOf } from './op-codec.ts'
 import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
 
-/** Gets each pending write, to detect a hung disk. */
-type TrackIo = (work: Promise<unknown>) => Promise<unknown>
-
-/** lmdb 3.5 ends the process with SIGSEGV if it cannot read the header, so an I/O error must surface here. */
-async function checkHeaderReadable(path: string): Promise<void> {
-  try {
-    const file = await openFile(join(path, 'data.mdb'))
-    try {
-      await file.read({ position: 0 })
-    } finally {
-      await file.close()
-    }
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    if (code !== 'ENOENT') throw Object.assign(error as Error, { message: `${path}: ${message}` })
-  }
-}
-
-async function openEnvironment(path: string): Promise<RootDatabase<Uint8Array, Uint8Array>> {
-  await checkHeaderReadable(path)
-  const options: RootDatabaseOptionsWithPath & { readonly safeRestore: boolean } = {
-    path,
-    encoding: 'binary',
-    keyEncoding: 'binary',
-    // The broker already groups writes into large transactions; LMDB's event-turn batching would only add latency.
-    eventTurnBatching: false,
-    noMemInit: true,
-    // Discard commits that were not synced when the process exited, because a failed sync may have been the cause.
-    safeRestore: true,
-  }
-  return open<Uint8Array, Uint8Array>(options)
-}
-
-/** Frees the preallocated end of an existing store's file. The store must not be open. */
+/** Frees an unfinished copy, and the preallocated end of an existing store's file. The store must not be open. */
 export async function shrinkLmdbStore(path: string): Promise<void> {
-  const db = await openEnvironment(path)
-  const { lastPageNumber, pageSize } = db.getStats() as TreePages & { lastPageNumber: number }
-  await db.close()
-  const [file, used] = [join(path, 'data.mdb'), (lastPageNumber + 1) * pageSize]
-  if ((await stat(file)).size > used) await truncate(file, used)
+  const { environment } = await LmdbFile.open(path, work => work)
+  const { fileBytes, spareBytes } = environment.size
+  await environment.close()
+  if (spareBytes > 0) await truncate(environment.preallocator.path, fileBytes - spareBytes)
 }
 
 /** Opens or creates the environment in the directory `path`, and finishes an interrupted commit. */
@@ -74,8 +38,7 @@ export async function openLmdbStore(
   path: string,
   track: TrackIo = work => work,
 ): Promise<StateStore> {
-  const db = await openEnvironment(path)
-  const store = new LmdbStore(db, new FilePreallocator(join(path, 'data.mdb')), track)
+  const store = new LmdbStore(await LmdbFile.open(path, track))
   try {
     await store.finish()
     return store
@@ -90,26 +53,18 @@ export async function openLmdbStore(
 const keysPerPage = 250
 /** Operations in one transaction: about 4 ms of event loop time. A commit for 1,000 busy partitions has up to 5,000. */
 export const opsPerTransactionMax = 8000
-
-/** Operations on a single key. */
-type KeyedOp = Exclude<StoreOp, { readonly type: 'deleteRange' }>
+/** A smaller transaction would save little space. */
+const opsPerTransactionMin = 16
+/** LMDB reuses the pages that a transaction has freed only a few transactions later. */
+const transactionsUntilReuse = 4
 
 class LmdbStore implements StateStore {
-  private readonly db: RootDatabase<Uint8Array, Uint8Array>
-
-  private readonly preallocator: FilePreallocator
-  private readonly track: TrackIo
+  readonly file: LmdbFile
   /** Operations that delete the current journal, if there is one. */
   private journal: readonly KeyedOp[] = []
 
-  constructor(
-    db: RootDatabase<Uint8Array, Uint8Array>,
-    preallocator: FilePreallocator,
-    track: TrackIo,
-  ) {
-    this.track = track
-    this.db = db
-    this.preallocator = preallocator
+  constructor(file: LmdbFile) {
+    this.file = file
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -141,17 +96,12 @@ class LmdbStore implements StateStore {
   }
 
   async commit(ops: readonly StoreOp[]): Promise<void> {
-    const keyed: KeyedOp[] = []
-    for await (const group of this.keyedOps(ops)) {
-      for (const op of group) keyed.push(op)
-      if (keyed.length > opsPerTransactionMax) {
-        await this.commitInParts(ops)
-        return
-      }
-    }
+    const keyed = await this.asOneTransaction(ops)
+    if (keyed === undefined) await this.commitInParts(ops)
     // A journal may be left from an attempt of this commit that failed on a full disk.
-    await this.transact([...keyed, ...this.journal])
+    else await this.file.transact([...keyed, ...this.journal])
     this.journal = []
+    await this.file.exclusive(environment => environment.releaseSpare())
   }
 
   /** Finishes the journaled commit, if there is one. */
@@ -165,40 +115,46 @@ class LmdbStore implements StateStore {
   }
 
   async clear(): Promise<void> {
-    await this.preallocate(pagesNeededToClear)
-    await this.write(this.db.clearAsync())
+    await this.file.exclusive(environment => environment.clear())
     this.journal = []
   }
 
-  async close(): Promise<void> {
-    await this.db.close()
-    await this.preallocator.close()
+  close(): Promise<void> {
+    return this.file.environment.close()
   }
 
-  private async preallocate(pages: (tree: TreePages) => number): Promise<void> {
-    const tree = this.db.getStats() as TreePages & { readonly lastPageNumber: number }
-    const bytes = (tree.lastPageNumber + 1 + pages(tree)) * tree.pageSize
-    await this.track(this.preallocator.extendTo(bytes))
+  private get db(): LmdbEnvironment['db'] {
+    return this.file.environment.db
   }
 
-  private async write(work: Promise<unknown>): Promise<void> {
-    try {
-      await this.track(work.then(() => this.db.flushed))
-    } catch (error) {
-      // The error of a failed commit has its cause in a separate promise, whose unhandled rejection would end the
-      // process.
-      const { commitError } = error as { commitError?: Promise<never> }
-      await commitError
-      throw error
+  /** Undefined if there are too many operations, or if space is short and a journaled commit needs less. */
+  private async asOneTransaction(ops: readonly StoreOp[]): Promise<readonly KeyedOp[] | undefined> {
+    const keyed: KeyedOp[] = []
+    for await (const group of this.keyedOps(ops)) {
+      for (const op of group) keyed.push(op)
+      if (keyed.length > opsPerTransactionMax) return undefined
     }
+    if (keyed.length <= opsPerTransactionMin) return keyed
+    const { environment } = this.file
+    const bytes = environment.bytesNeeded(keyed)
+    if (await environment.hasSpaceFor(2 * bytes)) return keyed
+    return this.journaledBytes(ops) < bytes ? undefined : keyed
+  }
+
+  /** An estimate for the journal, its rows in half-full pages, and the smallest transactions. */
+  private journaledBytes(ops: readonly StoreOp[]): number {
+    const bytes = ops.reduce((sum, op) => sum + encodedSizeOf(op), 0)
+    return 3 * bytes + 3 * this.file.environment.bytesNeeded([])
   }
 
   private async commitInParts(ops: readonly StoreOp[]): Promise<void> {
+    // A start must finish a journaled commit, so none begins without the space for that.
+    await this.file.exclusive(environment => environment.preallocate(this.journaledBytes(ops)))
     const meta = this.get(metaKey)
     const all: StoreOp[] = meta === undefined ? [] : [{ type: 'put', key: metaKey, value: meta }]
     for (const op of ops) all.push(op)
     const rows = await journalOf(all)
-    await this.transact([...this.journal, ...rows, { type: 'delete', key: metaKey }])
+    await this.file.transact([...this.journal, ...rows, { type: 'delete', key: metaKey }])
     this.journal = rows.map(({ key }) => ({ type: 'delete', key }))
     await this.applyJournaled(all)
   }
@@ -212,32 +168,27 @@ class LmdbStore implements StateStore {
         if (isMeta(op)) last.push(op)
         else if (group.push(op) === opsPerTransactionMax) {
           await nextSlice()
-          await this.transact(group)
+          await this.transactGroup(group)
           group = []
         }
       }
     await nextSlice()
-    await this.transact([...group, ...last, ...this.journal])
+    await this.transactGroup(group, [...last, ...this.journal])
     this.journal = []
   }
 
-  private async transact(ops: readonly KeyedOp[]): Promise<void> {
-    const size = { keys: ops.length, keyBytes: 0, valueBytes: 0 }
-    for (const op of ops) {
-      if (op.type !== 'put') continue
-      size.keyBytes += op.key.length
-      size.valueBytes += op.value.length
+  /** Splits the group while space is short. `last` stays in one transaction, at the end. */
+  private async transactGroup(
+    group: readonly KeyedOp[],
+    last: readonly KeyedOp[] = [],
+  ): Promise<void> {
+    const { environment } = this.file
+    const bytes = transactionsUntilReuse * environment.bytesNeeded(group)
+    if (group.length <= opsPerTransactionMin || (await environment.hasSpaceFor(bytes))) {
+      return this.file.transact([...group, ...last])
     }
-    await this.preallocate(tree => pagesNeeded(size, tree))
-    await this.write(
-      // Use `batch`, not `transaction`, whose callback makes the store's thread wait for the event loop. A process that
-      // exits at that moment hangs, because it joins the thread first.
-      this.db.batch(() => {
-        for (const op of ops)
-          if (op.type === 'put') void this.db.put(op.key, op.value)
-          else void this.db.remove(op.key)
-      }),
-    )
+    await this.transactGroup(group.slice(0, group.length >> 1))
+    await this.transactGroup(group.slice(group.length >> 1), last)
   }
 
   /** Yields the operations in commit order: first the keys of all ranges, in pages, and then the others. */

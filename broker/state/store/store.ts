@@ -19,7 +19,27 @@ export interface StoreRange {
 
 export type StorePair = readonly [key: Uint8Array, value: Uint8Array]
 
+export interface StoreSize {
+  readonly fileBytes: number
+  /** The pages that hold rows. It is an upper bound on the size of a full checkpoint. */
+  readonly usedBytes: number
+  /** The preallocated end of the file. */
+  readonly spareBytes: number
+}
+
+/** The file of a store on a disk. It reuses the space of deleted rows, but returns it only when it is compacted. */
+export interface StoreFile {
+  /** Accesses no disk. */
+  size(): StoreSize
+  /**
+   * Replaces the file with a copy of its rows, while reads and commits continue. `beforeStep` cancels that by throwing.
+   * It must not overlap with itself, `clear` or `close`. @throws ENOSPC or EDQUOT, which leave the store unchanged
+   */
+  compact(beforeStep: () => Promise<void>): Promise<void>
+}
+
 export interface StateStore {
+  readonly file?: StoreFile | undefined
   get(key: Uint8Array): Uint8Array | undefined
   /** Reads the last finished commit, or part of a large one in progress. The pairs stay valid after later calls. */
   range(range: StoreRange): readonly StorePair[]

@@ -7,7 +7,11 @@ import { join } from 'node:path'
 import { array, assert, asyncProperty, constantFrom, integer, record } from 'fast-check'
 import { open, type RootDatabase } from 'lmdb'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { pagesNeeded, type TreePages } from '../../../broker/state/store/file-preallocator.ts'
+import {
+  measureCommit,
+  pagesNeeded,
+  type TreePages,
+} from '../../../broker/state/store/file-preallocator.ts'
 import { allKeys } from '../../../broker/state/store/keys.ts'
 import { openLmdbStore, opsPerTransactionMax } from '../../../broker/state/store/lmdb-store.ts'
 import { canMount } from '../../acceptance/can-mount.ts'
@@ -31,7 +35,7 @@ describe('the space preallocated for a commit', () => {
         keys: constantFrom(1, 10, 100, 2000),
         among: constantFrom(50, 5000, 1_000_000),
         keyBytes: constantFrom(12, 12, 1040, 1537),
-        valueBytes: constantFrom(8, 100, 400, 1500, 2100, 9000),
+        valueBytes: constantFrom(8, 100, 400, 1500, 2100, 8190, 9000),
         deleteEvery: constantFrom(2, 5, 1000),
         factor: integer({ min: 1, max: 10_007 }),
       }),
@@ -52,15 +56,19 @@ describe('the space preallocated for a commit', () => {
         const puts = Array.from({ length: keys }, (_, i) =>
           keyOf((i * 7919 * factor) % among, keyBytes),
         )
+        const value = Buffer.alloc(valueBytes)
         const before = stats()
         const preallocator = pagesNeeded(
-          { keys, keyBytes: keys * keyBytes, valueBytes: keys * valueBytes },
+          measureCommit(
+            puts.map(key => ({ type: 'put', key, value })),
+            before.pageSize,
+          ),
           before,
         )
         await db.batch(() => {
           for (const [i, key] of puts.entries())
             if (i % deleteEvery === 1) void db.remove(key)
-            else void db.put(key, Buffer.alloc(valueBytes))
+            else void db.put(key, value)
         })
         await db.flushed
         expect(stats().lastPageNumber - before.lastPageNumber).toBeLessThanOrEqual(preallocator)
