@@ -309,8 +309,11 @@ export class Broker {
       },
       onUnavailable: (index, cause) => this.healer.heal(index, cause.message),
     })
+    this.checkpointer = new Checkpointer({ ...options, machine, persister: this.persister })
     this.space = new SpaceMonitor({
       ...options,
+      checkpointer: this.checkpointer,
+      persister: this.persister,
       machine,
       proposer: this.proposer,
       logBytes: () => this.logBytes,
@@ -323,7 +326,6 @@ export class Broker {
       backlogBytes: () => this.proposer.backlogBytes,
       propose: (command: Command) => this.propose(command),
     }
-    this.checkpointer = new Checkpointer({ ...options, machine, persister: this.persister })
     this.uploader = new CheckpointUploader({
       ...options,
       settings,
@@ -338,6 +340,7 @@ export class Broker {
       checkpointer: this.checkpointer,
       persister: this.persister,
       uploader: this.uploader,
+      isFull: () => this.isFull,
       sync: () => this.sync(),
     })
     this.logOperations = new LogOperations({
@@ -383,6 +386,7 @@ export class Broker {
       const broker = new Broker(options, await loadState(options, start))
       try {
         options.fence?.signal.throwIfAborted()
+        await broker.space.state?.load()
         await broker.replay()
         await broker.checkpointAfterLoss()
         await options.clockSource?.refreshClocks()
@@ -401,10 +405,10 @@ export class Broker {
       broker.startLoops()
       await broker.startClockJob()
       options.checkpoints?.offer(
-        async past => {
+        async (past, acceptsStore) => {
           // The trimming broker waits for this node, so that this node does not fall behind the trim point.
           await broker.applier.appliedUpTo(past)
-          return (await broker.checkpointer.write()).applied
+          return broker.checkpointer.cover(past, acceptsStore)
         },
         () => broker.machine.applied,
         () => broker.machine.meter.total,
@@ -523,9 +527,10 @@ export class Broker {
       )
     this.logOperations.onProposal()
     try {
-      const noSpace = this.space.gate.admit(command)
+      const marked = this.machine.applications.markInline(command)
+      const noSpace = this.space.gate.admit(marked)
       if (noSpace !== undefined) return Promise.reject(noSpace)
-      return this.proposer.propose(this.levels.admit(this.machine.applications.markInline(command)))
+      return this.proposer.propose(this.levels.admit(marked))
     } catch (error) {
       return Promise.reject(error)
     }

@@ -3,7 +3,8 @@
 // A node whose state ends before the trim point, or far behind the others', fetches one from another node.
 //
 //   state.make   { past, wait? } → { applied }       write a checkpoint, unless there is one at or past `past`;
-//                                                    with `wait: false`, only if the state has already reached `past`
+//                                                    with `wait: false`, only if the state has already reached `past`;
+//                                                    with `store: true`, the state store counts if no checkpoint fits
 //   state.list   {}              → { checkpoints }   applied positions, newest last; a running broker adds its
 //                                                    `applied` and `logBytes`
 //   state.read   { applied, at } → { bytes, size }   a chunk of the checkpoint file or manifest
@@ -80,18 +81,18 @@ export class CheckpointExchange {
    * and resolves with its position; `applied` and `logBytes` return the state's current progress.
    */
   offer(
-    write: (past: number) => Promise<number>,
+    write: (past: number, acceptsStore: boolean) => Promise<number>,
     applied: () => number,
     logBytes: () => number = () => 0,
   ): void {
     const { net } = this.options
     this.ownProgress = () => ({ applied: applied(), logBytes: logBytes() })
     this.unregisters.push(
-      net.handle(verbs.make, async (_, { past, wait }) => {
+      net.handle(verbs.make, async (_, { past, wait, store }) => {
         const newest = (await this.listLocal()).at(-1) ?? -1
         if (newest >= Number(past)) return { applied: newest }
         if (wait === false && applied() < Number(past)) return { applied: -1 }
-        return { applied: await write(Number(past)) }
+        return { applied: await write(Number(past), store === true) }
       }),
     )
   }
@@ -125,12 +126,17 @@ export class CheckpointExchange {
    * Has the other nodes apply the log up to `past` and write a checkpoint, so that a trim does not overtake them.
    * @throws THROTTLED if fewer than `replicasNeeded` nodes, including this one, then have one
    */
-  async spread(past: number, replicasNeeded = this.options.replicasNeeded()): Promise<void> {
+  async spread(
+    past: number,
+    replicasNeeded = this.options.replicasNeeded(),
+    acceptsStore = false,
+  ): Promise<void> {
+    const request = { past, ...(acceptsStore && { store: true }) }
     const { net, others } = this.options
     const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
     const results = await Promise.allSettled(
       others().map(async node =>
-        Number((await net.call(node, verbs.make, { past }, options)).applied),
+        Number((await net.call(node, verbs.make, request, options)).applied),
       ),
     )
     const replicas = 1 + results.filter(r => r.status === 'fulfilled' && r.value >= past).length

@@ -25,7 +25,16 @@ export function clusterSpace(
       const since = reportedAt.get(logDirs) ?? lastAppliedBytes ?? appliedBytes
       reportedAt.set(logDirs, since)
       const available = space.available - (i === 0 ? 0 : appliedBytes - since)
-      spaces.set(node, { ...space, name: `${space.name} on node ${node}`, available })
+      const state = space.state && {
+        name: `${space.state.name} on node ${node}`,
+        available: space.state.available - (space.available - available),
+      }
+      spaces.set(node, {
+        ...space,
+        name: `${space.name} on node ${node}`,
+        available,
+        ...(state && { state }),
+      })
     }
     lastAppliedBytes = appliedBytes
 

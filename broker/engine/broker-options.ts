@@ -1,6 +1,7 @@
 // Options of the broker core: dependencies, limits, observers and health findings.
 
 import type { BlockStore } from '../../loglets/block/block-store.ts'
+import type { LogDir } from '../../loglets/file/log-dir.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { ClockStore } from '../host/boot-clock.ts'
@@ -148,6 +149,8 @@ export interface BrokerOptions {
   readonly findings?: () => readonly Finding[]
   /** The space on the log's disks. Without it, writes are rejected only once the storage refuses them. */
   readonly space?: SpaceSource | undefined
+  /** The directory of `disk`, in which space is kept for the state and its checkpoints. */
+  readonly dataDir?: LogDir | undefined
   /** The object store of a spec, if it can have a quota. It must return the same object for the same location. */
   readonly quotaStore?: (spec: string) => BlockStore | undefined
   /** True if the start has left part of the check for missing objects to a maintenance task (check-store.ts). */
@@ -168,10 +171,10 @@ export interface RemoteCheckpoints {
   /** Downloads a checkpoint at or after the position, if another node has one. */
   fetch(past: number): Promise<number | undefined>
   /** Resolves once enough other nodes have a checkpoint at or after the position. @throws THROTTLED */
-  spread(past: number, replicasNeeded?: number): Promise<void>
+  spread(past: number, replicasNeeded?: number, acceptsStore?: boolean): Promise<void>
   /** Lets other nodes request a checkpoint from this node. */
   offer(
-    make: (past: number) => Promise<number>,
+    make: (past: number, acceptsStore: boolean) => Promise<number>,
     applied: () => number,
     logBytes?: () => number,
   ): void

@@ -45,6 +45,7 @@ const singlesPerCommit = 1000
 /** Uncommitted changes, in commits, from which writes are throttled and apply is paused. */
 const throttleBacklog = 2
 const pauseBacklog = 4
+const indexBytesPerBatch = 16
 /** Minimum time between commits. */
 const commitGapMs = 10
 /** The longest interval after a failure, below `compactStateLevel`, and while the log cannot be replayed. */
@@ -128,6 +129,12 @@ export class Persister {
     return this.options.machine.applications.writtenBytes - this.persistedLength.rowBytes
   }
 
+  /** An estimate of the size of the changes that are not stored yet. */
+  get unstoredBytes(): number {
+    const batches = this.options.machine.topics.indexChanges - this.persistedLength.batches
+    return this.unstoredRowBytes + batches * indexBytesPerBatch
+  }
+
   start(): void {
     this.loop = this.tick()
   }
@@ -146,6 +153,11 @@ export class Persister {
       if (this.paused) await this.pausedWork.settled()
       else await this.commit()
     }
+  }
+
+  /** Commits even if nothing was applied, or waits for the commit in progress. */
+  commitNow(): Promise<void> {
+    return this.pausedWork.run(() => this.commit())
   }
 
   /** Like {@link flush}, but retries while the disk is full. */

@@ -14,6 +14,7 @@ const consequences = {
   retention: 'expired records are not deleted',
   cleaning: 'disk space is not reclaimed and topics are not compacted',
   'space-check': 'a full bucket may have no headroom for deletions',
+  'state-space': 'the state store and its checkpoints do not return unused space',
   'store-check': 'missing objects of sealed segments are not detected',
   'checkpoint-scrub': 'a corrupt checkpoint is not replaced',
   'checkpoint-upload': 'the log cannot be trimmed, and a new broker replays more of it',

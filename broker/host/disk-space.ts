@@ -3,6 +3,7 @@
 import { watermarkBytes } from '../../loglets/file/watermarks.ts'
 import { readDiskSpaceSync } from '../../loglets/ports/node-disk-space.ts'
 import { degraded, type Finding } from './health.ts'
+import { describeReserved } from './log-space.ts'
 
 export interface DiskSpace {
   readonly free: number
@@ -19,13 +20,17 @@ export function diskSpace(path: string): DiskSpace | undefined {
 }
 
 /** Warns of a disk that is close to its watermark. */
-export function diskFindings(path: string, space: DiskSpace | undefined): readonly Finding[] {
+export function diskFindings(
+  path: string,
+  space: DiskSpace | undefined,
+  reservedBytes = 0,
+): readonly Finding[] {
   const watermark = watermarkBytes(space?.total ?? 0)
-  if (space === undefined || space.free >= 1.25 * watermark) return []
+  if (space === undefined || space.free - reservedBytes >= 1.25 * watermark) return []
   return [
     degraded(
       `free up space on the data disk: ${path} is nearly full, ` +
-        `with ${space.free} bytes left, and its watermark is ${watermark}`,
+        `with ${space.free} bytes left, and its watermark is ${watermark}${describeReserved(reservedBytes)}`,
     ),
   ]
 }

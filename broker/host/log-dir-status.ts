@@ -9,7 +9,9 @@ const states: readonly unknown[] = ['online', 'full', 'cordoned', 'offline']
 
 /** The directories' last known figures. Accesses no disk. */
 export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
-  return dirs.all.map(({ id, path, state, problem, space, usedBytes, writtenBytes, io }) => {
+  return dirs.all.map(dir => {
+    const { id, path, state, problem, space, usedBytes, writtenBytes, io } = dir
+    const reservedBytes = dir.reservedBytes()
     const { problem: ioProblem, pendingMs, errors: ioErrors } = io
     const status = {
       id,
@@ -24,6 +26,7 @@ export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
     return {
       ...status,
       ...(space === undefined ? {} : { totalBytes: space.total, freeBytes: space.free }),
+      ...(reservedBytes > 0 && { reservedBytes }),
       ...(usedBytes === undefined ? {} : { usedBytes }),
     }
   })
@@ -51,6 +54,7 @@ export function parseLogDirs(values: readonly unknown[]): readonly LogDirStatus[
       writtenBytes,
       totalBytes = 0,
       freeBytes = 0,
+      reservedBytes = 0,
       usedBytes = 0,
       ioProblem = '',
       ioPendingMs = 0,
@@ -59,7 +63,9 @@ export function parseLogDirs(values: readonly unknown[]): readonly LogDirStatus[
     return (
       states.includes(dir.state) &&
       [id, path, problem, ioProblem].every(text => typeof text === 'string') &&
-      [writtenBytes, totalBytes, freeBytes, usedBytes, ioPendingMs, ioErrors].every(Number.isFinite)
+      [writtenBytes, totalBytes, freeBytes, reservedBytes, usedBytes, ioPendingMs, ioErrors].every(
+        Number.isFinite,
+      )
     )
   })
 }

@@ -3,7 +3,12 @@
 import type { Segment } from '../../loglets/chain.ts'
 import { dataDirId } from '../../loglets/file/log-dir.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
-import { availableBytes, lowBytes, watermarkBytes } from '../../loglets/file/watermarks.ts'
+import {
+  availableBytes,
+  lowBytes,
+  stateAvailableBytes,
+  watermarkBytes,
+} from '../../loglets/file/watermarks.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { describeLogDirs } from './log-dir-status.ts'
@@ -15,6 +20,10 @@ export interface LogSpace {
   readonly watermark: number
   /** The free space above the watermark; negative below it. */
   readonly available: number
+  /** The disk's free space, and what the state needs of it, if any. For messages. */
+  readonly disk?: { readonly free: number; readonly reservedBytes: number }
+  /** The data directory, and the bytes by which the state may grow there. */
+  readonly state?: { readonly name: string; readonly available: number }
   /** What to say about `name` instead of the sizes, if those only limit the cleaner. */
   readonly reason?: string
   /** True if a replica that no quorum needs is near its watermark, or a repair may lack space. */
@@ -36,24 +45,42 @@ export type SpaceSource = (open: Segment, appliedBytes: number) => LogSpace | un
 /** The space of one node: that of its best directory, since the log moves there when the others are full. */
 export function spaceOf(dirs: readonly LogDirStatus[] = []): LogSpace | undefined {
   let best: LogSpace | undefined
-  for (const { path, state, freeBytes: free, totalBytes: total } of dirs) {
+  for (const { path, state, freeBytes: free, totalBytes: total, reservedBytes = 0 } of dirs) {
     if (state === 'cordoned' || state === 'offline') continue
     // Some file systems report a size of 0.
     if (free === undefined || !total) return undefined
     const space = {
       name: path,
       watermark: watermarkBytes(total),
-      available: availableBytes({ free, total }),
+      available: availableBytes({ free, total }, reservedBytes),
+      ...(reservedBytes > 0 && { disk: { free, reservedBytes } }),
     }
     if (best === undefined || bySpace(space, best) < 0) best = space
   }
-  // A data directory without loglets still needs space for the state that new records add.
-  const data = dirs.find(({ id, state }) => id === dataDirId && state === 'cordoned')
-  if (data?.freeBytes === undefined || !data.totalBytes) return best
-  const needed = lowBytes(watermarkBytes(data.totalBytes))
-  if (best === undefined || best.available <= 0 || data.freeBytes > needed) return best
-  const reason = `has ${data.freeBytes} bytes free, and the state needs ${needed}`
-  return { ...best, name: data.path, available: 0, reason }
+  const data = dirs.find(({ id }) => id === dataDirId)
+  return best && data ? limitByState(best, data) : best
+}
+
+/** New records add to the state, so they need space in the data directory wherever the log is. */
+export function limitByState(
+  log: LogSpace,
+  data: Pick<LogDirStatus, 'path' | 'state' | 'freeBytes' | 'totalBytes' | 'reservedBytes'>,
+): LogSpace {
+  const { path: name, freeBytes: free, totalBytes: total, reservedBytes = 0 } = data
+  const isCordoned = data.state === 'cordoned'
+  if (free === undefined || !total || (reservedBytes === 0 && !isCordoned)) return log
+  const available = isCordoned
+    ? free - reservedBytes - lowBytes(watermarkBytes(total))
+    : stateAvailableBytes({ free, total }, reservedBytes)
+  const space = { ...log, state: { name, available } }
+  if (log.available <= 0 || available > 0) return space
+  const reason = `has ${free} bytes free, and the state needs ${Math.ceil(free - available)}`
+  return { ...space, name, available: 0, reason }
+}
+
+/** Follows the watermark in a message. */
+export function describeReserved(bytes = 0): string {
+  return bytes > 0 ? `, plus ${bytes} for the state's next commit and checkpoint` : ''
 }
 
 /** Sorts the most space first. Below the watermark, disks of different sizes compare by their remaining fraction. */

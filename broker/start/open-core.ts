@@ -179,13 +179,20 @@ export async function openCore(
       produced: (stage, ms, commands) => gatewayStats.stage(stage, ms / 1000, commands),
     },
     space: readOnly ? undefined : (cluster?.space ?? (logDirs && standaloneSpace(logDirs.dirs))),
+    dataDir: readOnly ? undefined : logDirs?.dirs.data,
     quotaStore: backends.quotaStore,
     needsStoreCheck,
     prove: probe,
     findings: () => [
       ...backends.findings(),
       ...(cluster?.findings() ?? logDirFindings(logDirStatus())),
-      ...(directory === undefined ? [] : diskFindings(directory.path, logDirs?.dirs.data.space)),
+      ...(directory === undefined
+        ? []
+        : diskFindings(
+            directory.path,
+            logDirs?.dirs.data.space,
+            logDirs?.dirs.data.reservedBytes(),
+          )),
       ...(findings?.() ?? []),
     ],
     // start-broker.ts reports the fence, once the clients have been notified.

@@ -15,10 +15,11 @@ import {
   isCheckpointName,
   isDataFileName,
   namesIn,
+  readFile,
   writeVerified,
 } from './checkpoints/files.ts'
 import { encodeFullFile, readFullFile } from './checkpoints/full-file.ts'
-import { readManifest } from './checkpoints/manifest.ts'
+import { readManifest, sizeOf } from './checkpoints/manifest.ts'
 import { rowsPerPage } from './checkpoints/scan.ts'
 import { metaKey } from './store/keys.ts'
 import { encodedSizeOf } from './store/op-codec.ts'
@@ -138,17 +139,18 @@ export async function restoreCheckpoint(
 }
 
 /**
- * Removes all but the newest two checkpoints, the data files that those do not need, and temporary files, except for
- * the names in `keep`. No file may be written meanwhile.
+ * Removes all but the newest `count` checkpoints, the data files that those do not need, and temporary files, except
+ * for the names in `keep`. No file may be written meanwhile.
  */
 export async function removeObsoleteFiles(
   disk: Disk,
   dir: string,
   keep: readonly string[] = [],
+  count: number = keptCheckpoints,
 ): Promise<void> {
   const needed = new Set(keep)
   const names = await namesIn(disk, dir)
-  for (const name of names.filter(isCheckpointName).slice(-keptCheckpoints)) {
+  for (const name of names.filter(isCheckpointName).reverse().slice(0, count)) {
     needed.add(name)
     // A read error may be temporary, so a manifest that cannot be read keeps all data files.
     const files = await ifReadable(dataFilesOf(disk, `${dir}/${name}`))
@@ -157,7 +159,29 @@ export async function removeObsoleteFiles(
   const obsolete = names.filter(name => isOwnFile(name) && !needed.has(name))
   // A previous process may have renamed the newest checkpoint without syncing it.
   if (obsolete.length > 0) await disk.syncDir(dir)
+  // Manifests go first, because one without its data files would still count as a checkpoint.
+  obsolete.sort((a, b) => Number(isCheckpointName(b)) - Number(isCheckpointName(a)))
   for (const name of obsolete) await disk.remove(`${dir}/${name}`)
+  // Their space may be used next, so a power failure must not bring them back.
+  if (obsolete.length > 0) await disk.syncDir(dir)
+}
+
+/** The size of the newest checkpoint's files, and of those that only older ones need. No file may change meanwhile. */
+export async function measureCheckpoints(
+  disk: Disk,
+  dir: string,
+): Promise<{ readonly newestBytes: number; readonly olderBytes: number }> {
+  const sizes = { newestBytes: 0, olderBytes: 0 }
+  const seen = new Set<string>()
+  for (const [i, applied] of (await checkpointsIn(disk, dir)).toReversed().entries()) {
+    const path = `${dir}/${checkpointName(applied)}`
+    const files =
+      (await readManifest(disk, path))?.files.filter(({ name }) => !seen.has(name)) ?? []
+    for (const { name } of files) seen.add(name)
+    const bytes = sizeOf(files) + (await readFile(disk, path, async (_, size) => size))
+    sizes[i === 0 ? 'newestBytes' : 'olderBytes'] += bytes
+  }
+  return sizes
 }
 
 async function dataFilesOf(disk: Disk, path: string): Promise<readonly string[]> {

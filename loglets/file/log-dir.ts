@@ -43,6 +43,8 @@ export class LogDir {
   isCordoned = false
   /** As of the last `refresh`, less what was appended since. Undefined if the disk does not report it. */
   space: DiskSpace | undefined
+  /** The free space that the state needs for its next commit and checkpoint. The log does not count it as its own. */
+  reservedBytes: () => number = () => 0
   /** Size of its loglets' files, as the host last measured it, plus what was synced since. */
   usedBytes: number | undefined
   /** Bytes that this process has appended and synced. */
@@ -88,7 +90,9 @@ export class LogDir {
 
   /** The bytes that it can take above its watermark. */
   get capacity(): number {
-    return this.space === undefined ? Infinity : Math.max(0, availableBytes(this.space))
+    return this.space === undefined
+      ? Infinity
+      : Math.max(0, availableBytes(this.space, this.reservedBytes()))
   }
 
   /** The free space that appends leave for a trim and a start. It is less on a disk that was full at the start. */
@@ -100,7 +104,7 @@ export class LogDir {
   consume(bytes: number): void {
     if (this.space === undefined) return
     this.space = { free: Math.max(0, this.space.free - bytes), total: this.space.total }
-    if (this.space.free < this.lowBytes) this.isFull = true
+    if (this.space.free - this.reservedBytes() < this.lowBytes) this.isFull = true
   }
 
   onSynced(bytes: number): void {
@@ -197,7 +201,8 @@ export class LogDir {
       if (!hasGained && this.clock.now() < retry.at) return
       this.retry = undefined
     }
-    if (space === undefined || space.free >= 2 * low) this.isFull = false
-    else if (space.free < low) this.isFull = true
+    const unreserved = (space?.free ?? Infinity) - this.reservedBytes()
+    if (unreserved >= 2 * low) this.isFull = false
+    else if (unreserved < low) this.isFull = true
   }
 }

@@ -13,9 +13,23 @@ export function watermarkBytes(total: number): number {
   return Math.floor(Math.min(1 << 30, Math.max(total / 16, Math.min(total / 8, 6 << 20))))
 }
 
-/** The bytes that producers and repairs may still use; negative below the watermark. */
-export function availableBytes({ free, total }: DiskSpace): number {
-  return free - watermarkBytes(total)
+/**
+ * The bytes that producers and repairs may still use; negative below the watermark. The space that is reserved for the
+ * state never counts against the headroom, so that a disk which lacks it can still be cleaned.
+ */
+export function availableBytes({ free, total }: DiskSpace, reservedBytes = 0): number {
+  const bytes = free - watermarkBytes(total)
+  return bytes <= 0 ? bytes : Math.max(0, bytes - reservedBytes)
+}
+
+/** The bytes by which the state may still grow on its disk. It may use headroom, since the log may be elsewhere. */
+export function stateAvailableBytes({ free, total }: DiskSpace, reservedBytes: number): number {
+  return free - reservedBytes - Math.min(reservedBytes, gainBytesMin(watermarkBytes(total)))
+}
+
+/** Less space than this is not worth an extra checkpoint, or a compaction of the state store. */
+export function gainBytesMin(watermark: number): number {
+  return lowBytes(watermark) / 2
 }
 
 /** Below this, a directory is `full`. */

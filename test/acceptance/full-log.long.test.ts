@@ -1,11 +1,9 @@
 // Producers fill a small tmpfs (needs root) or a bucket with a quota. Deleting a topic must restore writes.
 
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../broker/index.ts'
+import type { RunningBroker } from '../../broker/index.ts'
 import { connect } from '../../client/index.ts'
 import { ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
 import { op } from '../broker/applications/zookeeper/requests.ts'
@@ -16,33 +14,7 @@ import { until } from '../until.ts'
 import { withRelease } from '../upgrade/releases.ts'
 import { startBrokerProcess } from './broker-process.ts'
 import { canMount } from './can-mount.ts'
-
-type Target = Pick<RunningBroker, 'url'>
-
-function mountDisk(mib: number): string {
-  const path = mkdtempSync(join(tmpdir(), 'logloom-full-'))
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mib}m,mode=750`, 'tmpfs', path])
-  onTestFinished(() => {
-    execFileSync('umount', ['-l', path])
-    rmSync(path, { recursive: true })
-  })
-  return path
-}
-
-async function start(options: StartBrokerOptions): Promise<RunningBroker> {
-  const running = await startBroker({ port: 0, ...options })
-  onTestFinished(() => running.close())
-  return running
-}
-
-async function statusOf({ url }: Target, path: string, init?: RequestInit): Promise<number> {
-  const response = await fetch(url.replace('ws', 'http') + path, init)
-  await response.arrayBuffer()
-  return response.status
-}
-
-const post = (target: Target, topic: string, value: string): Promise<number> =>
-  statusOf(target, `/topics/${topic}/records`, { method: 'POST', body: JSON.stringify({ value }) })
+import { mountDisk, post, start, statusOf, type Target } from './small-disk.ts'
 
 /** Fills the log with `runaway`. @returns the values of `orders`, which lie between its records */
 async function fill(target: Target): Promise<readonly string[]> {

@@ -6,6 +6,7 @@ import { kafkaBugs } from './kafka-bugs.ts'
 import { limitBugs } from './limit-bugs.ts'
 import { operatorBugs } from './operator-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
+import { spaceBugs } from './space-bugs.ts'
 import { zookeeperServerBugs } from './zookeeper-server-bugs.ts'
 
 export interface PlantedBug {
@@ -35,6 +36,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'bucket',
   },
   ...engineBugs,
+  ...spaceBugs,
   ...operatorBugs,
   {
     name: 'file: acks before the sync',

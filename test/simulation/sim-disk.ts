@@ -69,6 +69,8 @@ export class SimDisk implements Disk {
   onOperation: (name: string, path: string) => void = () => {}
   /** Whether files that are opened from now on have `writeDurably`. */
   hasDurableWrites = false
+  /** Space that is taken outside its files, as by a state store. */
+  otherBytes = 0
   private names = new Map<string, Inode>()
   private durableNames = new Map<string, Inode>()
   private pendingNames: NameOp[] = []
@@ -86,7 +88,7 @@ export class SimDisk implements Disk {
   }
 
   get freeBytes(): number {
-    let free = this.capacity
+    let free = this.capacity - this.otherBytes
     if (free < Infinity) for (const { current } of this.names.values()) free -= current.length
     return Math.max(0, Math.min(free, this.faults.spaceLeft ?? Infinity))
   }

@@ -1,8 +1,15 @@
 // One broker whose producers fill its disks, with live records before and between those that will be deleted. While the
 // log is full, commits, reads and a restart must work. Deleting records must then restore writes and health.
+//
+// A table takes a part of the data disk that depends on the seed, up to all of it, and is rewritten between the rounds.
 
+import { leaseState } from '../../broker/applications/leases/state/lease-machine.ts'
+import { tableBatch } from '../../broker/applications/tables/build-batch.ts'
+import { type Row, tableState } from '../../broker/applications/tables/state/table-machine.ts'
+import { tableConfig } from '../../broker/applications/tables/state/topic-rules.ts'
 import { Broker } from '../../broker/broker.ts'
 import { standaloneSpace } from '../../broker/host/log-space.ts'
+import { hasCheckpoint } from '../../broker/state/checkpoint.ts'
 import type { Command } from '../../broker/state/commands.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
 import { dataDirId, LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
@@ -19,19 +26,23 @@ import type { RunResult } from './log-scenario.ts'
 import { RetryingClient } from './retrying-client.ts'
 import { checkpointsDir } from './sim-broker.ts'
 import { SimDisk } from './sim-disk.ts'
-import { SimStore } from './sim-store.ts'
+import { SizedStore } from './sized-store.ts'
 import { Strict } from './strict.ts'
+import { allRows } from './table-fold.ts'
 import { Process, World } from './world.ts'
 
 const diskBytes = 2 << 20
 /** Shorter than the default interval of retention and the cleaner. */
 const recoveryMs = 20_000
+const rowBytes = 4000
+/** In proportion to the disk, like the defaults on 128 MiB. */
+const checkpointSizes = { fileBytes: 64 << 10, sweepBytesMin: 16 << 10 }
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
 export async function watermarkScenario(seed: number): Promise<RunResult> {
   const world = new World(seed)
   const run = new WatermarkRun(world)
-  await world.run(() => run.main(), 600_000)
+  await world.run(() => run.main(), 1_200_000)
   for (const [state, count] of run.states) world.trace(`${state} ${count}`)
   return { digest: world.digest(), events: world.events, states: run.states }
 }
@@ -50,30 +61,55 @@ class WatermarkRun {
   /** The acked values of the topic that stays, by offset. */
   private readonly kept: string[] = []
   private keptId = -1
+  /** Leaves space for the records that will be deleted. */
+  private keptBytesLeft = 0
+  private tableId = -1
+  /** The acked values of the table, by key. */
+  private readonly rows: string[] = []
+  /** False while the broker behaves like a release that keeps no space for its state. */
+  private reservesSpace: boolean
+  /** Only a disk that was filled without that space may lack it for a checkpoint. */
+  private readonly mayLackCheckpoint: boolean
   private process: Process
   private broker!: Broker
+  private log!: VirtualLog
 
   constructor(world: World) {
     this.world = world
     this.strict = new Strict(world, state => this.reached(state))
     this.disks = Array.from({ length: world.rng.pick([1, 1, 2, 4]) }, () => new SimDisk(diskBytes))
     this.isDataListed = this.disks.length === 1 || world.rng.chance(0.5)
+    this.reservesSpace = this.disks.length > 1 || world.rng.chance(0.7)
+    this.mayLackCheckpoint = !this.reservesSpace
     this.driver = new Process(world)
     this.process = new Process(world)
     this.admin = new RetryingClient(command => this.broker.propose(command), this.driver)
   }
 
   async main(): Promise<void> {
-    const { admin, driver, strict } = this
+    const { admin } = this
     const { rng } = this.world
     this.reached(this.disks.length === 1 ? 'one directory' : 'several directories')
     await this.start()
     this.keptId = await admin.createTopic('kept', 1)
+    const stateShare = rng.pick([0, 0.03, 0.08, 0.12])
+    // The table is in the store, in the checkpoints, and twice in the log.
+    this.keptBytesLeft = (0.7 * this.disks.length - 4.5 * stateShare) * diskBytes
     for (let n = rng.pick([0, 60]); n > 0; n--) await this.write(this.keptId)
+    if (stateShare > 1 / 16) this.reached('state above the watermark')
+    if (this.reservesSpace && rng.chance(0.4)) await this.fillWithState()
+    await this.createTable()
     for (const topic of ['first', 'second']) {
+      const rows = (stateShare * diskBytes) / rowBytes
+      for (let key = 0; key < rows; key++) await this.put(key)
+      // Without reserved space, rows that are not stored by the time the disk is full may never fit.
+      if (!this.reservesSpace) await this.driver.sleep(2 * recoveryMs)
       const topicId = await admin.createTopic(topic, 1)
       await this.fill(topicId)
-      if (rng.chance(0.5)) await this.restart()
+      if (!this.reservesSpace) this.reached('upgrade while full')
+      const restarts = !this.reservesSpace || rng.chance(0.5)
+      this.reservesSpace = true
+      if (restarts) await this.restart()
       await admin.accepted({ type: 'resetOffsets', group: 'g', offsets: [[this.keptId, 0, 0]] })
       await this.readBack()
       const before = this.broker.topicById(topicId)?.partitions[0]?.next ?? 0
@@ -84,12 +120,61 @@ class WatermarkRun {
           { type: 'deleteRecords', topicId, partition: 0, before },
         ]),
       )
-      await driver.latency(2000)
-      if (rng.chance(0.3)) await this.restart()
-      await strict.until('freeing space', recoveryMs, () => this.broker.health().status === 'ok')
+      await this.recover()
       if (this.broker.cleaning.relocatedBatches > 0) this.reached('relocated')
     }
     await this.readBack()
+  }
+
+  private get dataDisk(): SimDisk {
+    return this.disks[0] as SimDisk
+  }
+
+  /** Follows a deletion. A healthy broker has a checkpoint for the trimmed part of its log. */
+  private async recover(): Promise<void> {
+    await this.driver.latency(2000)
+    if (this.world.rng.chance(0.3)) await this.restart()
+    await this.strict.until('freeing space', recoveryMs, () => this.broker.health().status === 'ok')
+    if (this.log.trimPoint === 0) return
+    if (!(await hasCheckpoint(this.dataDisk.fork(), checkpointsDir, this.log.trimPoint))) {
+      throw new InvariantError('health is ok, but no checkpoint reaches the trim point')
+    }
+  }
+
+  private async createTable(): Promise<void> {
+    this.rows.length = 0
+    this.tableId = await this.admin.createTopic('table', 1, tableConfig)
+  }
+
+  /** Grows a table until its rows stay rejected. Deleting it must free its space in the store and the checkpoints. */
+  private async fillWithState(): Promise<void> {
+    const { dataDisk, driver, rows } = this
+    this.reached('state fills the disk')
+    await this.createTable()
+    while (await this.put(rows.length)) {
+      while (await this.put(rows.length));
+      await driver.sleep(recoveryMs)
+    }
+    if (rows.length * rowBytes < diskBytes / 10 || this.broker.health().status !== 'unavailable') {
+      throw new InvariantError(`row ${rows.length} is rejected too early, or health omits it`)
+    }
+    if (this.world.rng.chance(0.5)) await this.restart()
+    await this.readBack()
+    await this.admin.accepted({ type: 'deleteTopic', topicId: this.tableId })
+    await this.recover()
+    await this.strict.until('shrinking', recoveryMs, () => dataDisk.otherBytes < diskBytes / 32)
+  }
+
+  /** @returns whether the row was accepted */
+  private async put(key: number): Promise<boolean> {
+    await this.driver.latency(20)
+    const value = this.world.rng.hex(4).padEnd(rowBytes, 'x')
+    const write = { key: Buffer.from(String(key)), value: Buffer.from(value) }
+    const decision = await this.strict.call('put', ['STORAGE_FULL'], () =>
+      this.admin.accepted({ type: 'produce', ...tableBatch(this.tableId, [write], 0) }),
+    )
+    if (decision !== undefined) this.rows[key] = value
+    return decision !== undefined
   }
 
   /** Writes until the log stays full. */
@@ -97,11 +182,11 @@ class WatermarkRun {
     const { rng } = this.world
     const keptShare = rng.pick([0, 0.05, 0.3])
     const write = (): Promise<void> => this.write(rng.chance(keptShare) ? this.keptId : topicId)
-    while (!this.broker.isFull) {
+    do {
       while (!this.broker.isFull) await Promise.all(Array.from({ length: 1 + rng.int(8) }, write))
       await write()
       await this.driver.sleep(recoveryMs)
-    }
+    } while (!this.broker.isFull)
     const disks = this.disks.slice(this.isDataListed ? 0 : 1)
     if (disks.some(({ freeBytes }) => freeBytes > diskBytes / 5)) {
       throw new InvariantError('producers are rejected although a disk is under 80% full')
@@ -115,6 +200,10 @@ class WatermarkRun {
     const { rng } = this.world
     await this.driver.latency(2)
     const value = rng.hex(4).padEnd(rng.int(24_000), 'x')
+    if (topicId === this.keptId) {
+      this.keptBytesLeft -= value.length
+      if (this.keptBytesLeft < 0) return
+    }
     const decision = await this.strict.call('produce', ['STORAGE_FULL'], () =>
       this.admin.accepted(produce(topicId, value)),
     )
@@ -126,6 +215,12 @@ class WatermarkRun {
     const found = await readAll(this.broker, this.keptId, 0)
     if (found.length !== this.kept.length || found.some(r => this.kept[r.offset] !== r.value)) {
       throw new InvariantError(`${found.length} records differ from the ${this.kept.length} acked`)
+    }
+    const stored = allRows(this.broker, this.tableId)
+    const isAcked = ({ key, value }: Row): boolean =>
+      this.rows[Number(Buffer.from(key))] === String(Buffer.from(value))
+    if (stored.length !== Object.keys(this.rows).length || !stored.every(isAcked)) {
+      throw new InvariantError(`the table's ${stored.length} rows differ from the acked ones`)
     }
   }
 
@@ -143,7 +238,7 @@ class WatermarkRun {
     const { disk } = dirs.data
     const ports = { clock, random: world.rng, onFatal: (error: Error) => world.fail(error) }
     await disk.mkdir('metastore')
-    const log = await VirtualLog.open({
+    this.log = await VirtualLog.open({
       ...ports,
       metaStore: new FileMetaStore({ disk, dir: 'metastore' }),
       registry: new LogletRegistry([new LogDirsProvider({ ...ports, dirs })]),
@@ -153,12 +248,22 @@ class WatermarkRun {
       ...ports,
       disk,
       defer: clock.defer,
-      log,
-      store: new SimStore(this.store, clock),
+      log: this.log,
+      store: new SizedStore(this.store, clock, this.dataDisk),
+      applications: [leaseState, tableState],
+      checkpointSizes,
+      dataDir: this.reservesSpace ? dirs.data : undefined,
       checkpointsDir,
       nodeId: 'n1',
       space: standaloneSpace(dirs),
-      logger: this.strict.logger({ 'writes are rejected': ['STORAGE_FULL'] }),
+      logger: this.strict.logger({
+        'writes are rejected': ['STORAGE_FULL'],
+        ...(this.mayLackCheckpoint && {
+          'cannot store the state: the disk is full': [],
+          'a maintenance task failed': ['STORAGE_FULL'],
+          'no space for a checkpoint': ['STORAGE_FULL'],
+        }),
+      }),
       settings: { durableSpec: 'file', entryBytesMax: 16_000 },
     })
   }

@@ -41,6 +41,8 @@ export type LogDirStatus = {
   /** Size of its file system, and the free space on it. Absent while it is offline. */
   readonly totalBytes?: number
   readonly freeBytes?: number
+  /** The part of the free space that the state needs for its next commit and checkpoint. Data directory only. */
+  readonly reservedBytes?: number
   /** Size of the log's files in it. Deletions show with a delay. Absent while it is offline. */
   readonly usedBytes?: number
   /** Bytes that were appended and synced since the node started. */

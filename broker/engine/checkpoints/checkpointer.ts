@@ -6,11 +6,17 @@
 
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { hasCheckpoint, removeObsoleteFiles, writeCheckpoint } from '../../state/checkpoint.ts'
+import {
+  hasCheckpoint,
+  measureCheckpoints,
+  removeObsoleteFiles,
+  writeCheckpoint,
+} from '../../state/checkpoint.ts'
 import { readContent } from '../../state/checkpoints/data-file.ts'
 import { checkpointName, checkpointsIn, readFile } from '../../state/checkpoints/files.ts'
 import {
   defaultCheckpointSizes,
+  nextCheckpointBytes,
   type WrittenCheckpoint,
   writeIncremental,
 } from '../../state/checkpoints/incremental.ts'
@@ -18,7 +24,8 @@ import { type Manifest, readManifest } from '../../state/checkpoints/manifest.ts
 import { compactStateLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { EngineOptions } from '../broker-options.ts'
-import type { Persister } from '../persister.ts'
+import { isDiskFull, type Persister } from '../persister.ts'
+import { CheckpointBudget, type CheckpointLimits, writableBytes } from './checkpoint-budget.ts'
 
 export const firstScrubMs = 60_000
 export const scrubIntervalMs = 3_600_000
@@ -26,10 +33,10 @@ export const scrubIntervalMs = 3_600_000
 export interface CheckpointerOptions
   extends Pick<
     EngineOptions,
-    'defer' | 'disk' | 'store' | 'checkpointsDir' | 'checkpointSizes' | 'logger'
+    'defer' | 'disk' | 'store' | 'checkpointsDir' | 'checkpointSizes' | 'logger' | 'dataDir'
   > {
   readonly machine: Pick<StateMachine, 'level'>
-  readonly persister: Pick<Persister, 'whilePaused'>
+  readonly persister: Pick<Persister, 'whilePaused'> & Partial<Pick<Persister, 'persisted'>>
 }
 
 /** A checkpoint whose files are kept while it is in use. */
@@ -44,15 +51,34 @@ export interface PinnedCheckpoint {
 export class Checkpointer {
   /** See {@link WrittenCheckpoint.bytes}. */
   lastChangedBytes = 0
+  /** Whether the state store is this node's only copy of the state, until the next checkpoint. */
+  isMissing = false
+  /** Whether a trim has had to do without a new checkpoint since the last one. */
+  isOutdated = false
+  /** What {@link nextBytes} was right after the last checkpoint. */
+  nextBytesMin = 0
   private readonly options: CheckpointerOptions
+  private readonly budget: CheckpointBudget | undefined
   private readonly stopping = new AbortController()
   private readonly queue = new SerialQueue()
   private readonly pinned = new Set<Manifest>()
   /** A data file is corrupt, so the next checkpoint must not inherit any. */
   private needsFull = false
+  /** The newest checkpoint's position, once it has been verified for another trim. */
+  private reused = -1
 
   constructor(options: CheckpointerOptions) {
     this.options = options
+    this.budget = options.dataDir && new CheckpointBudget(options.dataDir)
+  }
+
+  /** An estimate of what the next checkpoint, or the one in progress, still has to write. */
+  get nextBytes(): number {
+    const { store, checkpointSizes = defaultCheckpointSizes } = this.options
+    return Math.max(
+      0,
+      nextCheckpointBytes(store, checkpointSizes) - (this.budget?.writtenBytes ?? 0),
+    )
   }
 
   /** The position of the newest checkpoint, which is not verified; -1 if there is none. */
@@ -64,6 +90,60 @@ export class Checkpointer {
   /** Writes and verifies a checkpoint of the applied state. */
   write(): Promise<WrittenCheckpoint> {
     return this.exclusive(() => this.writeOne())
+  }
+
+  /**
+   * Writes a checkpoint for a trim at `position`. On a full disk, an earlier one at or after that position will do,
+   * and as a last resort the state store, if the caller accepts that.
+   * @returns the position of the state that covers the trim
+   */
+  cover(position: number, acceptsStore: boolean): Promise<number> {
+    const { dataDir, logger, persister } = this.options
+    return this.exclusive(async () => {
+      // On a full disk, the cleaner trims in many small steps, whose checkpoints would use up the headroom.
+      if (dataDir?.capacity === 0 && (await this.reuse(position))) return this.reused
+      try {
+        return (await this.writeOne()).applied
+      } catch (error) {
+        if (dataDir === undefined || !isDiskFull(error)) throw error
+        if (await this.reuse(position)) return this.reused
+        if (!acceptsStore) throw error
+        const readPosition = async (applied: number): Promise<number> => applied
+        const { persisted = -1 } = persister
+        const stored = persisted >= position ? persisted : await persister.whilePaused(readPosition)
+        if (!this.isMissing) {
+          logger?.warn(
+            { code: 'STORAGE_FULL', error: (error as Error).message },
+            'no space for a checkpoint: trimming the log first, so state/store must not be deleted',
+          )
+        }
+        this.isMissing = true
+        this.isOutdated = true
+        return stored
+      }
+    })
+  }
+
+  /** Writes a full checkpoint instead of the existing ones. `removesFirst` gives it their space. */
+  replace(removesFirst: boolean): Promise<void> {
+    return this.exclusive(async () => {
+      this.isMissing ||= removesFirst
+      this.reused = -1
+      if (removesFirst) await this.removeFiles(0)
+      this.needsFull = true
+      await this.writeOne()
+      await this.removeFiles(1)
+    })
+  }
+
+  /** Removes the previous checkpoint if that frees `bytesMin`. @returns the size of the newest one */
+  removePrevious(bytesMin: number): Promise<number> {
+    const { disk, checkpointsDir } = this.options
+    return this.queue.run(async () => {
+      const { newestBytes, olderBytes } = await measureCheckpoints(disk, checkpointsDir)
+      if (olderBytes >= bytesMin) await this.removeFiles(1)
+      return newestBytes
+    })
   }
 
   /** Writes a checkpoint for `use`, which does not block later ones. Needs `compactStateLevel`. */
@@ -112,6 +192,13 @@ export class Checkpointer {
     await this.queue.settled()
   }
 
+  /** Whether the newest checkpoint is intact, and at or after `position`. */
+  private async reuse(position: number): Promise<boolean> {
+    if (this.reused < position && (await this.isUsable(position))) this.reused = await this.newest()
+    this.isOutdated ||= this.reused >= position
+    return this.reused >= position
+  }
+
   private async isUsable(trimPoint: number): Promise<boolean> {
     const { disk, checkpointsDir } = this.options
     if (trimPoint === 0 && (await this.newest()) < 0) return true
@@ -119,21 +206,36 @@ export class Checkpointer {
   }
 
   private async writeOne(): Promise<WrittenCheckpoint> {
-    const written = await this.writeFiles()
+    const { dataDir, store } = this.options
+    if (this.needsFull) {
+      store.rebase(undefined)
+      this.reused = -1
+    }
+    await dataDir?.refresh()
+    // The previous checkpoint may be the only intact one if the newest is to be replaced.
+    const lacksSpace = dataDir !== undefined && this.nextBytes > writableBytes(dataDir)
+    if (lacksSpace && !this.needsFull) await this.removeFiles(1)
+    this.needsFull = false
+    const write = (limits?: CheckpointLimits): Promise<WrittenCheckpoint> => this.writeFiles(limits)
+    const written = await (this.budget?.run(this.nextBytes, store.changedBytes ?? 0, write) ??
+      write())
+    this.isMissing = false
+    this.isOutdated = false
+    this.reused = -1
+    this.nextBytesMin = this.nextBytes
     this.lastChangedBytes = written.bytes
     return written
   }
 
-  private writeFiles(): Promise<WrittenCheckpoint> {
+  private writeFiles(limits?: CheckpointLimits): Promise<WrittenCheckpoint> {
     const { disk, checkpointsDir: dir, store, defer, machine, persister } = this.options
-    if (this.needsFull) store.rebase(undefined)
-    this.needsFull = false
     if (machine.level < compactStateLevel)
       return persister.whilePaused(async applied => ({
         applied,
         bytes: await writeCheckpoint(disk, dir, store, applied),
       }))
     return writeIncremental({
+      ...limits,
       disk,
       dir,
       store,
@@ -146,15 +248,21 @@ export class Checkpointer {
 
   /** Runs `work` after all earlier work. Then removes obsolete files, including those of a failure or a crash. */
   private exclusive<T>(work: () => Promise<T>): Promise<T> {
-    const { disk, checkpointsDir } = this.options
     return this.queue.run(async () => {
       this.stopping.signal.throwIfAborted()
       try {
         return await work()
       } finally {
-        const keep = [...this.pinned].flatMap(({ files }) => files.map(({ name }) => name))
-        await removeObsoleteFiles(disk, checkpointsDir, keep)
+        await this.removeFiles()
       }
     })
+  }
+
+  /** Keeps the newest `count` checkpoints, and the pinned ones' data files. */
+  private async removeFiles(count?: number): Promise<void> {
+    const { disk, checkpointsDir, dataDir } = this.options
+    const keep = [...this.pinned].flatMap(({ files }) => files.map(({ name }) => name))
+    await removeObsoleteFiles(disk, checkpointsDir, keep, count)
+    await dataDir?.refresh()
   }
 }

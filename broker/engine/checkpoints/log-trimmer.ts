@@ -9,7 +9,7 @@ import type { Command, Decision } from '../../state/commands.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { endOf, type TopicState } from '../../state/topics/topics.ts'
 import type { BrokerOptions } from '../broker-options.ts'
-import type { Persister } from '../persister.ts'
+import { isDiskFull, type Persister } from '../persister.ts'
 import type { LiveBatches } from '../read/live-batches.ts'
 import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
@@ -22,6 +22,8 @@ export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' |
   readonly uploader: Pick<CheckpointUploader, 'spec' | 'cover' | 'economicalTrim'>
   readonly propose: (command: Command) => Promise<Decision>
   readonly sync: () => Promise<void>
+  /** Whether producers are rejected for lack of space. */
+  readonly isFull?: () => boolean
 }
 
 /** Batches of one partition deleted per command, so that applying it takes a few milliseconds. */
@@ -124,16 +126,16 @@ export class LogTrimmer {
 
   /**
    * Resolves once the state no longer depends on the log below `position`: the backend or enough nodes have checkpoints
-   * at or after it.
+   * at or after it. With `acceptsStore`, the state store counts on a node that has no space for a checkpoint.
    */
-  async ensureCheckpoint(position: number): Promise<void> {
+  async ensureCheckpoint(position: number, acceptsStore = false): Promise<void> {
     const { checkpointer, checkpoints, uploader } = this.options
     const isRemote = uploader.spec !== undefined
     await uploader.cover(position)
     // The log may have been switched meanwhile.
     if (isRemote && uploader.spec !== undefined) return checkpoints?.spread(position, 1)
-    await checkpointer.write()
-    await checkpoints?.spread(position)
+    await checkpointer.cover(position, acceptsStore)
+    await checkpoints?.spread(position, undefined, acceptsStore)
   }
 
   /** Tells the other brokers the trim point, unless the state has it. A crash may have prevented that after a trim. */
@@ -145,11 +147,18 @@ export class LogTrimmer {
 
   /** `choose` gets the position of the first live batch, and returns the new trim point. */
   private async trimTo(choose: (dead: number) => number): Promise<number> {
-    const { log, persister, checkpointer, liveBatches } = this.options
-    await persister.flush()
-    const safe = choose(await liveBatches.lowest(this.stopping.signal))
+    const { log, persister, checkpointer, liveBatches, isFull } = this.options
+    // A checkpoint or a commit may need the space that this trim frees.
+    const isUrgent = isFull?.() === true && log.volatileSegments().length === 0
+    await persister.flush().catch((error: unknown) => {
+      if (!isUrgent || !isDiskFull(error) || !this.frees(persister.persisted)) throw error
+    })
+    const dead = await liveBatches.lowest(this.stopping.signal)
+    const safe = choose(isUrgent ? Math.min(dead, persister.persisted) : dead)
     if (!this.frees(safe)) return 0
-    await this.ensureCheckpoint(safe)
+    await this.ensureCheckpoint(safe, isUrgent)
+    // An older state may cover the trim. Its replay then needs the entries that deleted or relocated the batches.
+    if (checkpointer.isOutdated) await log.sync()
     await log.prefixTrim(safe as Lsn)
     await log.truncate()
     await this.announce()

@@ -1,14 +1,14 @@
 // Admission control by free space (architecture.md 5.2 "A full log"). Freeing space takes appends, so commands are
 // rejected in this order as the storage fills:
 //
-//   1  new records, at the watermark
+//   1  new records, at the watermark; new rows also when the data directory lacks the space to store them
 //   2  commits, joins and the like, once they have used their part of the headroom
 //   3  never: the commands that free space or keep a broker running
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Finding, storageFull } from '../../host/health.ts'
-import type { LogSpace } from '../../host/log-space.ts'
+import { describeReserved, type LogSpace } from '../../host/log-space.ts'
 import type { Command } from '../../state/commands.ts'
 import { commandBytes } from '../../state/entry/command-writer.ts'
 
@@ -44,6 +44,12 @@ const measureIntervalMs = 100
 const entryOverheadBytes = 128
 /** A write that is larger than the available space makes the log count as full for this long. */
 const oversizeMs = 5000
+/** A row takes space in the log, in the state store and its journal, and in a checkpoint. Pages may be half full. */
+const rowAmplification = 5
+/** What a row counts for besides its bytes in the command. */
+const rowOverheadBytes = 64
+const stateRemedy =
+  'free up space in the data directory: add storage, or delete tables, rows, scheduled jobs, znodes or topics'
 const remedy =
   'free up space: add storage, or delete the oldest records by deleting their topic or lowering its retention ' +
   '(deleting newer records is slower, since the cleaner first relocates the older ones)'
@@ -57,6 +63,16 @@ export function addsRecords(command: Command): boolean {
   return command.type === 'produce' || command.type === 'restoreBatches'
 }
 
+/** For a command that {@link addsRecords}: the number of rows that it may write. */
+function countRows(command: Command): number {
+  if (command.type === 'application') return command.rows ?? 1
+  if (command.type === 'produce') return command.inline ? command.header.count : 0
+  if (command.type === 'restoreBatches') return command.inline ? command.items.length : 0
+  if (command.type !== 'publish') return 0
+  const batches = command.inline ? command.batches : []
+  return batches.reduce((sum, { header }) => sum + header.count, command.action?.rows ?? 0)
+}
+
 export class SpaceGate {
   private readonly options: SpaceGateOptions
   private measured: LogSpace | undefined
@@ -65,6 +81,7 @@ export class SpaceGate {
   /** What commands of the second kind have used since half of the headroom was last free, or a bucket became full. */
   private usedHeadroom = 0
   private oversize = { bytes: 0, at: Number.NEGATIVE_INFINITY }
+  private oversizeRows = { bytes: 0, at: Number.NEGATIVE_INFINITY }
 
   constructor(options: SpaceGateOptions) {
     this.options = options
@@ -78,8 +95,7 @@ export class SpaceGate {
 
   /** Whether producers are rejected. */
   get isFull(): boolean {
-    const { bytes, at } = this.oversize
-    return this.available() <= (this.options.clock.now() - at < oversizeMs ? bytes : 0)
+    return this.isLogFull || this.isStateFull
   }
 
   /** Discards the cached measurement. */
@@ -101,7 +117,8 @@ export class SpaceGate {
     if (addsRecords(command)) {
       // The last writes may take a quarter of the headroom. The other brokers may have as much in flight as this one.
       const bytes = commandBytes(command) - watermark / 4
-      if (available > 0 && bytes + backlogBytes() * brokers() <= available) return undefined
+      if (available > 0 && bytes + backlogBytes() * brokers() <= available)
+        return this.admitRows(command)
       if (bytes > available) this.oversize = { bytes: Math.max(0, bytes), at: clock.now() }
     } else {
       if (hasHeadroom) return undefined
@@ -122,12 +139,54 @@ export class SpaceGate {
   findings(): readonly Finding[] {
     const { space } = this
     if (space === undefined || !this.isFull) return []
+    if (!this.isLogFull) {
+      const cause = `${space.state?.name} ${this.describeState(this.oversizeRows.bytes)}`
+      const effect = 'writes to tables, jobs, streams and znodes are rejected (STORAGE_FULL)'
+      return [storageFull(`${stateRemedy}: ${effect}, because ${cause}`)]
+    }
     const cause = `${space.name} ${describe(space)}`
     return [
       storageFull(
         `${describeRemedy(space)}: producers are rejected (STORAGE_FULL), because ${cause}`,
       ),
     ]
+  }
+
+  private get isLogFull(): boolean {
+    const { bytes, at } = this.oversize
+    return this.available() <= (this.options.clock.now() - at < oversizeMs ? bytes : 0)
+  }
+
+  private get isStateFull(): boolean {
+    const { bytes, at } = this.oversizeRows
+    return this.stateAvailable() <= (this.options.clock.now() - at < oversizeMs ? bytes : 0)
+  }
+
+  private admitRows(command: Command): LogloomError | undefined {
+    const { appliedBytes, backlogBytes, brokers, clock } = this.options
+    const rows = countRows(command)
+    if (rows === 0) return undefined
+    const size = commandBytes(command)
+    const bytes = rowAmplification * (size + rows * rowOverheadBytes)
+    // What the measurement does not include may be rows too.
+    const otherBytes = backlogBytes() * brokers() + appliedBytes() - this.measuredBytes
+    const needed = bytes + rowAmplification * otherBytes
+    const available = this.stateAvailable()
+    if (needed <= available) return undefined
+    if (bytes > available) this.oversizeRows = { bytes, at: clock.now() }
+    const message = `the data directory is full: it ${this.describeState(needed)}`
+    const details = { limit: needed, actual: Math.max(0, available) }
+    return new LogloomError('STORAGE_FULL', message, details, { hint: stateRemedy })
+  }
+
+  private stateAvailable(): number {
+    return Math.floor(this.measured?.state?.available ?? Infinity)
+  }
+
+  private describeState(neededBytes: number): string {
+    const available = this.stateAvailable()
+    if (available <= 0) return 'has no space for the state to grow'
+    return `has ${available} bytes for the state to grow, and the writes need up to ${neededBytes}`
   }
 
   /** The last measurement, less what was applied since. */
@@ -144,13 +203,15 @@ export class SpaceGate {
   }
 }
 
-function describeRemedy({ budgetBytes }: LogSpace): string {
+function describeRemedy({ budgetBytes, reason, state }: LogSpace): string {
+  if (reason !== undefined && state !== undefined) return stateRemedy
   return budgetBytes === undefined ? remedy : bucketRemedy
 }
 
-function describe({ available, watermark, reason }: LogSpace): string {
+function describe({ available, watermark, reason, disk }: LogSpace): string {
   return (
     reason ??
-    `has ${Math.max(0, available + watermark)} bytes free, and its watermark is ${watermark}`
+    `has ${disk?.free ?? Math.max(0, available + watermark)} bytes free, and its watermark is ${watermark}` +
+      describeReserved(disk?.reservedBytes)
   )
 }

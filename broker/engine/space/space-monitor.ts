@@ -15,9 +15,11 @@ import { isDiskFull } from '../persister.ts'
 import type { Proposer } from '../proposer.ts'
 import { BucketSpace, type BucketSpaceOptions } from './bucket-space.ts'
 import { SpaceGate } from './space-gate.ts'
+import { StateSpace, type StateSpaceOptions } from './state-space.ts'
 
 export interface SpaceMonitorOptions
-  extends Pick<BrokerOptions, 'log' | 'clock' | 'logger' | 'space' | 'quotaStore'>,
+  extends Pick<BrokerOptions, 'log' | 'clock' | 'logger' | 'space' | 'quotaStore' | 'dataDir'>,
+    Pick<StateSpaceOptions, 'store' | 'defer' | 'checkpointer' | 'persister'>,
     Pick<BucketSpaceOptions, 'logBytes'> {
   readonly machine: StateMachine
   readonly proposer: Proposer
@@ -34,6 +36,7 @@ const resignIntervalMs = 30_000
 
 export class SpaceMonitor {
   readonly gate: SpaceGate
+  readonly state: StateSpace | undefined
   private readonly options: SpaceMonitorOptions
   private bucket: BucketSpace | undefined
   private wasFull = false
@@ -41,11 +44,15 @@ export class SpaceMonitor {
   private resignedAt = Number.NEGATIVE_INFINITY
 
   constructor(options: SpaceMonitorOptions) {
-    const { clock, log, machine, proposer, space } = options
+    const { clock, dataDir, log, machine, proposer, space } = options
     this.options = options
+    this.state = dataDir && new StateSpace({ ...options, dataDir, isFull: () => this.gate.isFull })
     this.gate = new SpaceGate({
       clock,
-      measure: () => space?.(lastSegment(log.chain), machine.meter.total) ?? this.bucket?.space,
+      measure: () =>
+        space?.(lastSegment(log.chain), machine.meter.total) ??
+        this.bucket?.space ??
+        this.state?.space,
       appliedBytes: () => machine.meter.total,
       backlogBytes: () => proposer.backlogBytes,
       brokers: () => Math.max(1, machine.sessions.live.size),
@@ -60,7 +67,10 @@ export class SpaceMonitor {
   async run(jobs: BackgroundJobs, signal: AbortSignal): Promise<void> {
     if ((this.options.space ?? this.options.quotaStore) === undefined) return
     const check = (): Promise<void> => abortable(this.check(), signal)
-    await jobs.every('space-check', checkIntervalMs, check, 0, retryMsMax)
+    await Promise.all([
+      jobs.every('space-check', checkIntervalMs, check, 0, retryMsMax),
+      this.state?.run(jobs, signal),
+    ])
   }
 
   /** Call it when the storage refuses an append for lack of space. */
@@ -93,6 +103,10 @@ export class SpaceMonitor {
   }
 
   findings(): readonly Finding[] {
+    return [...this.logFindings(), ...(this.state?.findings() ?? [])]
+  }
+
+  private logFindings(): readonly Finding[] {
     const found = this.gate.findings()
     const { full } = this.options.proposer
     if (found.length > 0 || full === undefined) return found

@@ -28,7 +28,7 @@ import { firstKey, pageAt, pageBytesMax } from './scan.ts'
 import type { Base, TrackedStore } from './tracked-store.ts'
 
 /** Bytes swept per changed byte. A higher ratio trades writes for disk space. */
-const sweepRatio = 3
+export const sweepRatio = 3
 /** A cycle takes at most this many checkpoints, which bounds the number of files. */
 const checkpointsPerCycleMax = 256
 /** Bounds the time to decode a file of small rows. */
@@ -56,6 +56,10 @@ export interface IncrementalOptions {
   readonly whilePaused: <T>(work: (applied: number) => Promise<T>) => Promise<T>
   /** Once it is aborted, the store is no longer read. */
   readonly signal: AbortSignal
+  /** The sweep of an incremental checkpoint ends early once the checkpoint has written this much. */
+  readonly softLimitBytes?: number
+  /** Called before each data file is written. It may throw. */
+  readonly beforeFile?: (bytes: number) => void
 }
 
 export interface WrittenCheckpoint {
@@ -68,7 +72,7 @@ const sweepStart: SweepPosition = { cycle: 0, key: hexOf(firstKey) }
 
 /** Writes and verifies a checkpoint. Calls must not overlap. Removes no files, not even after a failure. */
 export function writeIncremental(options: IncrementalOptions): Promise<WrittenCheckpoint> {
-  const { disk, dir, store, sizes, whilePaused } = options
+  const { disk, dir, store, sizes, whilePaused, softLimitBytes = Infinity } = options
   return store.whileCheckpointing(async mark => {
     await disk.mkdir(dir)
     const begin = await whilePaused(async () => mark())
@@ -79,7 +83,8 @@ export function writeIncremental(options: IncrementalOptions): Promise<WrittenCh
     if (base === undefined || previous === undefined) bytes = await writer.sweep(Infinity)
     else {
       bytes = await writer.append(store.changes(base.mark, begin))
-      await writer.sweep(sweepBytes(previous, bytes, store.rowCount(), sizes))
+      const wanted = sweepBytes(previous, bytes, store.rowCount(), sizes)
+      await writer.sweep(Math.min(wanted, softLimitBytes - bytes))
     }
     const { applied, rows, end } = await whilePaused(async applied => {
       const end = mark()
@@ -103,6 +108,13 @@ export function baseOf({ id, files }: Manifest, sizes: CheckpointSizes): Base {
 /** The least that a checkpoint writes, however little has changed, if the previous one has `totalBytes`. */
 export function uploadBytesMin(totalBytes: number, { sweepBytesMin }: CheckpointSizes): number {
   return Math.min(totalBytes, Math.max(totalBytes / checkpointsPerCycleMax, sweepBytesMin))
+}
+
+/** An estimate of what the next checkpoint writes. It rises steadily to the whole state as the base becomes outdated. */
+export function nextCheckpointBytes(store: TrackedStore, sizes: CheckpointSizes): number {
+  const { changedBytes = Infinity, file } = store
+  const stateBytes = file?.size().usedBytes ?? 0
+  return Math.min(stateBytes, (2 + sweepRatio) * changedBytes + uploadBytesMin(stateBytes, sizes))
 }
 
 /** The manifest with this id, unless one of its files is missing or truncated. */
@@ -195,7 +207,8 @@ class Writer {
   }
 
   private async flush(): Promise<void> {
-    const { disk, dir } = this.options
+    const { disk, dir, beforeFile } = this.options
+    beforeFile?.(this.file.bytes)
     this.files.push({ ...(await this.file.write(disk, dir)), ...this.position })
     this.file = new DataFileBuilder()
   }

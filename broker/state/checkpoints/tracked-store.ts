@@ -12,7 +12,7 @@ import { keyText } from '../../../wire/bytes/key-range.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { changeLogHeadKey, changeLogKey } from '../store/keys.ts'
 import { decodeOps, encodedSizeOf, encodeOps } from '../store/op-codec.ts'
-import type { StateStore, StoreOp, StorePair, StoreRange } from '../store/store.ts'
+import type { StateStore, StoreFile, StoreOp, StorePair, StoreRange } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import { pageBytesMax, rowsPerPage } from './scan.ts'
 
@@ -69,6 +69,20 @@ export class TrackedStore implements StateStore {
   get base(): { readonly id: string; readonly mark: Mark } | undefined {
     const { base, start } = this.head
     return base === undefined || this.hasOverflowed ? undefined : { id: base.id, mark: start }
+  }
+
+  /** The size of the changes since the base; undefined if there is none. */
+  get changedBytes(): number | undefined {
+    return this.base && this.head.end.bytes - this.head.start.bytes
+  }
+
+  /** False from a checkpoint until the next commit. A restart would then fall back to the previous base. */
+  get isBaseStored(): boolean {
+    return this.base === undefined || this.head.base === this.stored.base
+  }
+
+  get file(): StoreFile | undefined {
+    return this.inner.file
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
