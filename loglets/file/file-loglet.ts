@@ -361,18 +361,18 @@ export class FileLoglet implements Loglet {
     if (before > this.trimmed) {
       await writeTrimPoint(disk, directory, before)
       this.trimmed = before
-      let removed = 0
-      while ((segments[1]?.first ?? Number.POSITIVE_INFINITY) <= before) {
-        const segment = segments.shift() as SegmentFile
-        this.parts.openFiles.forget(segment)
-        await segment.close()
-        await disk.remove(segment.path)
-        removed++
-      }
-      if (removed > 0) {
-        await disk.syncDir(directory)
-        await this.parts.guard?.onFreed?.()
-      }
+    }
+    let removed = 0
+    while ((segments[1]?.first ?? Number.POSITIVE_INFINITY) <= this.trimmed) {
+      const segment = segments.shift() as SegmentFile
+      this.parts.openFiles.forget(segment)
+      await segment.close()
+      await disk.remove(segment.path)
+      removed++
+    }
+    if (removed > 0) {
+      await disk.syncDir(directory)
+      await this.parts.guard?.onFreed?.()
     }
     return this.trimmed as Position
   }

@@ -229,6 +229,8 @@ export class FileLogletProvider implements LogletProvider {
     if (!sealed) await this.recordBootId(directory, settings)
     const state = { sealed, trimPoint, corruptRanges, lostFrom }
     const loglet = this.assemble(id, settings, segments, point, state)
+    // A crash may have left files below the trim point, and on a full disk no further trim may follow.
+    if (first < trimPoint) await loglet.prefixTrim(position(trimPoint))
     await loglet.releaseIfSealed()
     return loglet
   }

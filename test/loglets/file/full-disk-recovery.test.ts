@@ -40,3 +40,25 @@ it.each([
     for (const copy of [afterPowerFailure, ...interrupted]) await expectEntry(copy)
   }, 60_000)
 })
+
+it('frees the space of a trim that a crash has interrupted', () => {
+  const world = new World(1)
+  const params = { kind: 'file', options: { 'segment.bytes': '4096' } }
+  const providerOn = (disk: SimDisk) =>
+    new FileLogletProvider({ disk, root: 'loglets', clock: new Process(world) })
+  return world.run(async () => {
+    const disk = new SimDisk(100_000)
+    const loglet = await providerOn(disk).create('a', params)
+    for (let i = 0; i < 40; i++) await loglet.append([entry])
+    const interrupted: SimDisk[] = []
+    disk.onOperation = (name, path) => {
+      if (name === 'remove' && path.endsWith('.log')) interrupted.push(disk.fork())
+    }
+    await loglet.prefixTrim(position(39))
+    expect(interrupted.length).toBeGreaterThan(2)
+    for (const copy of interrupted) {
+      await providerOn(copy).open('a', params)
+      expect(await copy.list('loglets/a')).toEqual(await disk.list('loglets/a'))
+    }
+  }, 60_000)
+})
