@@ -24,16 +24,16 @@ export function clusterSpace(
       if (space === undefined) continue
       const since = reportedAt.get(logDirs) ?? lastAppliedBytes ?? appliedBytes
       reportedAt.set(logDirs, since)
-      const available = space.available - (i === 0 ? 0 : appliedBytes - since)
-      const state = space.state && {
-        name: `${space.state.name} on node ${node}`,
-        available: space.state.available - (space.available - available),
-      }
+      const grownBytes = i === 0 ? 0 : appliedBytes - since
+      const { disk, state } = space
       spaces.set(node, {
         ...space,
         name: `${space.name} on node ${node}`,
-        available,
-        ...(state && { state }),
+        available: space.available - grownBytes,
+        ...(disk && { disk: { ...disk, free: Math.max(0, disk.free - grownBytes) } }),
+        ...(state && {
+          state: { name: `${state.name} on node ${node}`, available: state.available - grownBytes },
+        }),
       })
     }
     lastAppliedBytes = appliedBytes

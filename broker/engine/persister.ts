@@ -157,7 +157,9 @@ export class Persister {
 
   /** Commits even if nothing was applied, or waits for the commit in progress. */
   commitNow(): Promise<void> {
-    return this.pausedWork.run(() => this.commit())
+    return this.pausedWork.run(async () => {
+      if (!this.stopping.signal.aborted) await this.commit()
+    })
   }
 
   /** Like {@link flush}, but retries while the disk is full. */
@@ -196,6 +198,7 @@ export class Persister {
     this.stopping.abort()
     await this.loop
     try {
+      if (this.running !== undefined) await this.running
       await this.flush()
     } catch (error) {
       if (this.fatalError === undefined) this.options.onError(error as Error)

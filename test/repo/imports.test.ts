@@ -9,7 +9,7 @@ import { codeOf, type Import, importsOf, packageOf, rootDirectory, sourceFiles }
 const importers: Readonly<Record<string, RegExp>> = {
   ws: /^wire\/transport\/(socket\.node|server|peer-socket)\.ts$/,
   msgpackr: /^wire\//,
-  lmdb: /^broker\/state\/store\/lmdb-store\.ts$/,
+  lmdb: /^broker\/state\/store\/lmdb-environment\.ts$/,
   'prom-client': /^broker\/metrics\//,
   pino: /^broker\/host\/logger\.ts$/,
   jose: /^broker\/security\/(jwt|jwks)\.ts$/,
@@ -247,6 +247,7 @@ describe('time, randomness and files', () => {
   ]
   const adapters = new Set([
     'loglets/ports/node-disk.ts',
+    'loglets/ports/node-disk-space.ts',
     'loglets/ports/node-clock.ts',
     'loglets/ports/timers.ts',
     'loglets/ports/node-frames.ts',
@@ -257,6 +258,8 @@ describe('time, randomness and files', () => {
     'loglets/s3/credentials.ts',
     'loglets/s3/http-client.ts',
     'loglets/s3/signature.ts',
+    'broker/state/store/lmdb-environment.ts',
+    'broker/state/store/lmdb-file.ts',
     'broker/state/store/lmdb-store.ts',
     'broker/state/store/file-preallocator.ts',
     'broker/state/checkpoints/content-hash.ts',

@@ -27,13 +27,14 @@ import { RetryingClient } from './retrying-client.ts'
 import { checkpointsDir } from './sim-broker.ts'
 import { SimDisk } from './sim-disk.ts'
 import { SizedStore } from './sized-store.ts'
-import { Strict } from './strict.ts'
+import { type Codes, Strict } from './strict.ts'
 import { allRows } from './table-fold.ts'
 import { Process, World } from './world.ts'
 
 const diskBytes = 2 << 20
 /** Shorter than the default interval of retention and the cleaner. */
 const recoveryMs = 20_000
+const lastResort = 'no space for a checkpoint'
 const rowBytes = 4000
 /** In proportion to the disk, like the defaults on 128 MiB. */
 const checkpointSizes = { fileBytes: 64 << 10, sweepBytesMin: 16 << 10 }
@@ -68,8 +69,7 @@ class WatermarkRun {
   private readonly rows: string[] = []
   /** False while the broker behaves like a release that keeps no space for its state. */
   private reservesSpace: boolean
-  /** Only a disk that was filled without that space may lack it for a checkpoint. */
-  private readonly mayLackCheckpoint: boolean
+  private readonly logLines: Record<string, Codes> = { 'writes are rejected': ['STORAGE_FULL'] }
   private process: Process
   private broker!: Broker
   private log!: VirtualLog
@@ -80,7 +80,11 @@ class WatermarkRun {
     this.disks = Array.from({ length: world.rng.pick([1, 1, 2, 4]) }, () => new SimDisk(diskBytes))
     this.isDataListed = this.disks.length === 1 || world.rng.chance(0.5)
     this.reservesSpace = this.disks.length > 1 || world.rng.chance(0.7)
-    this.mayLackCheckpoint = !this.reservesSpace
+    if (!this.reservesSpace) {
+      this.logLines['cannot store the state: the disk is full'] = []
+      this.logLines['a maintenance task failed'] = ['STORAGE_FULL']
+      this.logLines[lastResort] = ['STORAGE_FULL']
+    }
     this.driver = new Process(world)
     this.process = new Process(world)
     this.admin = new RetryingClient(command => this.broker.propose(command), this.driver)
@@ -120,6 +124,9 @@ class WatermarkRun {
           { type: 'deleteRecords', topicId, partition: 0, before },
         ]),
       )
+      // The reserved space must cover the first trim. Relocation then changes the state while the disk is full.
+      await this.strict.until('the first trim', recoveryMs, () => this.log.trimPoint > 0)
+      this.logLines[lastResort] = ['STORAGE_FULL']
       await this.recover()
       if (this.broker.cleaning.relocatedBatches > 0) this.reached('relocated')
     }
@@ -256,14 +263,7 @@ class WatermarkRun {
       checkpointsDir,
       nodeId: 'n1',
       space: standaloneSpace(dirs),
-      logger: this.strict.logger({
-        'writes are rejected': ['STORAGE_FULL'],
-        ...(this.mayLackCheckpoint && {
-          'cannot store the state: the disk is full': [],
-          'a maintenance task failed': ['STORAGE_FULL'],
-          'no space for a checkpoint': ['STORAGE_FULL'],
-        }),
-      }),
+      logger: this.strict.logger(this.logLines),
       settings: { durableSpec: 'file', entryBytesMax: 16_000 },
     })
   }

@@ -136,6 +136,11 @@ export class Checkpointer {
     })
   }
 
+  /** Removes the files of a checkpoint that a crash has interrupted. */
+  removeUnfinished(): Promise<void> {
+    return this.queue.run(() => this.removeFiles())
+  }
+
   /** Removes the previous checkpoint if that frees `bytesMin`. @returns the size of the newest one */
   removePrevious(bytesMin: number): Promise<number> {
     const { disk, checkpointsDir } = this.options

@@ -77,9 +77,10 @@ export class StateSpace {
     return machine.sessions.live.size > 1 ? { ...limited, ...unlimited } : limited
   }
 
-  /** Finds out whether the previous process has left the log trimmed beyond its checkpoints. */
+  /** The previous process may have left an unfinished checkpoint, or the log trimmed beyond its checkpoints. */
   async load(): Promise<void> {
     const { checkpointer, log } = this.options
+    if (this.isLow) await checkpointer.removeUnfinished()
     checkpointer.isMissing = log.checkpoints.kept.length === 0 && (await this.isCheckpointTrimmed())
   }
 

@@ -110,7 +110,7 @@ export function uploadBytesMin(totalBytes: number, { sweepBytesMin }: Checkpoint
   return Math.min(totalBytes, Math.max(totalBytes / checkpointsPerCycleMax, sweepBytesMin))
 }
 
-/** An estimate of what the next checkpoint writes. It rises steadily to the whole state as the base becomes outdated. */
+/** An estimate of what the next checkpoint writes. It rises steadily to the whole state as changes accumulate. */
 export function nextCheckpointBytes(store: TrackedStore, sizes: CheckpointSizes): number {
   const { changedBytes = Infinity, file } = store
   const stateBytes = file?.size().usedBytes ?? 0
