@@ -68,6 +68,7 @@ import { addsRecords } from './engine/space/space-gate.ts'
 import { SpaceMonitor } from './engine/space/space-monitor.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
+import { clockFindings } from './engine/time/clock-findings.ts'
 import { ClockGuard, clockCheckMs, skewMsMax } from './engine/time/clock-guard.ts'
 import { clockJob, loadClockState } from './engine/time/clock-job.ts'
 import { waitForLogTime } from './engine/time/stale-log-time.ts'
@@ -959,7 +960,11 @@ export class Broker {
       ...(this.closing === undefined ? [] : [unavailable('the broker is shutting down')]),
       ...storeFindings(this.persister),
       ...this.space.findings(),
-      ...this.clockGuard.findings(),
+      ...clockFindings(
+        this.clockGuard,
+        this.clock,
+        !this.isReadOnly && this.levels.has(longRunLevel),
+      ),
       ...(this.healer.problem === undefined ? [] : [unavailable(this.healer.problem)]),
       ...(this.options.readOnly?.findings() ??
         logFindings(this.options.log, this.settings.durableSpec)),

@@ -1,5 +1,5 @@
 // Carries a broker's time to the next process by the machine's uptime, to detect changes to the system clock while no
-// broker was running. The data directory stores the boot time according to the broker. A reboot invalidates that record.
+// broker was running. The data directory stores the boot time according to the broker. A reboot invalidates it.
 
 import { readFileSync } from 'node:fs'
 import { uptime } from 'node:os'

@@ -55,3 +55,8 @@ export function parseTime(text: string, nowMs = Date.now()): number | undefined 
   const at = sign === '-' ? nowMs - ms : nowMs + ms
   return Number.isSafeInteger(at) && at >= 0 ? at : undefined
 }
+
+/** In UTC, without milliseconds. */
+export function formatIsoSeconds(ms: number): string {
+  return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
+}

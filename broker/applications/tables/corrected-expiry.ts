@@ -4,6 +4,7 @@
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import type { Broker } from '../../broker.ts'
+import { readPage } from '../../engine/read/read-range.ts'
 import { afterCorrection } from '../../engine/time/after-correction.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { clockLeadMsMax, isStep } from '../../state/time/corrections.ts'
@@ -93,7 +94,8 @@ async function correctExpiry(
   const isRecent = previous !== undefined && timestamp <= previous.to + clockLeadMsMax
   const wasRight = corrections.correct(timestamp, effectLsn) === timestamp
   if (wasRight && !isRecent) return expiresAt
-  const [item] = (await broker.read(topicId, 0, offset, 1)).items
+  const [item] = (await readPage(broker, { topicId, partition: 0, from: offset, bytesMax: 1 }))
+    .items
   if (item?.kind !== 'batch') return expiresAt
   const { baseTimestamp } = readStoredHeader(item.batch)
   const isStale = isRecent && Math.abs(baseTimestamp - timestamp) > clockLeadMsMax

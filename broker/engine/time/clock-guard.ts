@@ -6,8 +6,8 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import type { ClockState } from '../../host/boot-clock.ts'
-import { degraded, type Finding, noted } from '../../host/health.ts'
 import type { Command, Decision } from '../../state/commands.ts'
 import { longRunLevel } from '../../state/feature-level.ts'
 import { noStamp, type Session } from '../../state/sessions.ts'
@@ -47,8 +47,6 @@ const unverifiedMs = 3_600_000
 export const skewMsMax = 60_000
 /** An idle log gets an entry this often, so that a reboot does not take idle time for downtime. */
 const idleStampMs = 6 * 3_600_000
-
-const confirmCommand = '`logloom log confirm-time`'
 
 export class ClockGuard {
   private readonly options: ClockGuardOptions
@@ -222,7 +220,7 @@ export class ClockGuard {
     if (Math.abs(system - time) > skewMsMax) {
       throw new LogloomError(
         'INVALID_REQUEST',
-        `the broker's clock shows ${isoTime(system)}, and the client's differs by ${time - system} ms: ` +
+        `the broker's clock shows ${formatIsoSeconds(system)}, and the client's differs by ${time - system} ms: ` +
           `the limit is ${skewMsMax}`,
         { field: 'time', limit: skewMsMax, actual: Math.abs(time - system) },
         { hint: 'correct the wrong clock first' },
@@ -234,29 +232,7 @@ export class ClockGuard {
     return { time: system, previous }
   }
 
-  *findings(): Iterable<Finding> {
-    const { downtime, isDoubted, isLogAhead, now } = this
-    const [system, used] = [isoTime(this.options.clock.wall()), isoTime(now)]
-    // A read-only broker has not called `start`.
-    const canConfirm = this.epoch !== undefined && this.options.machine.level >= longRunLevel
-    const where = canConfirm ? '' : ' on a writable broker, once all nodes are upgraded'
-    const remedy = `correct this machine's clock or, if ${system} is right, run ${confirmCommand}${where}`
-    if (isLogAhead) {
-      yield degraded(`${remedy}: log time is ahead, at ${used}, so expiry and schedules are late`)
-    } else if (isDoubted) {
-      const source = this.hasTrustedPeer
-        ? "the other brokers' clocks"
-        : 'the time that has elapsed while a broker was running'
-      yield degraded(`${remedy}: the broker uses ${used}, based on ${source}`)
-    } else if (downtime !== undefined) {
-      yield noted(
-        `retention ignores the downtime before this boot for ${Math.ceil(this.doubtMs / 60_000)} more min, ` +
-          `in case the clock is wrong: ${confirmCommand} ends that`,
-      )
-    }
-  }
-
-  private get isDoubted(): boolean {
+  get isDoubted(): boolean {
     return this.isLogAhead || this.wall.distrusted
   }
 
@@ -265,7 +241,8 @@ export class ClockGuard {
     return this.isDoubted && !this.hasTrustedPeer
   }
 
-  private get hasTrustedPeer(): boolean {
+  /** Whether another broker trusts its clock. */
+  get hasTrustedPeer(): boolean {
     return this.readings().some(({ isTrusted }) => isTrusted)
   }
 
@@ -371,8 +348,4 @@ export class ClockGuard {
     const { logTime } = this.options.machine
     return { doubtedAfter: this.unverified?.since ?? this.doubtedAfter ?? logTime }
   }
-}
-
-function isoTime(ms: number): string {
-  return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 }

@@ -4,6 +4,7 @@ import { isNoSpace } from '../../../loglets/file/segment-create.ts'
 import type { ClockState } from '../../host/boot-clock.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions } from '../broker-options.ts'
+import { clockFindings } from './clock-findings.ts'
 import { type ClockGuard, skewMsMax } from './clock-guard.ts'
 
 /** What the broker knows of the time before it starts; undefined after a reboot. */
@@ -26,10 +27,14 @@ export function clockJob(
   let running = Promise.resolve()
   const run = async (): Promise<void> => {
     await guard.check()
-    const doubt = [...guard.findings()].find(({ level }) => level === 'degraded')
-    if (doubt && !wasDoubted) logger?.warn({ hint: doubt.text }, 'the system clock is doubted')
-    if (!doubt && wasDoubted) logger?.info({}, 'the system clock is trusted again')
-    wasDoubted = doubt !== undefined
+    const { isDoubted } = guard
+    if (isDoubted && !wasDoubted) {
+      logger?.warn(
+        { hint: clockFindings(guard, clock, true)[0]?.text },
+        'the system clock is doubted',
+      )
+    } else if (!isDoubted && wasDoubted) logger?.info({}, 'the system clock is trusted again')
+    wasDoubted = isDoubted
     const { state } = guard
     const key = `${state.epoch} ${state.isTrusted} ${state.unverified?.since}`
     const offset = state.time - clock.now()
