@@ -6,12 +6,13 @@ import { join } from 'node:path'
 
 export const writtenAt = Date.UTC(2026, 0, 1)
 
-const shift = `const now=Date.now;Date.now=()=>now()-${Date.now() - writtenAt}`
-
-/** Environment variables that set the clock of a Node process back to `writtenAt`. */
-export const pastClock = {
-  NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}`,
+/** Environment variables that set the clock of a Node process to `time`. */
+export function clockAt(time: number): Readonly<Record<string, string>> {
+  const shift = `const now=Date.now;Date.now=()=>now()-${Date.now() - time}`
+  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}` }
 }
+
+export const pastClock = clockAt(writtenAt)
 
 /** Broker settings that accept the time since then as downtime. */
 export const afterDowntime = { clockJumpMaxMs: Date.now() - writtenAt + 86_400_000 }

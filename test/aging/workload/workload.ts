@@ -56,6 +56,7 @@ export async function runRound(
   // The other nodes keep their heap and their metrics.
   await cluster.restart('n3', { fromCopy: index === 0 })
   await cluster.advance(0)
+  await client.admin().confirmTime(Date.now())
   const cleanups: Awaited<ReturnType<Activity>>[] = []
   for (const [kind, activity] of Object.entries(activities)) {
     const name = `${kind}-${1000 + index}`
