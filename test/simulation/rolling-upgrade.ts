@@ -112,7 +112,9 @@ export class RollingUpgrade {
     await this.append(session, sequence, { type: 'expire', session, next: sequence })
     while (this.level < featureLevel) {
       await driver.latency(600)
-      this.level = Math.min(featureLevel, this.level + 1 + rng.int(4))
+      // The newest levels are never skipped.
+      const nextMax = Math.max(this.level + 1, featureLevel - 2)
+      this.level = Math.min(nextMax, this.level + 1 + rng.int(4))
     }
   }
 
