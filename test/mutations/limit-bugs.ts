@@ -31,6 +31,6 @@ export const limitBugs: readonly PlantedBug[] = [
     find: `!isExhausted || isOpen(before)`,
     replace: `true`,
     scenario: 'kafka',
-    lowersLimits: true,
+    test: 'test/broker/state/transactions.test.ts',
   },
 ]

@@ -1,7 +1,7 @@
 // Segments with fillers that 0.10.0 wrote. That release lists a copy's fillers in the chain, and has no filler markers.
 
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { startBroker } from '../../broker/index.ts'
 import { holesMax, type Segment } from '../../loglets/chain.ts'
 import { cliPath, runCli, startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
@@ -28,7 +28,11 @@ function withOldLog(
       const data = join(directory, 'n1/data')
       const run = async (step: (url: string) => Promise<void>): Promise<void> => {
         const broker = await startBrokerProcess({ cli, data, args: ['--loglet', fillerSpec] })
-        await step(broker.url).finally(() => broker.kill('SIGTERM'))
+        try {
+          await step(broker.url)
+        } finally {
+          await broker.kill('SIGTERM')
+        }
       }
       await run(url => write({ url }, 'a'))
       await addFillers(data, 5)
@@ -92,16 +96,15 @@ it('the first start after the upgrade moves the log to --storage', () =>
   withOldLog(async (data, _, directory) => {
     const { spec: storage } = await startBucket()
     for (const dir of [data, join(directory, 'empty')]) {
-      const broker = await startBroker({ data: dir, storage, port: 0 })
-      await expectIntact(broker.url).finally(() => broker.close())
+      await using broker = await startBroker({ data: dir, storage, port: 0 })
+      await expectIntact(broker.url)
     }
   }))
 
 it('tiering moves both segments', () =>
   withOldLog(async data => {
     const { spec: tierTo } = await startBucket()
-    const broker = await startBroker({ data, tierTo, tierAfterMs: 1000, port: 0 })
-    onTestFinished(() => broker.close())
+    await using broker = await startBroker({ data, tierTo, tierAfterMs: 1000, port: 0 })
     await withClient(broker, async client => {
       await client.admin().switchLog('file')
       await until(async () => {
@@ -110,5 +113,4 @@ it('tiering moves both segments', () =>
       })
     })
     await expectIntact(broker.url)
-    await broker.close()
   }))
