@@ -60,9 +60,16 @@ export class LogStats {
       this.cas.set(event.outcome, (this.cas.get(event.outcome) ?? 0) + 1)
     }
     if (event.type !== 'reconfigured') return
-    const key = [event.reason, event.from.spec, event.to.spec, event.outcome].join('\n')
+    const key = [reasonLabel(event.reason), event.from.spec, event.to.spec, event.outcome].join(
+      '\n',
+    )
     this.reconfigurations.set(key, (this.reconfigurations.get(key) ?? 0) + 1)
     this.reconfigurationSeconds.observe(event.totalMs / 1000)
     this.sealSeconds.observe(event.sealMs / 1000)
   }
+}
+
+/** Drops the error message and the numbers, which would add a series for each reconfiguration. The log has them. */
+export function reasonLabel(reason: string): string {
+  return reason.replace(/: .*/s, '').replace(/\b\d+\b/g, 'N')
 }
