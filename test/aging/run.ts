@@ -40,9 +40,7 @@ process.on('exit', () => rmSync(nodes.root, { recursive: true, force: true, maxR
 const { states } = await withAppliedCommands(age)
 const leaks = growing()
 const unused = commandTypes.filter(type => !states.has(`applied ${type}`))
-for (const { name, values, details = '' } of leaks) {
-  console.log(`LEAK ${name}: ${values.join(', ')} ${details}`)
-}
+for (const leak of leaks) console.log(`LEAK ${describe(leak)}`)
 for (const type of unused) console.log(`NOT APPLIED ${type}: add it to test/aging/workload/`)
 const quantities = Object.values(agingSamples).reduce(
   (sum, each) => sum + (each.at(-1)?.[0]?.size ?? 0),
@@ -52,6 +50,10 @@ console.log(
   `${leaks.length} of ${quantities} quantities grew; ${unused.length} of ${commandTypes.length} commands unused`,
 )
 process.exit(leaks.length + unused.length === 0 ? 0 : 1)
+
+function describe({ name, values, details = '' }: Leak): string {
+  return `${name}: ${values.join(', ')} ${details}`
+}
 
 function growing(): readonly Leak[] {
   return Object.values(agingSamples).flatMap(samples => findLeaks(samples, rounds))
@@ -74,7 +76,7 @@ async function age(): Promise<object> {
       agingSamples.heap.push([await countHeap(new Set(Object.keys(boundedOwners)))])
       await cluster.advance(0)
     }
-    if (flags.verbose && period + 1 >= periodsMin) console.log(growing().map(({ name }) => name))
+    if (flags.verbose && period > 1) console.log(growing().map(describe).join('\n'))
     console.log(`day ${round * daysPerRound}, after ${Math.round(process.uptime())} s`)
   }
   await nodes.stopAll()

@@ -4,6 +4,7 @@ export const boundedOwners: Readonly<Record<string, string>> = {
   'BatchConverter.cache': 'convertedBytesMax',
   'FetchSessionCache.sessions': 'sessionsMax',
   'FetchSessionCache.detached': 'sessionsMax',
+  'HashChecks.samples': 'samplesMax',
   'IdempotentPublisher.partitions': 'keysPerPartitionMax',
   'Inventory.revised': 'removedMax',
   'variable compiled': 'compiledMax, for the patterns of groups',
