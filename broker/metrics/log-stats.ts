@@ -69,7 +69,7 @@ export class LogStats {
   }
 }
 
-/** Drops the error message and the numbers, which would add a series for each reconfiguration. The log has them. */
+/** Drops the details of `KIND: DETAILS`, which would add a series for each reconfiguration. The log has them. */
 export function reasonLabel(reason: string): string {
-  return reason.replace(/: .*/s, '').replace(/\b\d+\b/g, 'N')
+  return reason.replace(/: .*/s, '')
 }

@@ -266,7 +266,9 @@ function faultOf(
 }
 
 function describeCa({ certificate }: ChainLink): string {
-  return `the CA certificate "${String(certificate.subject).replaceAll('\n', ', ')}"`
+  // Node omits an empty subject.
+  const { subject }: { readonly subject?: string } = certificate
+  return `the CA certificate "${subject?.replaceAll('\n', ', ') ?? ''}"`
 }
 
 /** @throws if the files are unreadable or do not match; the message never includes their content */

@@ -4,7 +4,7 @@ import { reasonLabel } from '../../../broker/metrics/log-stats.ts'
 it.each([
   ['operator', 'operator'],
   ['failure: n3 does not run the sequencer of 000057-43a01b', 'failure'],
-  ['n2 of segment 12 is draining', 'n2 of segment N is draining'],
+  ['placement: n2 of segment 12 is draining', 'placement'],
 ])('labels the reconfiguration "%s" without its segment', (reason, label) => {
   expect(reasonLabel(reason)).toBe(label)
 })
