@@ -62,6 +62,8 @@ export class Cleaner {
   private checkpointBytes = 0
   private compactedAt: number
   private isFirstCheck = true
+  /** A trim that timed out may still have freed the disks, and would then no longer seem worthwhile. */
+  private mustRetryTrim = false
   /** Consecutive checks that ended with a retriable error. */
   private retriableErrors = 0
 
@@ -173,6 +175,7 @@ export class Cleaner {
     const { headroom } = this.options
     if (
       freesSegment ||
+      this.mustRetryTrim ||
       (dead >= Math.min(threshold, headroom?.trimBytes ?? Infinity) && dead > 0)
     ) {
       await this.trimDeadPrefix()
@@ -181,6 +184,8 @@ export class Cleaner {
   }
 
   private async trimDeadPrefix(): Promise<void> {
+    this.mustRetryTrim ||= this.options.headroom?.isLow === true
     this.checkpointBytes = await this.options.trimDeadPrefix()
+    this.mustRetryTrim = false
   }
 }

@@ -58,7 +58,7 @@ it('frees the space of a trim that a crash has interrupted', () => {
     expect(interrupted.length).toBeGreaterThan(2)
     for (const copy of interrupted) {
       await providerOn(copy).open('a', params)
-      expect(await copy.list('loglets/a')).toEqual(await disk.list('loglets/a'))
+      expect(await copy.list('loglets/a')).toEqual([expect.stringMatching(/\.log$/), 'trim'])
     }
   }, 60_000)
 })
