@@ -7,6 +7,7 @@ export const boundedOwners: Readonly<Record<string, string>> = {
   'HashChecks.samples': 'samplesMax',
   'IdempotentPublisher.partitions': 'keysPerPartitionMax',
   'Inventory.revised': 'removedMax',
+  'variable keyCache': 'the 4,096 slots of msgpackr',
   'variable compiled': 'compiledMax, for the patterns of groups',
 
   'JobClient.#opened': 'openTopicsMax',

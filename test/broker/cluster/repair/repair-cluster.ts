@@ -6,7 +6,7 @@ import { Replication } from '../../../../broker/cluster/repair/replication.ts'
 import type { NodeDescription } from '../../../../broker/cluster/roster.ts'
 import { Healer, isUnavailable } from '../../../../broker/engine/healer.ts'
 import { silentLogger } from '../../../../broker/host/logger.ts'
-import { operationsLevel } from '../../../../broker/state/feature-level.ts'
+import { longRunLevel } from '../../../../broker/state/feature-level.ts'
 import { type Chain, decodeChain, encodeChain, lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
 import { dataDirId, LogDir, logletsRoot } from '../../../../loglets/file/log-dir.ts'
@@ -90,7 +90,7 @@ export class RepairCluster {
 
   constructor(options: RepairClusterOptions) {
     this.options = options
-    this.level = options.level ?? operationsLevel
+    this.level = options.level ?? longRunLevel
     this.world = new World(options.seed ?? 1)
     this.clock = new Process(this.world)
     this.net = new SimNet(this.world, { drop: 0, duplicate: 0.02, delayMs: 0.2 })
@@ -351,7 +351,7 @@ export class RepairCluster {
   }
 
   private membersOf(self: string): readonly NodeDescription[] {
-    const levels = { version: '', level: operationsLevel, finalized: this.level }
+    const levels = { version: '', level: longRunLevel, finalized: this.level }
     return [...this.nodes.values()]
       .filter(({ id, process }) => process.alive && !this.net.isCut(self, id))
       .map(({ id, incarnation, store, running }) => ({
