@@ -125,7 +125,11 @@ class WatermarkRun {
         ]),
       )
       // The reserved space must cover the first trim. Relocation then changes the state while the disk is full.
-      await this.strict.until('the first trim', recoveryMs, () => this.log.trimPoint > 0)
+      await this.strict.until(
+        'the first trim',
+        recoveryMs,
+        () => this.log.trimPoint > 0 || !this.broker.isFull,
+      )
       this.logLines[lastResort] = ['STORAGE_FULL']
       await this.recover()
       if (this.broker.cleaning.relocatedBatches > 0) this.reached('relocated')
