@@ -33,6 +33,10 @@ function sqlQueries(...seeds: readonly number[]): Stage {
 
 const fixedParts: TestList = {
   mutations: { programs: [['mutations/run'], ['simulation/coverage']] },
+  aging: {
+    programs: [['aging/run']],
+    files: longFiles({ aging: 'planted-leaks', simulation: 'limits' }),
+  },
   cli: {
     files: longFiles({
       'broker/cli': `admin/acl admin/connection admin/group admin/log-try admin/profile admin/topic-log
@@ -50,7 +54,7 @@ const fixedParts: TestList = {
         remote-checkpoints repair/generated rotating storage-processes storage-secrets two-disks
         lost-log-dirs unreachable`,
       'broker/start': 'backend-outage log-dirs move-cluster move-standalone ownership read-only',
-      upgrade: `block-loglets checkpoints downgrade feature-gates index-migration node-removal
+      upgrade: `block-loglets checkpoints copied-fillers downgrade feature-gates index-migration node-removal
         produce-many security-snapshots subscription-sets`,
     }),
   },
@@ -94,7 +98,7 @@ const fixedParts: TestList = {
       'broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',
       'broker/schemas': 'decoding',
-      'broker/security': 'sdk-revocation secrets subject-commands three-nodes',
+      'broker/security': 'replace-ca sdk-revocation secrets subject-commands three-nodes',
       'broker/service': 'large-records',
       'broker/snapshot': 'command hostile',
       'broker/state': 'assignment retention',
@@ -116,7 +120,8 @@ const fixedParts: TestList = {
   faults: {
     workers: 1,
     files: longFiles({
-      acceptance: 'acceptance full-log http-writers parallel-disks table-chaos zookeeper-chaos',
+      acceptance:
+        'acceptance full-log full-state http-writers parallel-disks table-chaos zookeeper-chaos',
     }),
     programs: [
       ['acceptance/table-chaos', '--rounds', '1', '--seed', '1'],

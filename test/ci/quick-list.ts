@@ -29,12 +29,12 @@ const slowTests = testFiles({
     merging/block-merger tiering/tier-plan tiering/tiering`,
   'broker/security': 'authorizer producer-limits state',
   'broker/state': `batch-index classic-groups-model entry-heads group-restarts groups-model index-cursor lanes
-    large-commit long-row member-steps rows share-delays share-model store transactions-model
+    large-commit long-row member-steps rows share-delays share-model store store-compaction transactions-model
     checkpoints/faults checkpoints/incremental`,
   'broker/tlog': 'formats',
   client: `bundle-size connection/credit connection/failover connection/hostile-server producer/send-memory
     reader/kafka-decoder reader/reader schema/round-trip-property`,
-  loglets: `checksums conformance-writers conformance handover metastore striped virtual-log-file
+  loglets: `checksums conformance-writers conformance copied-fillers handover metastore striped virtual-log-file
     virtual-log block/conformance block/cost block/disk-cache block/read-ahead block/requests
     etcd/large-objects file/full-disk-recovery file/real-disk file/slices file/sync-interval kafka/conformance
     kafka/faults native/conformance native/slices native/striped-writers s3/hedging s3/s3-metastore

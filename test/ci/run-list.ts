@@ -66,6 +66,8 @@ export const runList: TestList = {
       majors: [22, 24],
       paths: [
         'test/wire/',
+        'test/loglets/ports/node-disk-space',
+        'test/broker/security/certificate-chain',
         'test/client/connection/',
         'test/broker/security/peer-tls',
         'test/broker/start/start-broker',
