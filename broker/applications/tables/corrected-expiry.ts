@@ -43,7 +43,7 @@ export function expiryCorrectionJob(broker: Broker): Job {
     consequence: 'rows that were written while log time was ahead expire late',
     intervalMs: 1000,
     run: afterCorrection(broker, async signal => {
-      for (const topicId of [...machine.expiringTables()]) {
+      for (const topicId of machine.expiringTables()) {
         for (let from: Uint8Array = new Uint8Array(); broker.topicById(topicId) !== undefined; ) {
           const rows = machine.heads(topicId, { from }, pageRows)
           const corrected = await correctRows(broker, topicId, rows)

@@ -51,7 +51,7 @@ export function correctState(state: TimedState, correction: TimeCorrection): voi
 /** A revocation with the time of a fast clock would reject the subject's new JWTs until then. */
 function correctRevocations({ security }: TimedState, now: number): void {
   const { revocations } = security.registry
-  for (const revocation of [...revocations.all()]) {
+  for (const revocation of revocations.all()) {
     if (revocation.minter === jwtMinter && revocation.time > now + revocationLeadMsMax) {
       revocations.set({ ...revocation, time: now })
     }

@@ -66,9 +66,8 @@ async function fill(client: Client, topic = 'old'): Promise<void> {
 }
 
 async function count(client: Client, topic: string): Promise<number> {
-  const [{ startOffset = 0, endOffset = 0 } = {}] = (await client.admin().describeTopic(topic))
-    .partitions
-  return endOffset - startOffset
+  const { partitions } = await client.admin().describeTopic(topic)
+  return partitions.reduce((sum, each) => sum + each.endOffset - each.startOffset, 0)
 }
 
 /** Counts after retention has enforced a size limit. */

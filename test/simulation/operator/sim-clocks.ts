@@ -165,7 +165,7 @@ export class SimClocks {
 
   private async correct(): Promise<void> {
     const { clock, rng } = this.deployment
-    for (const node of [...this.errors.keys()]) {
+    for (const node of this.errors.keys()) {
       this.errors.delete(node)
       this.deployment.print(`the clock of ${node} is right`)
       if (rng.chance(0.3)) await this.restart(node)

@@ -180,10 +180,8 @@ export class SimDeadlines {
   }
 
   private async offsets(topic: string): Promise<{ readonly start: number; readonly end: number }> {
-    const [{ startOffset: start = 0, endOffset: end = 0 } = {}] = (
-      await this.send('describeTopic', { topic })
-    ).partitions
-    return { start, end }
+    const [first] = (await this.send('describeTopic', { topic })).partitions
+    return { start: Number(first?.startOffset), end: Number(first?.endOffset) }
   }
 
   private async until(what: string, holds: () => Promise<boolean>): Promise<void> {

@@ -2,7 +2,7 @@
 // note in UPGRADING.md.
 
 import type { ReleaseName } from '../releases.ts'
-import type { AcceptedDifference, Check } from './results.ts'
+import type { AcceptedDifference } from './results.ts'
 
 const queue = 'test/client/queue/queue.test.ts: a queue'
 const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
