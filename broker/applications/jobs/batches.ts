@@ -29,14 +29,16 @@ export class JobBatch {
   private readonly broker: Broker
   private readonly topic: TopicState
   private readonly bytesMax: number
+  private readonly now: number
   private builder: BatchBuilder
   private isFull = false
 
-  constructor(broker: Broker, topic: TopicState, bytesMax: number) {
+  constructor(broker: Broker, topic: TopicState, bytesMax: number, now = broker.time) {
+    this.now = now
     this.broker = broker
     this.topic = topic
     this.bytesMax = Math.min(bytesMax, batchBytesMax)
-    this.builder = new BatchBuilder({ bytesMax: this.bytesMax, now: broker.time })
+    this.builder = new BatchBuilder({ bytesMax: this.bytesMax, now })
   }
 
   /** @returns false if the batch is full */
@@ -46,7 +48,7 @@ export class JobBatch {
       return this.builder.tryAppend(record)
     } catch (error) {
       if ((error as { code?: unknown }).code !== 'MESSAGE_TOO_LARGE') throw error
-      this.builder = new BatchBuilder({ bytesMax: Infinity, now: this.broker.time })
+      this.builder = new BatchBuilder({ bytesMax: Infinity, now: this.now })
       this.isFull = true
       return this.builder.tryAppend(record)
     }

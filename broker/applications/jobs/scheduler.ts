@@ -209,7 +209,7 @@ export class Scheduler {
   private async deliver(topic: TopicState): Promise<void> {
     const { broker, stats } = this.context
     const now = this.now
-    const batch = new JobBatch(broker, topic, messageBytesMax(this.context, topic))
+    const batch = new JobBatch(broker, topic, messageBytesMax(this.context, topic), now)
     const slicer = new TimeSlicer(broker.clock)
     const planned: PlannedJob[] = []
     for (const [key, value] of this.dueRows(topic.id, now)) {
