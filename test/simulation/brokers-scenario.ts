@@ -476,8 +476,8 @@ export class BrokersRun {
   /** Every broker has everything that was acked, and all have the same state. */
   private async finish(topics: readonly number[]): Promise<void> {
     const { nodes } = this.cluster
-    for (const node of nodes)
-      await this.through(node, async broker => {
+    const readBack = (node: SimNode): Promise<void> =>
+      this.through(node, async broker => {
         await broker.sync()
         await this.clients.readBack(broker, topics)
         await this.keyed?.readBack(broker)
@@ -485,6 +485,7 @@ export class BrokersRun {
         for (const group of this.groups) await group.readBack(broker)
         if (broker.cleaning.relocatedBatches > 0) this.reached('relocated')
       })
+    await Promise.all(nodes.map(readBack))
     // Heartbeats keep advancing the log, so the states are compared at a position that all have passed.
     for (;;) {
       const states = await Promise.all(
