@@ -146,7 +146,7 @@ export class Checkpointer {
     const { disk, checkpointsDir } = this.options
     return this.queue.run(async () => {
       const { newestBytes, olderBytes } = await measureCheckpoints(disk, checkpointsDir)
-      if (olderBytes >= bytesMin) await this.removeFiles(1)
+      if (olderBytes >= bytesMin) await this.keepOnlyNewest()
       return newestBytes
     })
   }
@@ -187,7 +187,11 @@ export class Checkpointer {
       if (damaged >= trimPoint)
         logger?.warn({ applied: damaged }, 'a checkpoint is corrupt or incomplete; replacing it')
       this.needsFull = true
-      await this.writeOne()
+      await this.writeOne().catch((error: unknown) => {
+        // The previous checkpoint may share the damaged file, or end before the trim point.
+        this.isMissing ||= trimPoint > 0 && isDiskFull(error)
+        throw error
+      })
     })
   }
 
@@ -217,9 +221,8 @@ export class Checkpointer {
       this.reused = -1
     }
     await dataDir?.refresh()
-    // The previous checkpoint may be the only intact one if the newest is to be replaced.
     const lacksSpace = dataDir !== undefined && this.nextBytes > writableBytes(dataDir)
-    if (lacksSpace && !this.needsFull) await this.removeFiles(1)
+    if (lacksSpace && !this.needsFull) await this.keepOnlyNewest()
     this.needsFull = false
     const write = (limits?: CheckpointLimits): Promise<WrittenCheckpoint> => this.writeFiles(limits)
     const written = await (this.budget?.run(this.nextBytes, store.changedBytes ?? 0, write) ??
@@ -261,6 +264,13 @@ export class Checkpointer {
         await this.removeFiles()
       }
     })
+  }
+
+  /** Does nothing if the newest checkpoint is corrupt, because the previous one is then the only intact one. */
+  private async keepOnlyNewest(): Promise<void> {
+    const { disk, checkpointsDir } = this.options
+    const hasPrevious = (await checkpointsIn(disk, checkpointsDir)).length > 1
+    if (hasPrevious && (await this.isUsable(0))) await this.removeFiles(1)
   }
 
   /** Keeps the newest `count` checkpoints, and the pinned ones' data files. */

@@ -139,13 +139,15 @@ export class StateSpace {
       () => abortable(this.checkpoint(), signal),
       () => abortable(this.shrinkCheckpoints(signal), signal),
     ]
+    const failures: unknown[] = []
     for (const step of steps) {
       signal.throwIfAborted()
       // Health reports a full disk, and a later step may free the space that this one lacks.
       await step().catch((error: unknown) => {
-        if (!isDiskFull(error)) throw error
+        if (!isDiskFull(error)) failures.push(error)
       })
     }
+    if (failures.length > 0) throw failures[0]
   }
 
   private async commit(): Promise<void> {

@@ -21,6 +21,8 @@ export class StoreCompactor {
   private usedBytesMax: number
   /** The free pages that a compaction itself leaves. */
   private overheadBytes = 0
+  /** Thrown again until the retry, so that health keeps reporting it. */
+  private failure: Error | undefined
   private nextAt = Number.NEGATIVE_INFINITY
 
   constructor(options: StoreCompactorOptions) {
@@ -35,6 +37,8 @@ export class StoreCompactor {
     if (file === undefined) return false
     const [before, startedAt] = [file.size(), clock.now()]
     this.usedBytesMax = Math.max(this.usedBytesMax, before.usedBytes)
+    if (startedAt < this.nextAt && this.failure !== undefined) throw this.failure
+    this.failure = undefined
     if (startedAt < this.nextAt || !this.isDue(before, isLow)) return false
     // Producers may take the space meanwhile.
     const freeBytesMin = Math.min(gainBytesMin(dataDir.watermark), (dataDir.space?.free ?? 0) / 4)
@@ -47,6 +51,7 @@ export class StoreCompactor {
       })
     } catch (error) {
       this.nextAt = clock.now() + retryMs
+      this.failure = error as Error
       throw error
     } finally {
       await dataDir.refresh()

@@ -99,7 +99,8 @@ export class LmdbFile implements StoreFile {
       this.copy = undefined
       await this.writes.settled()
       await unused?.close()
-      await rm(path, { recursive: true, force: true })
+      // After a failed rename or sync, the directory makes the next start sync again.
+      if (this.failure === undefined) await rm(path, { recursive: true, force: true })
     }
   }
 

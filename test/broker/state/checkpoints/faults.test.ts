@@ -132,3 +132,13 @@ it('an unreadable manifest does not fail the scrub, and its data files are kept'
   await node.checkpoint()
   await expectNoGarbage(disk)
 })
+
+it('a lack of space does not remove the previous checkpoint while the newest one is corrupt', async () => {
+  const node = await nodeBeforeThird()
+  const before = await node.dataFiles()
+  await node.checkpoint()
+  const added = (await node.dataFiles()).find(path => !before.includes(path))
+  await node.disk.remove(added as string)
+  await node.checkpointer.removePrevious(0)
+  expect(await node.expectRestorable()).toBe(node.applied - 1)
+})
