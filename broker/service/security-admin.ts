@@ -4,6 +4,7 @@ import { apiKeyHashBytes, apiKeyIdPattern } from '../../wire/api-key.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
+import { skewMsMax } from '../engine/time/clock-guard.ts'
 import { type AclBinding, bindingKey, matches } from '../security/acl.ts'
 import { entityKey } from '../security/client-quota.ts'
 import { clusterName } from '../security/grant.ts'
@@ -298,8 +299,15 @@ function expiryOf(
   if (ttlMs === undefined && expiresAt === undefined) return undefined
   if (ttlMs !== undefined && expiresAt !== undefined)
     throw invalid('ttlMs', 'set either this or expiresAt, not both')
+  const { clientTime, isDoubted, time } = broker.clockGuard
+  if (ttlMs !== undefined && isDoubted && clientTime > time + skewMsMax) {
+    throw invalid(
+      'ttlMs',
+      "the broker's clock may be ahead: follow `logloom health`, or set expiresAt",
+    )
+  }
   // Keys are checked against the system clock, not against log time.
-  const now = Math.floor(Math.max(broker.time, broker.clockGuard.clientTime))
+  const now = Math.floor(Math.max(time, clientTime))
   // Clamp to a safe integer, which in effect means "never expires".
   const at = Math.min(expiresAt ?? now + (ttlMs ?? 0), Number.MAX_SAFE_INTEGER)
   if (at > now) return at

@@ -102,6 +102,8 @@ it('a confirmation after a long downtime expires only what is old', async () => 
   machine.reboot()
   await machine.run(0, client => fill(client, 'new'))
   await machine.run(0, async client => {
+    const key = client.admin().createToken({ principal: 'User:ann', ttlMs: 1000 })
+    await expect(key).rejects.toThrow('may be ahead')
     const wrong = client.admin().confirmTime(Date.now() - dayMs)
     await expect(wrong).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
     expect(await kept(client)).toBe(records)
