@@ -9,6 +9,7 @@ import { type Row, tableState } from '../../broker/applications/tables/state/tab
 import { tableConfig } from '../../broker/applications/tables/state/topic-rules.ts'
 import { Broker } from '../../broker/broker.ts'
 import { standaloneSpace } from '../../broker/host/log-space.ts'
+import type { BrokerLogger } from '../../broker/host/logger.ts'
 import { hasCheckpoint } from '../../broker/state/checkpoint.ts'
 import type { Command } from '../../broker/state/commands.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
@@ -124,13 +125,11 @@ class WatermarkRun {
           { type: 'deleteRecords', topicId, partition: 0, before },
         ]),
       )
-      // The reserved space must cover the first trim. Relocation then changes the state while the disk is full.
       await this.strict.until(
         'the first trim',
         recoveryMs,
         () => this.log.trimPoint > 0 || !this.broker.isFull,
       )
-      this.logLines[lastResort] = ['STORAGE_FULL']
       await this.recover()
       if (this.broker.cleaning.relocatedBatches > 0) this.reached('relocated')
     }
@@ -267,9 +266,19 @@ class WatermarkRun {
       checkpointsDir,
       nodeId: 'n1',
       space: standaloneSpace(dirs),
-      logger: this.strict.logger(this.logLines),
+      logger: this.logger(),
       settings: { durableSpec: 'file', entryBytesMax: 16_000 },
     })
+  }
+
+  /** The reserved space must cover the first trim. Relocation then changes the state while the disk is full. */
+  private logger(): BrokerLogger {
+    const logger = this.strict.logger(this.logLines)
+    const warn: BrokerLogger['warn'] = (fields, message) => {
+      if (this.log.trimPoint > 0) this.logLines[lastResort] = ['STORAGE_FULL']
+      logger.warn(fields, message)
+    }
+    return { ...logger, warn }
   }
 
   private async openDirs(): Promise<LogDirs> {
