@@ -220,7 +220,9 @@ export class Appender {
     try {
       await this.writeWatermarkRecord()
     } catch (error) {
-      this.fail(error)
+      // A sealed file that was released cannot be reopened once another log has trimmed and removed the loglet.
+      const isRemoved = this.file === undefined && (error as { code?: unknown }).code === 'ENOENT'
+      if (!isRemoved) this.fail(error)
     }
   }
 

@@ -12,6 +12,7 @@ import { AppendError, VirtualLog } from '../../loglets/virtual-log/virtual-log.t
 import { ports } from '../loglets/fixture.ts'
 import { intervalScenario } from './broker-scenario.ts'
 import { brokersIntervalScenario } from './brokers-scenario.ts'
+import { runSeeds } from './run.ts'
 import { SimDisk } from './sim-disk.ts'
 
 const id = '000001-abcdef'
@@ -106,3 +107,8 @@ it.each([63, 167])(
     expect(states.get('same state everywhere')).toBe(1)
   },
 )
+
+it('closes a sealed loglet whose file was released, and then removed by another log', async () => {
+  const { failure } = await runSeeds('log', 710_049, { seeds: 1, limits: { 'file.openFiles': 1 } })
+  expect(failure).toBeUndefined()
+})
