@@ -180,6 +180,8 @@ describe('a cluster', () => {
     const logDirs = logDirNames.map(name => join(root, name))
     const flags = { ...kept, logDirs, peers: [`n1=ws://127.0.0.1:${await freePort()}`] }
     const old = await start({ ...flags, storage: '' })
+    // The fixture is older than a downtime that needs no operator.
+    await old.broker.confirmTime(Date.now())
     await switchAndMove(old, spec())
     await old.close()
     await (await start(flags)).close()
