@@ -242,7 +242,7 @@ export class Watcher implements PushSource, ChangeListener {
     this.cancelReload?.()
     if (this.isEnded || this.unsent !== undefined || snapshot.expiresAt === Infinity) return
     const delayMs = Math.max(
-      snapshot.expiresAt - broker.now,
+      snapshot.expiresAt - broker.clockGuard.expiryTime,
       reloadIntervalMs + snapshot.rows * reloadMsPerRow,
     )
     this.cancelReload = timers.after(delayMs, () => {

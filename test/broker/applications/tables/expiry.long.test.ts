@@ -59,7 +59,9 @@ it('a watch on a read-only broker loses the rows that expire', async () => {
   const readOnly = await start({ readOnly: true, drainMs: 100 })
   const table = (await openClient(readOnly.url)).table('t')
   const expiresAt = (await table.get('offer'))?.expiresAt as number
-  const now = vi.spyOn(readOnly.broker, 'now', 'get').mockReturnValue(expiresAt - 1)
+  const now = vi
+    .spyOn(readOnly.broker.clockGuard, 'expiryTime', 'get')
+    .mockReturnValue(expiresAt - 1)
   const next = watchAsText(table)
   expect((await next())?.rows).toEqual(['kept=', 'offer='])
   now.mockReturnValue(expiresAt)
