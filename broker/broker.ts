@@ -406,7 +406,7 @@ export class Broker {
       broker.startLoops()
       await broker.startClockJob()
       options.checkpoints?.offer(
-        async (past, acceptsStore) => {
+        async (past, acceptsStore = false) => {
           // The trimming broker waits for this node, so that this node does not fall behind the trim point.
           await broker.applier.appliedUpTo(past)
           return broker.checkpointer.cover(past, acceptsStore)

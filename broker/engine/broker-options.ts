@@ -174,7 +174,7 @@ export interface RemoteCheckpoints {
   spread(past: number, replicasNeeded?: number, acceptsStore?: boolean): Promise<void>
   /** Lets other nodes request a checkpoint from this node. */
   offer(
-    make: (past: number, acceptsStore: boolean) => Promise<number>,
+    make: (past: number, acceptsStore?: boolean) => Promise<number>,
     applied: () => number,
     logBytes?: () => number,
   ): void
