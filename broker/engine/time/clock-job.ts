@@ -1,6 +1,7 @@
 // The periodic work of a ClockGuard: its check, the log lines about a doubt, and saving the time for the next process.
 
 import { isNoSpace } from '../../../loglets/file/segment-create.ts'
+import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import type { ClockState } from '../../host/boot-clock.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions } from '../broker-options.ts'
@@ -24,7 +25,7 @@ export function clockJob(
 ): () => Promise<void> {
   let wasDoubted = false
   let saved = { key: '', offset: 0 }
-  let running = Promise.resolve()
+  const queue = new SerialQueue()
   const run = async (): Promise<void> => {
     await guard.check()
     const { isDoubted } = guard
@@ -47,5 +48,5 @@ export function clockJob(
       if (!isNoSpace(error)) throw error
     }
   }
-  return () => (running = running.then(run, run))
+  return () => queue.run(run)
 }
