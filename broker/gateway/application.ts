@@ -6,7 +6,7 @@ import type { Settings } from '../config/settings.ts'
 import type { Job } from '../host/background-jobs.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import type { ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
 import type { Route } from './http/routes.ts'
@@ -23,7 +23,7 @@ export interface Application {
   /** Called before the data directory is opened. @throws if the application cannot run with these settings */
   checkSettings?(settings: Settings): void
   /** Called once for each broker, before it accepts clients. */
-  start(context: GatewayContext): ApplicationService
+  start(context: ServiceContext): ApplicationService
 }
 
 export interface ApplicationService {
@@ -82,7 +82,7 @@ export interface Services
 /** Starts the applications and combines their services. @throws if two operations have the same name */
 export function startApplications(
   applications: readonly Application[],
-  context: GatewayContext,
+  context: ServiceContext,
 ): Services {
   const services = applications.map(application => application.start(context))
   const operations: Record<string, SessionOperation> = Object.fromEntries(builtInOperations)

@@ -1,4 +1,4 @@
-// `authenticate` and `mintToken` (protocol.md 12.1). API keys are managed in service/security-admin.ts.
+// `authenticate` and `mintToken` (protocol.md 12.1). API keys are managed in service/admin/security-admin.ts.
 
 import { LogloomError } from '../../wire/errors.ts'
 import { optUint, str } from '../../wire/frames/fields.ts'
@@ -9,7 +9,7 @@ import type { Principal } from '../security/principal.ts'
 import { readScope } from '../security/scope.ts'
 import { needsVersion2 } from '../security/scoped-tokens.ts'
 import { checkSubject, isMinter } from '../security/subject.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { subjectsLevel } from '../state/feature-level.ts'
 import { principalReply } from './hello.ts'
 import type { Session } from './session.ts'
@@ -28,7 +28,7 @@ export function parseMintRequest(frame: Frame): MintRequest {
 
 /** Replaces the connection's credential before it expires. */
 export async function authenticate(
-  context: GatewayContext,
+  context: ServiceContext,
   token: string | undefined,
   session: Session,
 ): Promise<Frame> {
@@ -40,7 +40,7 @@ export async function authenticate(
  * @throws AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, LOG_UNAVAILABLE, and the errors of `Authenticator.mint`
  */
 export async function mintToken(
-  context: GatewayContext,
+  context: ServiceContext,
   { scope, ttlMs, subject }: MintRequest,
   { principal }: Session,
 ): Promise<ServiceResponse<'mintToken'>> {
@@ -54,7 +54,7 @@ export async function mintToken(
 }
 
 async function withSubject(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   principal: Principal,
   subject: string,
 ): Promise<Principal> {

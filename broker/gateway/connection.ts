@@ -20,7 +20,7 @@ import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
 import { describePrincipal, type Principal } from '../security/principal.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
@@ -60,7 +60,7 @@ export class Connection
   closed = false
   private readonly openedAt: number
   private closedAt = 0
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly socket: ServerSocket
   private readonly inbound: InboundFlow
@@ -71,7 +71,7 @@ export class Connection
 
   /** `onDisconnect` is called once, when the socket has closed. `offeredToken` comes from the subprotocol header. */
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     operations: ReadonlyMap<string, SessionOperation>,
     socket: ServerSocket,
     onDisconnect: (connection: Connection) => void,

@@ -29,11 +29,11 @@ import { type Certificate } from '../security/certificate.ts'
 import { DenialLog } from '../security/denial-log.ts'
 import { type HostRules, ignoredWildcards } from '../security/origin.ts'
 import { chosenProtocol, offeredToken } from '../security/subprotocol.ts'
-import { BatchConverter } from '../service/batch-converter.ts'
-import type { BrokerAddress, ClusterChanges, GatewayContext } from '../service/context.ts'
-import { JoinBatcher } from '../service/join-batcher.ts'
-import { PushLoop } from '../service/push-loop.ts'
-import { SharedReads } from '../service/shared-reads.ts'
+import type { BrokerAddress, ClusterChanges, ServiceContext } from '../service/context.ts'
+import { JoinBatcher } from '../service/groups/join-batcher.ts'
+import { BatchConverter } from '../service/read/batch-converter.ts'
+import { PushLoop } from '../service/read/push-loop.ts'
+import { SharedReads } from '../service/read/shared-reads.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import {
@@ -75,17 +75,17 @@ export interface GatewayOptions {
   /** If set, the port accepts only TLS. */
   readonly certificate?: Certificate
   /** Loads the Kafka protocol adapter when the first Kafka client connects. */
-  readonly openKafka?: (context: GatewayContext) => Promise<ProtocolAdapter>
-  /** Other brokers of the same log; see {@link GatewayContext}. */
+  readonly openKafka?: (context: ServiceContext) => Promise<ProtocolAdapter>
+  /** Other brokers of the same log; see {@link ServiceContext}. */
   readonly brokers?: () => readonly BrokerAddress[]
-  readonly cordon?: GatewayContext['cordon']
-  readonly directory?: GatewayContext['directory']
+  readonly cordon?: ServiceContext['cordon']
+  readonly directory?: ServiceContext['directory']
   readonly nodes?: () => readonly ClusterNodeStatus[]
   readonly cluster?: ClusterChanges
   readonly kafkaClusterId?: string | undefined
   readonly storageCopyId?: string | undefined
   readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
-  readonly logDirs?: GatewayContext['logDirs']
+  readonly logDirs?: ServiceContext['logDirs']
 }
 
 const tickMs = 20
@@ -98,7 +98,7 @@ const disconnectLogIntervalMs = 1000
 const reauthorizeDelayMs = 50
 
 export class Gateway {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly services: Services
   readonly handover: Handover
   /** The bound ports of the applications' listeners, by setting. */

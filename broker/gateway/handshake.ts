@@ -4,7 +4,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../wire/frames/frame.ts'
 import { anonymous, type Principal } from '../security/principal.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { type ClientInfo, credentialOf, parseHello } from './hello.ts'
 
 /** Maximum frame size before authentication. */
@@ -26,14 +26,14 @@ export interface PendingConnection {
 export class Handshake {
   /** From the hello. */
   client: ClientInfo = { name: '', kafkaCodecs: [] }
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly connection: PendingConnection
   /** Messages that arrived during authentication. */
   private waiting: Uint8Array[] | undefined
   private ended = false
   private readonly cancelTimeout: () => void
 
-  constructor(context: GatewayContext, connection: PendingConnection) {
+  constructor(context: ServiceContext, connection: PendingConnection) {
     this.context = context
     this.connection = connection
     const { helloTimeoutMs } = context.settings

@@ -9,7 +9,7 @@ import { type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Principal } from '../security/principal.ts'
-import type { BrokerAddress, GatewayContext } from '../service/context.ts'
+import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 
 const protocolVersions = [1]
 /** The operations that older brokers lack, and that a client may use only if they are announced. */
@@ -62,12 +62,12 @@ export function principalReply({ name, expiresAt }: Principal, clock: Clock): Fr
 }
 
 /** The `brokers` of the hello response and of the push. */
-export function failoverBrokers({ brokers, cluster }: GatewayContext): readonly BrokerAddress[] {
+export function failoverBrokers({ brokers, cluster }: ServiceContext): readonly BrokerAddress[] {
   const live = brokers()
   return live.length === 0 ? live : (cluster?.brokers.forFailover() ?? live)
 }
 
-export function helloReply(context: GatewayContext, principal: Principal): Frame {
+export function helloReply(context: ServiceContext, principal: Principal): Frame {
   const { settings, serverId, version } = context
   const brokers = failoverBrokers(context)
   const { frameBytesMax, batchBytesMax, recordsPerPublishMax, requestsInFlightMax } = settings

@@ -15,7 +15,7 @@ import {
   isSliceOver,
   mustYield,
 } from '../load/request-scheduler.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { isJoinRequest } from './join-priority.ts'
 
 /** A client is muted for `shedMuteMs` if more than this many of its writes per second are shed due to overload. */
@@ -35,7 +35,7 @@ export interface MessageHandler {
 }
 
 export class InboundFlow {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly socket: ServerSocket
   private readonly handler: MessageHandler
   private requests = 0
@@ -56,7 +56,7 @@ export class InboundFlow {
   private sheds = 0
   private shedsSince = 0
 
-  constructor(context: GatewayContext, socket: ServerSocket, handler: MessageHandler) {
+  constructor(context: ServiceContext, socket: ServerSocket, handler: MessageHandler) {
     this.context = context
     this.socket = socket
     this.handler = handler

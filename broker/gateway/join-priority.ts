@@ -1,5 +1,5 @@
 // Gives group joins low priority while the event loop is busy. At startup, a thousand clients may join a group at once,
-// and each join waits for the others anyway (service/join-batcher.ts), so other requests go first.
+// and each join waits for the others anyway (service/groups/join-batcher.ts), so other requests go first.
 
 import { packField } from '../../wire/frames/frame.ts'
 

@@ -5,7 +5,7 @@ import type { Server, Socket } from 'node:net'
 import { count } from '../load/count.ts'
 import { deferRequest } from '../load/request-scheduler.ts'
 import { type Certificate } from '../security/certificate.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { createProtocolServer, listenOn } from './listen-on.ts'
 import type { Rejection } from './request-checks.ts'
@@ -17,8 +17,8 @@ export interface ProtocolAdapter {
 }
 
 export interface KafkaListenerOptions {
-  readonly context: GatewayContext
-  readonly open: (context: GatewayContext) => Promise<ProtocolAdapter>
+  readonly context: ServiceContext
+  readonly open: (context: ServiceContext) => Promise<ProtocolAdapter>
   readonly certificate: Certificate | undefined
   readonly onOpened: (connection: ClientConnection) => void
   readonly onDisconnect: (connection: ClientConnection) => void

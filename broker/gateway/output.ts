@@ -12,7 +12,7 @@ import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
 import type { Reservation, ResponseBudget } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 
 type OutputSocket = Pick<
   ServerSocket,
@@ -48,7 +48,7 @@ export class Output implements ResponseBudget {
   private waiters: Waiter[] | undefined
   private readonly clock: Clock
 
-  constructor(socket: OutputSocket, { broker, load, settings }: GatewayContext) {
+  constructor(socket: OutputSocket, { broker, load, settings }: ServiceContext) {
     this.clock = broker.clock
     this.socket = socket
     this.settings = settings

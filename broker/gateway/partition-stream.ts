@@ -5,13 +5,13 @@ import { packField } from '../../wire/frames/frame.ts'
 import { isStreamTopic } from '../../wire/streams.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { Caller } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
-import type { ReadFormat } from '../service/items.ts'
-import { forTopic } from '../service/record-limits.ts'
-import type { ReplayReader } from '../service/replay/replay-reader.ts'
-import type { PackedRead } from '../service/shared-reads.ts'
+import type { ServiceContext } from '../service/context.ts'
+import type { ReadFormat } from '../service/read/items.ts'
+import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
+import type { PackedRead } from '../service/read/shared-reads.ts'
 import { streamEnd, unknownStream } from '../service/stream-directory.ts'
 import { reportStreamRead } from '../service/topic-hooks.ts'
+import { forTopic } from '../service/write/record-limits.ts'
 import { isClosedStream } from '../state/topics/stream-topics.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
 import type { PushScheduler } from './push-scheduler.ts'
@@ -38,7 +38,7 @@ export class PartitionStream {
   isAtTail: boolean
   /** Average size of the last read's batches, gaps included; 0 before the first read. */
   batchBytes = 0
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly subscriber: Subscriber
   private readonly state: PartitionState
   private readonly until: number | undefined
@@ -51,7 +51,7 @@ export class PartitionStream {
 
   /** `onChange` is called when the partition gets records, or its topic changes. The stream MUST be closed. */
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     subscriber: Subscriber,
     { topic, partition, next, until, asOf, format }: StreamStart,
     onChange: () => void,
@@ -183,7 +183,7 @@ function trimmedGap(offset: number, next: number, end: number): PackedRead {
 
 /** The error for the client of a failed stream. Reports denials and internal errors. */
 export function toStreamError(
-  context: GatewayContext,
+  context: ServiceContext,
   subscriber: Subscriber,
   error: unknown,
 ): LogloomError {

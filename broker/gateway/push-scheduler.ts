@@ -5,9 +5,9 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../load/account.ts'
 import { type ReadQuota, withinQuota } from '../load/read-quota.ts'
-import type { GatewayContext } from '../service/context.ts'
-import type { Pushable } from '../service/push-loop.ts'
-import { Replay } from '../service/replay/replay.ts'
+import type { ServiceContext } from '../service/context.ts'
+import type { Pushable } from '../service/read/push-loop.ts'
+import { Replay } from '../service/read/replay/replay.ts'
 import { chargeQuota } from '../service/request-pipeline.ts'
 import { throttleCheckMs } from './inbound.ts'
 
@@ -44,7 +44,7 @@ const readingShare = 1 / 2
 const catchUpReadingShare = 3 / 8
 
 export class PushScheduler implements Pushable {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly output: PushOutput
   private readonly account: Account
   private subscriptions: Map<number, PushSource> | undefined
@@ -61,7 +61,7 @@ export class PushScheduler implements Pushable {
   /** When the quota has repaid the last push, and what was charged before it. */
   private resumeAt: number | undefined
 
-  constructor(context: GatewayContext, output: PushOutput, account: Account) {
+  constructor(context: ServiceContext, output: PushOutput, account: Account) {
     this.context = context
     this.output = output
     this.account = account

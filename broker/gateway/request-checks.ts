@@ -6,7 +6,7 @@ import type { LogloomError } from '../../wire/errors.ts'
 import { peerSubprotocol } from '../../wire/transport/peer-socket.ts'
 import { type HostRules, hostAllowed, originAllowed } from '../security/origin.ts'
 import { hasSecret } from '../security/url-secrets.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { parseEventRequest } from './cloud-events/event-request.ts'
 import { errorBody, invalid } from './http/http-error.ts'
 
@@ -56,7 +56,7 @@ export function rejectMalformed({ code }: NodeJS.ErrnoException, socket: Socket)
 /** The additional checks for an upgrade. */
 export function checkUpgrade(
   request: IncomingMessage,
-  context: GatewayContext,
+  context: ServiceContext,
 ): Rejection | undefined {
   return checkNotPeer(request) ?? checkEventRequest(request) ?? checkUpgradeRate(request, context)
 }
@@ -84,7 +84,7 @@ function checkNotPeer(request: IncomingMessage): Rejection | undefined {
 
 function checkUpgradeRate(
   request: IncomingMessage,
-  { load, settings }: GatewayContext,
+  { load, settings }: ServiceContext,
 ): Rejection | undefined {
   if (load.connectionLimiter.mayUpgrade(request.socket)) return undefined
   const { handshakesPerSecondMax } = settings

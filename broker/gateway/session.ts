@@ -9,10 +9,10 @@ import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import { userKey } from '../security/subject.ts'
 import type { MemberCaller } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
-import { type LaneSlot, Lanes } from '../service/lanes.ts'
-import { Memberships } from '../service/memberships.ts'
+import type { ServiceContext } from '../service/context.ts'
+import { Memberships } from '../service/groups/memberships.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
+import { type LaneSlot, Lanes } from '../service/write/lanes.ts'
 import { toAuthError } from './handshake.ts'
 import type { ClientInfo } from './hello.ts'
 import type { Output } from './output.ts'
@@ -41,7 +41,7 @@ export class Session implements MemberCaller, Receiver {
   readonly pushes: PushScheduler
   access: Access | undefined
   isClosing = false
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly connection: SessionConnection
   private currentPrincipal: Principal
   private failedAuthentications = 0
@@ -51,7 +51,7 @@ export class Session implements MemberCaller, Receiver {
   private reauthorizeListeners: Set<() => void> | undefined
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     connection: SessionConnection,
     client: ClientInfo,
     principal: Principal,

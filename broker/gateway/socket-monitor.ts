@@ -5,7 +5,7 @@ import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 
 /** Pings and pongs that a client may send per half-second check interval. */
 const pingsPerSweepMax = 50
@@ -13,7 +13,7 @@ const pingsPerSweepMax = 50
 const discardBytesMax = 8 << 20
 
 export class SocketMonitor {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly socket: ServerSocket
   private pings = 0
   private gotPong = true
@@ -24,7 +24,7 @@ export class SocketMonitor {
   /** When the current incomplete message began. */
   private partialSince: number | undefined
 
-  constructor(context: GatewayContext, socket: ServerSocket) {
+  constructor(context: ServiceContext, socket: ServerSocket) {
     this.context = context
     this.socket = socket
   }

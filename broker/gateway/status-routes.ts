@@ -5,8 +5,8 @@ import type { LogloomError } from '../../wire/errors.ts'
 import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
 import { identityOf } from '../security/principal.ts'
-import type { GatewayContext } from '../service/context.ts'
-import { healthFor } from '../service/log-admin.ts'
+import { healthFor } from '../service/admin/log-admin.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { eventSubprotocol, isEventPath } from './cloud-events/event-request.ts'
 import { type ConsoleFile, consoleHeaders, readConsoleFiles } from './console-files.ts'
 import type { InFlightRequests } from './http/in-flight-requests.ts'
@@ -19,13 +19,13 @@ export type RenderMetrics = (
 ) => Promise<{ readonly contentType: string; readonly text: string }>
 
 export class StatusRoutes {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly requests: InFlightRequests
   private readonly metrics: RenderMetrics
   /** Loaded on the first request. */
   private consoleFiles: ReadonlyMap<string, ConsoleFile> | undefined
 
-  constructor(context: GatewayContext, requests: InFlightRequests, metrics: RenderMetrics) {
+  constructor(context: ServiceContext, requests: InFlightRequests, metrics: RenderMetrics) {
     this.context = context
     this.requests = requests
     this.metrics = metrics
@@ -118,7 +118,7 @@ interface Authenticated {
 }
 
 async function authenticateHttp(
-  { authenticator, authorizer }: GatewayContext,
+  { authenticator, authorizer }: ServiceContext,
   request: IncomingMessage,
 ): Promise<Authenticated> {
   if (!authenticator.required) return {}
@@ -133,7 +133,7 @@ async function authenticateHttp(
 
 /** Metrics require the describe permission on the cluster. Returns the denial, or undefined if access is granted. */
 async function checkMetricsAccess(
-  context: GatewayContext,
+  context: ServiceContext,
   request: IncomingMessage,
 ): Promise<Denied | undefined> {
   const { access, denied } = await authenticateHttp(context, request)

@@ -9,11 +9,11 @@ import { isStreamTopic } from '../../wire/streams.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import { count } from '../load/count.ts'
-import { asOfPosition } from '../service/as-of.ts'
 import type { Caller } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
-import { startOffset } from '../service/fetch.ts'
-import { type ReadFormat, readFormat } from '../service/items.ts'
+import type { ServiceContext } from '../service/context.ts'
+import { asOfPosition } from '../service/read/as-of.ts'
+import { startOffset } from '../service/read/fetch.ts'
+import { type ReadFormat, readFormat } from '../service/read/items.ts'
 import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
 import { beginningOf, currentStream } from '../service/stream-directory.ts'
@@ -64,7 +64,7 @@ export function parseSubscribe(frame: Frame): SubscribeRequest {
 }
 
 export async function subscribe(
-  context: GatewayContext,
+  context: ServiceContext,
   request: SubscribeRequest,
   caller: SubscribingCaller,
 ): Promise<Frame> {
@@ -100,7 +100,7 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
 
 /** Each partition succeeds or fails on its own, in a push that follows the response. */
 export async function subscribeMany(
-  context: GatewayContext,
+  context: ServiceContext,
   request: SubscribeManyRequest,
   caller: SubscribingCaller,
 ): Promise<Frame> {
@@ -160,7 +160,7 @@ export async function subscribeMany(
 }
 
 async function createSet(
-  context: GatewayContext,
+  context: ServiceContext,
   request: SubscribeManyRequest,
   caller: Receiver,
 ): Promise<SubscriptionSet> {
@@ -182,7 +182,7 @@ function authorize(caller: Receiver, topic: string, denials: Map<string, Logloom
 }
 
 async function resolveStart(
-  context: GatewayContext,
+  context: ServiceContext,
   wanted: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
@@ -194,7 +194,7 @@ async function resolveStart(
 }
 
 async function resolveStreamStart(
-  context: GatewayContext,
+  context: ServiceContext,
   request: SubscribeRequest,
   format: ReadFormat,
 ): Promise<StreamStart> {
@@ -206,7 +206,7 @@ async function resolveStreamStart(
 }
 
 async function startIn(
-  context: GatewayContext,
+  context: ServiceContext,
   topic: TopicState,
   { partition, from, until: limit }: WantedPartition,
   asOf: number | undefined,
@@ -225,7 +225,7 @@ async function startIn(
   return { topic, partition, next, until, asOf, format }
 }
 
-function startFields(context: GatewayContext, start: StreamStart): Frame {
+function startFields(context: ServiceContext, start: StreamStart): Frame {
   const { next, partition, topic, until } = start
   const end = until ?? lastStableOffset(context.topics.partition(topic, partition))
   return { offset: next, end, partitions: topic.partitions.length, topicId: topic.id }
@@ -246,7 +246,7 @@ export function parseUnsubscribe(frame: Frame): UnsubscribeRequest {
 }
 
 export function unsubscribe(
-  _context: GatewayContext,
+  _context: ServiceContext,
   { sub, slots }: UnsubscribeRequest,
   { pushes }: { readonly pushes: PushScheduler },
 ): Frame {

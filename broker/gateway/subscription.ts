@@ -4,8 +4,8 @@
 import { sliceClock } from '../../wire/async/time-slice.ts'
 import { type Frame, packFramePrefix } from '../../wire/frames/frame.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
-import type { GatewayContext } from '../service/context.ts'
-import type { PackedRead } from '../service/shared-reads.ts'
+import type { ServiceContext } from '../service/context.ts'
+import type { PackedRead } from '../service/read/shared-reads.ts'
 import {
   PartitionStream,
   type StreamStart,
@@ -22,7 +22,7 @@ export interface Receiver extends Subscriber {
 
 export class Subscription implements PushSource {
   readonly id: number
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly receiver: Receiver
   private readonly stream: PartitionStream
   private credit: number
@@ -30,7 +30,7 @@ export class Subscription implements PushSource {
   private ended = false
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     receiver: Receiver,
     id: number,
     start: StreamStart,

@@ -5,7 +5,7 @@ import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { ClientConnection } from '../gateway/client-connection.ts'
 import type { ProtocolAdapter } from '../gateway/kafka-listener.ts'
 import { LengthPrefixedSocket } from '../gateway/length-prefixed-socket.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { ClusterMetadata } from './cluster-metadata.ts'
 import { KafkaConnection } from './connection.ts'
 import { FetchSessionCache } from './fetch/session-cache.ts'
@@ -15,10 +15,10 @@ import { type SharedState } from './request-queue.ts'
 import { ShareSessions } from './share/sessions.ts'
 
 export class KafkaAdapter implements ProtocolAdapter {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly shared: SharedState
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     this.context = context
     const metadata = new ClusterMetadata(context)
     this.shared = {

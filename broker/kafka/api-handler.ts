@@ -6,7 +6,7 @@ import type { Api } from '../../wire/kafka/codec/api.ts'
 import { isTransient } from '../engine/unavailable.ts'
 import type { Api as Counted } from '../load/stats.ts'
 import type { Call } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import type { GeneralOperation } from '../service/operations.ts'
 import type { Requests } from '../service/requests.ts'
 import type { KafkaCaller } from './caller.ts'
@@ -20,7 +20,7 @@ import type { TopicResolver } from './topic-resolver.ts'
 
 /** Everything that a handler may need besides the request body. */
 export interface RequestContext {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly caller: KafkaCaller
   readonly call: Call
   readonly metadata: ClusterMetadata

@@ -8,9 +8,9 @@ import type { Access } from '../security/authorizer.ts'
 import type { ByteRateKind } from '../security/client-quota.ts'
 import type { Principal } from '../security/principal.ts'
 import type { Caller } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
-import { type LaneSlot, noLane } from '../service/lanes.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
+import { type LaneSlot, noLane } from '../service/write/lanes.ts'
 import { FetchReader } from './fetch/fetch-reader.ts'
 import { FirstBatches } from './first-batches.ts'
 import type { MemberCounter } from './groups/member-connection.ts'
@@ -32,14 +32,14 @@ export class KafkaCaller implements Caller {
   lastProduce: Promise<void> | undefined
   readonly firstBatches = new FirstBatches()
   readonly fetchReader: FetchReader
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly clock: Clock
   /** The client quota that last throttled this connection. */
   private throttledBy: readonly [clientId: string, ByteRateKind] | undefined
   private readonly closeListeners = new Set<() => void>()
   private readonly reauthorizeListeners = new Set<() => void>()
 
-  constructor(context: GatewayContext, principal: Principal, address: string, output: Output) {
+  constructor(context: ServiceContext, principal: Principal, address: string, output: Output) {
     this.context = context
     this.clock = context.broker.clock
     this.principal = principal

@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import { mapSliced } from '../../wire/async/time-slice.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import { assignNodeIds, hashNodeId } from './node-ids.ts'
 
@@ -23,11 +23,11 @@ export interface BrokerNode extends Endpoint {
 const standaloneNodeId = 1
 
 export class ClusterMetadata {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly topicIds = new WeakMap<TopicState, string>()
   private byId: ReadonlyMap<string, TopicState> = new Map()
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     this.context = context
   }
 

@@ -17,7 +17,7 @@ import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
 import { anonymous, describePrincipal, type Principal } from '../security/principal.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
 import { RequestQueue, type SharedState } from './request-queue.ts'
@@ -31,7 +31,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   readonly id = nextConnectionId()
   readonly output: Output
   closed = false
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly clock: Clock
   private readonly shared: SharedState
   private readonly socket: LengthPrefixedSocket
@@ -50,7 +50,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   private lastRequestAt: number
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     shared: SharedState,
     socket: LengthPrefixedSocket,
     onDisconnect: (connection: ClientConnection) => void,

@@ -1,7 +1,7 @@
 // Handles producers whose ids expired while they were idle (producerIdExpirationMs). Kafka lets them continue with the
 // same id, and some clients rely on that: they request an id only at startup.
 
-import { checkProducerOwner, ownerName } from '../service/producer-owner.ts'
+import { checkProducerOwner, ownerName } from '../service/write/producer-owner.ts'
 import type { RequestContext } from './api-handler.ts'
 
 type Context = Pick<RequestContext, 'caller' | 'context'>

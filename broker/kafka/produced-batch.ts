@@ -18,7 +18,7 @@ import {
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'
 import { setMaxTimestamp, walkStored, wrapInPlace } from '../batches/stored-batch.ts'
 import { withoutStack } from '../load/without-stack.ts'
-import { type TimestampRange, timestampError } from '../service/record-limits.ts'
+import { type TimestampRange, timestampError } from '../service/write/record-limits.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 /** Smaller batches are copied, because a view would retain the socket's whole read buffer. */

@@ -22,7 +22,7 @@ import type { Output } from '../gateway/output.ts'
 import { readQuota } from '../load/read-quota.ts'
 import { enqueueBurst, isSliceOver } from '../load/request-scheduler.ts'
 import type { Call } from '../service/caller.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { type Operation, operations } from '../service/operations.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import type { AnyApiHandler, RequestContext } from './api-handler.ts'
@@ -74,7 +74,7 @@ export interface QueueConnection {
 
 export class RequestQueue {
   readonly caller: KafkaCaller
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly clock: Clock
   private readonly shared: SharedState
   private readonly connection: QueueConnection
@@ -92,7 +92,7 @@ export class RequestQueue {
   private isScheduled = false
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     shared: SharedState,
     connection: QueueConnection,
     caller: KafkaCaller,
@@ -273,7 +273,7 @@ export class RequestQueue {
     const operation = {
       api: category,
       rule: () => {},
-      handle: (_: GatewayContext, __: unknown, ___: KafkaCaller, call: Call) => handle(call),
+      handle: (_: ServiceContext, __: unknown, ___: KafkaCaller, call: Call) => handle(call),
     }
     const op = `kafka ${handler.api.name}`
     this.pipeline.run({ op, operation, parse, bytes: request.bytes.length }, done)

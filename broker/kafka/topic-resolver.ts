@@ -4,19 +4,19 @@
 // request, however many names are unknown.
 
 import { uuidText } from '../../wire/kafka/codec/writer.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import type { Creator } from '../service/topic-directory.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { ClusterMetadata } from './cluster-metadata.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 export class TopicResolver {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly metadata: ClusterMetadata
   private catchingUp: Promise<void> | undefined
   private loadingIds: Promise<void> | undefined
 
-  constructor(context: GatewayContext, metadata: ClusterMetadata) {
+  constructor(context: ServiceContext, metadata: ClusterMetadata) {
     this.context = context
     this.metadata = metadata
   }

@@ -4,8 +4,8 @@
 
 import type { Broker } from '../broker.ts'
 import type { GatewayStats } from '../load/stats.ts'
-import { classicOwners } from '../service/classic-groups.ts'
-import { expiredRecords } from '../service/share-admin.ts'
+import { classicOwners } from '../service/groups/classic-groups.ts'
+import { expiredRecords } from '../service/share/share-admin.ts'
 import { claimKey } from '../state/groups/claim.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, type Group, partitionsIn } from '../state/groups/group.ts'

@@ -2,7 +2,7 @@
 // oldest session exports them.
 
 import type { Broker } from '../broker.ts'
-import { clientTransactionalId } from '../service/producer-owner.ts'
+import { clientTransactionalId } from '../service/write/producer-owner.ts'
 import type { Families } from './families.ts'
 
 export function transactionMetrics(families: Families, get: () => Broker | undefined): void {

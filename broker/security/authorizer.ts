@@ -69,7 +69,7 @@ export class Authorizer {
   }
 
   allows(principal: Principal, permission: Permission, address?: bigint): boolean {
-    // A scope cannot name transactional ids: scoped tokens have their own (service/producer-owner.ts).
+    // A scope cannot name transactional ids: scoped tokens have their own (service/write/producer-owner.ts).
     if (permission.resource === 'transactionalId')
       return this.isSuper(principal) || this.allowsTransactionalId(principal, permission, address)
     const { scope } = principal

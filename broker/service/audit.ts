@@ -4,7 +4,7 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { GatewayContext } from './context.ts'
+import type { ServiceContext } from './context.ts'
 
 /** The request's fields; empty if it could not be parsed. */
 export type Subject = Readonly<Record<string, unknown>>
@@ -78,18 +78,18 @@ const rejectedEarly: ReadonlySet<string> = new Set([
   'LIMIT_EXCEEDED',
 ])
 
-function selectorOf({ applications }: GatewayContext, op: string): FieldSelector | undefined {
+function selectorOf({ applications }: ServiceContext, op: string): FieldSelector | undefined {
   const keys = applications.operations[op]?.auditedFields
   return keys === undefined ? audited.get(op) : fields(...keys)
 }
 
-export function isAudited(context: GatewayContext, op: string): boolean {
+export function isAudited(context: ServiceContext, op: string): boolean {
   return selectorOf(context, op) !== undefined
 }
 
 /** The log line for a request that returned `reply` or failed with `error`. */
 export function auditLine(
-  context: GatewayContext,
+  context: ServiceContext,
   op: string,
   request: Subject,
   error: LogloomError | undefined,

@@ -6,8 +6,8 @@ import type { KafkaCodec } from '../../wire/kafka/kafka-batch.ts'
 import type { ReadQuota } from '../load/read-quota.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
-import type { LaneSlot } from './lanes.ts'
-import type { Memberships } from './memberships.ts'
+import type { Memberships } from './groups/memberships.ts'
+import type { LaneSlot } from './write/lanes.ts'
 
 /** Send buffer memory reserved for a response. */
 export interface Reservation {

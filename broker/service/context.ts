@@ -25,10 +25,10 @@ import type { Authenticator } from '../security/authenticator.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { Denial } from '../security/denial-log.ts'
 import type { SnapshotImageCache } from '../snapshot/image-cache.ts'
-import type { BatchConverter } from './batch-converter.ts'
-import type { JoinBatcher } from './join-batcher.ts'
-import type { PushLoop } from './push-loop.ts'
-import type { SharedReads } from './shared-reads.ts'
+import type { JoinBatcher } from './groups/join-batcher.ts'
+import type { BatchConverter } from './read/batch-converter.ts'
+import type { PushLoop } from './read/push-loop.ts'
+import type { SharedReads } from './read/shared-reads.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ServiceRules, TopicServiceHooks } from './topic-hooks.ts'
 
@@ -81,7 +81,7 @@ export interface OpenConnection {
   disconnect(reason: string): void
 }
 
-export interface GatewayContext {
+export interface ServiceContext {
   /** The hooks of all applications. Not available until they have started. */
   readonly applications: {
     readonly topics: readonly TopicServiceHooks[]

@@ -4,21 +4,8 @@
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Api } from '../load/stats.ts'
 import type { AclOperation } from '../security/grant.ts'
-import type { Call, Caller, MemberCaller } from './caller.ts'
-import type { GatewayContext } from './context.ts'
-import { decodeRecords } from './decode-records.ts'
-import { closeConnection, describeBroker, listConnections } from './describe-broker.ts'
-import { drainLogDir } from './drain-log-dir.ts'
-import { fetch } from './fetch.ts'
-import { describeGroup, listGroups, resetOffsets } from './group-admin.ts'
-import {
-  commitOffsets,
-  deleteGroup,
-  fetchOffsets,
-  joinGroup,
-  leaveGroup,
-  releasePartitions,
-} from './groups.ts'
+import { closeConnection, describeBroker, listConnections } from './admin/describe-broker.ts'
+import { drainLogDir } from './admin/drain-log-dir.ts'
 import {
   addNode,
   checkSwitch,
@@ -36,7 +23,55 @@ import {
   switchLog,
   trimLog,
   verifyLog,
-} from './log-admin.ts'
+} from './admin/log-admin.ts'
+import { revokeSubject } from './admin/revoke-subject.ts'
+import {
+  createAcls,
+  createToken,
+  deleteAcls,
+  listAcls,
+  listClientQuotas,
+  listQuotas,
+  listScramCredentials,
+  listTokens,
+  revokeToken,
+  setClientQuota,
+  setQuota,
+  setScramCredential,
+} from './admin/security-admin.ts'
+import {
+  closeSnapshot,
+  describeRestore,
+  dropRestore,
+  finishRestore,
+  openSnapshot,
+  readSnapshot,
+  renewSnapshot,
+  restoreBatches,
+  restoreState,
+  restoreTopic,
+} from './admin/snapshots.ts'
+import {
+  alterTopic,
+  createTopic,
+  deleteRecords,
+  deleteTopic,
+  describeTopic,
+  initProducer,
+  listOffsets,
+  listTopics,
+} from './admin/topic-admin.ts'
+import type { Call, Caller, MemberCaller } from './caller.ts'
+import type { ServiceContext } from './context.ts'
+import { describeGroup, listGroups, resetOffsets } from './groups/group-admin.ts'
+import {
+  commitOffsets,
+  deleteGroup,
+  fetchOffsets,
+  joinGroup,
+  leaveGroup,
+  releasePartitions,
+} from './groups/groups.ts'
 import {
   anyPrincipal,
   group,
@@ -52,54 +87,19 @@ import {
   type Rule,
   topic,
 } from './permissions.ts'
-import { produce } from './produce.ts'
-import { publish } from './publish.ts'
+import { decodeRecords } from './read/decode-records.ts'
+import { fetch } from './read/fetch.ts'
+import { searchRecords } from './read/search/search-records.ts'
 import type { Requests } from './requests.ts'
 import type { HandlerResponse } from './responses.ts'
-import { revokeSubject } from './revoke-subject.ts'
-import { searchRecords } from './search/search-records.ts'
-import {
-  createAcls,
-  createToken,
-  deleteAcls,
-  listAcls,
-  listClientQuotas,
-  listQuotas,
-  listScramCredentials,
-  listTokens,
-  revokeToken,
-  setClientQuota,
-  setQuota,
-  setScramCredential,
-} from './security-admin.ts'
-import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share.ts'
-import { shareFetch } from './share-fetch.ts'
-import {
-  closeSnapshot,
-  describeRestore,
-  dropRestore,
-  finishRestore,
-  openSnapshot,
-  readSnapshot,
-  renewSnapshot,
-  restoreBatches,
-  restoreState,
-  restoreTopic,
-} from './snapshots.ts'
-import {
-  alterTopic,
-  createTopic,
-  deleteRecords,
-  deleteTopic,
-  describeTopic,
-  initProducer,
-  listOffsets,
-  listTopics,
-} from './topic-admin.ts'
-import { abortTransaction, listTransactions } from './transactions.ts'
+import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share/share.ts'
+import { shareFetch } from './share/share-fetch.ts'
+import { produce } from './write/produce.ts'
+import { publish } from './write/publish.ts'
+import { abortTransaction, listTransactions } from './write/transactions.ts'
 
 export type Handler<R, C extends Caller = Caller, T = Frame> = (
-  context: GatewayContext,
+  context: ServiceContext,
   request: R,
   caller: C,
   call: Call,

@@ -6,8 +6,8 @@ import type { Command } from '../state/commands.ts'
 import type { Rejection } from '../state/decisions.ts'
 import type { ProducerIdentity } from '../state/producers/producer-identity.ts'
 import type { Caller } from './caller.ts'
-import type { GatewayContext } from './context.ts'
-import { checkProducerOwner } from './producer-owner.ts'
+import type { ServiceContext } from './context.ts'
+import { checkProducerOwner } from './write/producer-owner.ts'
 
 /** Throws a rejected command as a client error. */
 export function acceptedOrThrow(decision: ProposalResult): ProposalResult & { ok: true } {
@@ -25,7 +25,7 @@ export function rejectionError(decision: Rejection): LogloomError {
 
 /** @throws the state machine's error if it rejects the command */
 export async function proposeOrThrow(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   command: Command,
 ): Promise<ProposalResult & { ok: true }> {
   return acceptedOrThrow(await broker.propose(command))
@@ -39,7 +39,7 @@ export const noPreparation = (): undefined => undefined
  * `prepare`: `run` MUST propose before its first await, so that the lane keeps its order.
  */
 export async function runOnLane<T, R>(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   { producer }: { readonly producer?: ProducerIdentity | undefined },
   caller: Caller,
   prepare: () => T | Promise<T>,

@@ -16,7 +16,7 @@ import { clusterName } from '../security/grant.ts'
 import { identityOf } from '../security/principal.ts'
 import { auditLine, isAudited, type Subject } from './audit.ts'
 import type { Call, Caller } from './caller.ts'
-import type { GatewayContext } from './context.ts'
+import type { ServiceContext } from './context.ts'
 import type { Operation } from './operations.ts'
 
 export interface IncomingRequest<R, C extends Caller> {
@@ -37,14 +37,14 @@ export interface Outcome {
 }
 
 export class RequestPipeline<C extends Caller> {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly caller: C
   private readonly account: Account
   private readonly onShed: () => void
   private shedLanes: ShedLanes | undefined
 
   /** `onShed` is called for each write that admission control rejects. */
-  constructor(context: GatewayContext, caller: C, account: Account, onShed: () => void) {
+  constructor(context: ServiceContext, caller: C, account: Account, onShed: () => void) {
     this.context = context
     this.caller = caller
     this.account = account
@@ -156,7 +156,7 @@ export class RequestPipeline<C extends Caller> {
 
 /** Charges an amount to a quota. @returns the throttle time in ms */
 export function chargeQuota(
-  { broker, stats }: GatewayContext,
+  { broker, stats }: ServiceContext,
   account: Account,
   kind: 'request' | 'produce' | 'consume',
   amount: number,
@@ -167,7 +167,7 @@ export function chargeQuota(
 }
 
 export function reportDenied(
-  context: GatewayContext,
+  context: ServiceContext,
   { principal, address, name: client }: Pick<Caller, 'principal' | 'address' | 'name'>,
   op: string,
   { details }: LogloomError,
@@ -186,7 +186,7 @@ export function reportDenied(
 }
 
 /** Converts any error to the one sent to the client, and reports internal errors. */
-export function toClientError(context: GatewayContext, error: unknown, op: string): LogloomError {
+export function toClientError(context: ServiceContext, error: unknown, op: string): LogloomError {
   if (error instanceof LogloomError) return error
   const unavailable = asUnavailable(error)
   if (unavailable !== undefined) return unavailable

@@ -5,14 +5,14 @@ import { checkStreamName, streamNameOf } from '../../wire/streams.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import { streamKeys, streamStateOf } from '../state/topics/stream-topics.ts'
 import { lostOffsets, type PartitionState, type TopicState } from '../state/topics/topics.ts'
-import type { GatewayContext } from './context.ts'
+import type { ServiceContext } from './context.ts'
 
 /**
  * Catches up with the log first, because names are reused: the local state may have an earlier stream of this name.
  * @throws INVALID_TOPIC_NAME; UNKNOWN_TOPIC, also if the stream does not have this `topicId`
  */
 export async function currentStream(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   name: string,
   topicId?: number,
 ): Promise<TopicState> {

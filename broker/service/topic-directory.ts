@@ -11,7 +11,7 @@ import { withoutStack } from '../load/without-stack.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
-import { checkTopicQuota, ownership, type QuotaOf } from './topic-quota.ts'
+import { checkTopicQuota, ownership, type QuotaOf } from './admin/topic-quota.ts'
 
 /** A caller that may auto-create topics. */
 export interface Creator {

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { resolveSettings, settingsTable } from '../../broker/config/settings.ts'
 import { describeTopicConfigs } from '../../broker/kafka/config-defs.ts'
-import { topicConfigKeys } from '../../broker/service/topic-config.ts'
+import { topicConfigKeys } from '../../broker/service/admin/topic-config.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { withSettings } from './settings-lists.ts'
 

@@ -5,7 +5,7 @@ import type { PlantedBug } from './bugs.ts'
 export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'service: a position without a read barrier',
-    file: 'broker/service/log-admin.ts',
+    file: 'broker/service/admin/log-admin.ts',
     find: `  await broker.fresh()
   return { position: broker.applied }`,
     replace: `  return { position: broker.applied }`,
@@ -13,14 +13,14 @@ export const serviceBugs: readonly PlantedBug[] = [
   },
   {
     name: 'service: a fetch reads past its position',
-    file: 'broker/service/fetch.ts',
+    file: 'broker/service/read/fetch.ts',
     find: `const until = past?.end`,
     replace: `const until = undefined`,
     scenario: 'records',
   },
   {
     name: 'service: a disconnect does not detach the member',
-    file: 'broker/service/membership.ts',
+    file: 'broker/service/groups/membership.ts',
     find: `caller.onClosing(() => this.detach())`,
     replace: `caller.onClosing(() => this.end())`,
     scenario: 'groups',

@@ -6,9 +6,9 @@ import { codeOf, sourceFiles } from './sources.ts'
 it('calls broker.read only to fetch and to subscribe', () => {
   const callers = sourceFiles('broker').filter(file => /\bbroker\s*\.read\(/.test(codeOf(file)))
   expect(callers.sort()).toEqual([
-    'broker/service/fetch.ts',
-    'broker/service/replay/replay-reader.ts',
-    'broker/service/sequential-reader.ts',
-    'broker/service/shared-reads.ts',
+    'broker/service/read/fetch.ts',
+    'broker/service/read/replay/replay-reader.ts',
+    'broker/service/read/sequential-reader.ts',
+    'broker/service/read/shared-reads.ts',
   ])
 })

@@ -16,7 +16,7 @@ import type { Broker } from '../../broker/broker.ts'
 import { resolveSettings } from '../../broker/config/settings.ts'
 import { GatewayStats } from '../../broker/load/stats.ts'
 import type { Call, Caller } from '../../broker/service/caller.ts'
-import type { GatewayContext } from '../../broker/service/context.ts'
+import type { ServiceContext } from '../../broker/service/context.ts'
 import { commandOf, conditionsOf } from '../../broker/state/application.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { applicationsLevel } from '../../broker/state/feature-level.ts'
@@ -49,7 +49,7 @@ interface Read extends RangeRead {
 export class TableClients {
   readonly tables: TableModel[] = []
   private readonly options: GroupClientsOptions
-  private readonly contexts = new WeakMap<Broker, GatewayContext>()
+  private readonly contexts = new WeakMap<Broker, ServiceContext>()
   private readonly deletedTables: number[] = []
   /** By lease: the positions of its end, and of the last commit that used it. */
   private readonly leases = new Map<string, { endedAt: number; usedAt: number }>()
@@ -69,7 +69,7 @@ export class TableClients {
   /** Starts the applications' jobs, with the part of the gateway's context that they and `lookup` use. */
   serve(broker: Broker): void {
     const stats = new GatewayStats(settings.metricsTopicsMax)
-    const context = { broker, settings, stats } as GatewayContext
+    const context = { broker, settings, stats } as ServiceContext
     this.contexts.set(broker, context)
     for (const application of applications)
       for (const job of application.start(context).jobs ?? [])
@@ -258,7 +258,7 @@ export class TableClients {
       const { ackedEnd, name } = table
       const page = await use(firstClient + client, async broker => {
         const request = { table: name, ...(isRange ? { range } : { key }) }
-        const context = this.contexts.get(broker) as GatewayContext
+        const context = this.contexts.get(broker) as ServiceContext
         const { now } = broker
         const found = await strict.call('lookup', brokerErrors.lookup, () =>
           lookup(context, request, caller, { readBytes: 0 } as Call),

@@ -4,12 +4,12 @@ import { expect, it, onTestFinished } from 'vitest'
 import { requesterFor } from '../../broker/applications/sql/requester.ts'
 import type { Application } from '../../broker/gateway/application.ts'
 import { anonymous } from '../../broker/security/principal.ts'
-import type { GatewayContext } from '../../broker/service/context.ts'
+import type { ServiceContext } from '../../broker/service/context.ts'
 import { startBrokerWith } from '../../broker/start/start-broker.ts'
 import { type Frame, rawBatch, valuesOf } from '../broker/gateway/raw-client.ts'
 
 it('returns batches that stay intact when the tail cache reuses its memory', async () => {
-  const contexts: GatewayContext[] = []
+  const contexts: ServiceContext[] = []
   const spy: Application = {
     start: context => {
       contexts.push(context)
@@ -22,7 +22,7 @@ it('returns batches that stay intact when the tail cache reuses its memory', asy
     tailCacheBytes: 16 << 20,
   })
   onTestFinished(() => broker.close())
-  const context = contexts[0] as GatewayContext
+  const context = contexts[0] as ServiceContext
   const client = { principal: anonymous, name: '', address: '', access: undefined }
   const caller = { ...client, isClosing: false, onClosing: () => () => {} }
   const request = requesterFor(

@@ -5,7 +5,7 @@ import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-buil
 import { jobIdHeader, repeatHeader } from '../../../wire/jobs.ts'
 import type { Broker } from '../../broker.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
-import { actionOf } from '../../service/publish.ts'
+import { actionOf } from '../../service/write/publish.ts'
 import { commandOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'

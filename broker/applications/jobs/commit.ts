@@ -8,11 +8,11 @@ import type { FrameOperation } from '../../gateway/operations.ts'
 import { rows } from '../../gateway/parse/fields.ts'
 import type { Access } from '../../security/authorizer.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { sequenceReused } from '../../service/duplicates.ts'
-import { existingTopic } from '../../service/fetch.ts'
-import type { ActionAddition } from '../../service/publish.ts'
-import { batchTooLarge, messageBytesMax } from '../../service/record-limits.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import { sequenceReused } from '../../service/write/duplicates.ts'
+import type { ActionAddition } from '../../service/write/publish.ts'
+import { batchTooLarge, messageBytesMax } from '../../service/write/record-limits.ts'
 import { commandOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import { jobsLevel } from '../../state/feature-level.ts'
@@ -62,7 +62,7 @@ export const commitJobsOperation = (
 })
 
 async function commitJobs(
-  context: GatewayContext,
+  context: ServiceContext,
   request: JobCommitRequest,
   caller: Caller,
   timeZones: TimeZoneCheck,
@@ -99,7 +99,7 @@ function requirePermission(access: Access, action: RequestedAction): void {
 }
 
 async function prepare(
-  context: GatewayContext,
+  context: ServiceContext,
   request: JobCommitRequest,
   caller: Caller,
 ): Promise<ActionAddition> {
@@ -119,7 +119,7 @@ async function prepare(
 /** Turns the actions of one request into those of its command. */
 class ActionBuilder {
   readonly batches: PartitionBatch[] = []
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly request: JobCommitRequest
   private readonly caller: Caller
   private readonly now: number
@@ -128,7 +128,7 @@ class ActionBuilder {
   /** The index of the batch that the last `fail` has used. */
   private deadLetter = -1
 
-  constructor(context: GatewayContext, request: JobCommitRequest, caller: Caller) {
+  constructor(context: ServiceContext, request: JobCommitRequest, caller: Caller) {
     const { broker, settings } = context
     this.context = context
     this.request = request

@@ -7,9 +7,9 @@ import { latin1Of } from '../../batches/latin1.ts'
 import { GroupWatch } from '../../engine/group-watch.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { appendOrTimeout, existingTopic } from '../../service/fetch.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { topic as topicRule } from '../../service/permissions.ts'
+import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
 import { checkJobLimit, parseId } from './requests.ts'
 import type { Lifecycle } from './state/lifecycle.ts'
 import { jobState } from './state/machine.ts'
@@ -26,7 +26,7 @@ const responseBytes = 256 << 10
 
 export function getJobsOperation({
   broker,
-}: GatewayContext): FrameOperation<GetJobsRequest, Caller> {
+}: ServiceContext): FrameOperation<GetJobsRequest, Caller> {
   const { store, lifecycle } = broker.machineOf(jobState)
   const changes = new GroupWatch()
   let polls = 0

@@ -13,8 +13,8 @@ import {
 import { partitionPoint } from '../../../wire/partition-point.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { existingTopic } from '../../service/fetch.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { unpackTrusted } from '../../state/trusted-frame.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
@@ -122,7 +122,7 @@ function parseListJobs(frame: Frame): ListJobsRequest {
 
 /** Undefined if the job with `jobId` is not in the requested list. */
 function startOf(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   topic: TopicState,
   { state, cursor, jobId }: ListJobsRequest,
 ): Cursor | undefined {
@@ -134,7 +134,7 @@ function startOf(
   return position && [position.partition, position.offset]
 }
 
-function listScheduled(context: GatewayContext, topic: TopicState, request: ListJobsRequest): Page {
+function listScheduled(context: ServiceContext, topic: TopicState, request: ListJobsRequest): Page {
   const { store } = context.broker.machineOf(jobState)
   const [dueAt, sequence] = request.cursor
   const to = sectionKey(sections.due + 1)
@@ -162,7 +162,7 @@ function listScheduled(context: GatewayContext, topic: TopicState, request: List
 
 /** A page has the jobs of one partition. */
 async function listQueued(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   topic: TopicState,
   { state, cursor, limit }: ListJobsRequest,
 ): Promise<Page> {
@@ -200,7 +200,7 @@ async function listQueued(
 }
 
 async function listFailed(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   topic: TopicState,
   { cursor: [, from], limit }: ListJobsRequest,
 ): Promise<Page> {

@@ -4,14 +4,14 @@
 import { listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
 import { latencyBuckets } from '../../load/stats.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { describeQueue, jobTopics } from './counts.ts'
 import type { Scheduler } from './scheduler.ts'
 import { jobState } from './state/machine.ts'
 
 export function jobMetrics(
   registry: MetricRegistry,
-  { broker, settings }: GatewayContext,
+  { broker, settings }: ServiceContext,
   scheduler: Scheduler,
 ): void {
   const { store } = broker.machineOf(jobState)

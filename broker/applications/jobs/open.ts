@@ -6,11 +6,11 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, jobsConfigKey } from '../../../wire/jobs.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
+import { createTopic } from '../../service/admin/topic-admin.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { existingTopic } from '../../service/fetch.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { topic as topicRule } from '../../service/permissions.ts'
-import { createTopic } from '../../service/topic-admin.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
 import { jobsLevel } from '../../state/feature-level.ts'
 import { cleanupPolicy, numberOf } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -36,7 +36,7 @@ export const openJobsOperation: FrameOperation<OpenJobsRequest, Caller> = {
 }
 
 async function openJobs(
-  context: GatewayContext,
+  context: ServiceContext,
   { topic: name, worker }: OpenJobsRequest,
   caller: Caller,
 ): Promise<Frame> {
@@ -58,7 +58,7 @@ async function openJobs(
 }
 
 async function openFailed(
-  context: GatewayContext,
+  context: ServiceContext,
   caller: Caller,
   source: TopicState,
 ): Promise<void> {
@@ -82,7 +82,7 @@ async function openFailed(
 }
 
 async function findOrCreate(
-  context: GatewayContext,
+  context: ServiceContext,
   caller: Caller,
   topic: string,
   config: Frame,

@@ -8,11 +8,11 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, failureHeaderPrefix } from '../../../wire/jobs.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { existingTopic } from '../../service/fetch.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
-import { batchTooLarge, messageBytesMax } from '../../service/record-limits.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
+import { batchTooLarge, messageBytesMax } from '../../service/write/record-limits.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
@@ -56,7 +56,7 @@ function parseResolve(frame: Frame): ResolveRequest {
 
 /** Resolves one batch. If more is left, the response has the range for the next request. */
 async function resolveJobs(
-  context: GatewayContext,
+  context: ServiceContext,
   request: ResolveRequest,
   caller: Caller,
   isRetry: boolean,
@@ -118,7 +118,7 @@ async function resolveJobs(
 
 /** The original records of as many dead letters as fit into one batch. @throws MESSAGE_TOO_LARGE */
 async function batchOf(
-  context: GatewayContext,
+  context: ServiceContext,
   topic: TopicState,
   letters: readonly JobRecord[],
 ): Promise<{

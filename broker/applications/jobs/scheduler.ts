@@ -10,10 +10,10 @@ import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { Histogram } from '../../load/stats.ts'
 import type { Principal } from '../../security/principal.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
-import { messageBytesMax } from '../../service/record-limits.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
+import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { commandOf } from '../../state/application.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { unpackTrusted } from '../../state/trusted-frame.ts'
@@ -62,13 +62,13 @@ export class Scheduler {
   readonly lateness = new Histogram()
   readonly skipped = new Map<SkipReason, number>(skipReasons.map(reason => [reason, 0]))
   readonly timeZones: TimeZoneCheck
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly store: JobStore
   /** The wall-clock time until which `run` sleeps, and the controller that ends that early. */
   private sleep: { readonly until: number; readonly wake: AbortController } | undefined
   private readonly warnedAt = new Map<SkipReason, number>()
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     const { broker } = context
     const machine = broker.machineOf(jobState)
     this.timeZones = new TimeZoneCheck(context.logger)
@@ -298,7 +298,7 @@ const skipMessages: Readonly<Record<SkipReason, string>> = {
   deleted: 'scheduled jobs were deleted with their topic',
 }
 
-export function mayWrite({ authorizer }: GatewayContext, owner: Owner, topic: TopicState): boolean {
+export function mayWrite({ authorizer }: ServiceContext, owner: Owner, topic: TopicState): boolean {
   return (
     authorizer.accessOf(principalOf(owner), owner.address)?.may('topic', topic.name, 'write') ??
     true

@@ -9,9 +9,9 @@ import { throttleCheckMs } from '../../gateway/inbound.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { type Account, throttleKinds } from '../../load/account.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { Lanes } from '../../service/lanes.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { RequestPipeline } from '../../service/request-pipeline.ts'
+import { Lanes } from '../../service/write/lanes.ts'
 import type { Requester } from './session/read/requester.ts'
 
 export type SqlCaller = Pick<
@@ -21,7 +21,7 @@ export type SqlCaller = Pick<
 
 /** `check` runs before each request, and rejects it by throwing. */
 export function requesterFor(
-  context: GatewayContext,
+  context: ServiceContext,
   caller: SqlCaller,
   account: Account,
   check: () => void,
@@ -74,7 +74,7 @@ export function requesterFor(
 
 /** It has its own lanes and response budget: those of the connection may be waiting for the statement's result. */
 function innerCaller(
-  context: GatewayContext,
+  context: ServiceContext,
   outer: SqlCaller,
   reportDenied: Caller['reportDenied'],
 ): Caller {

@@ -8,7 +8,7 @@ import { linkSignals } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Account } from '../../load/account.ts'
 import { clusterName } from '../../security/grant.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
 import { EnginePool } from './engine-pool.ts'
 import { requesterFor, type SqlCaller } from './requester.ts'
@@ -23,9 +23,9 @@ const recheckMs = 500
 
 export class SqlService {
   readonly pool: EnginePool
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     this.context = context
     this.pool = new EnginePool(context.settings, context.broker.clock)
   }

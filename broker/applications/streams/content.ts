@@ -6,7 +6,7 @@ import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
 import { findJsonError } from '../../../wire/text/json-check.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import { streamKeys } from '../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -68,7 +68,7 @@ export async function checkValues(topic: TopicState, values: readonly Uint8Array
 
 /** Their `topicId` is left to the caller. @throws MESSAGE_TOO_LARGE, LIMIT_EXCEEDED */
 export function buildBatches(
-  { broker, settings }: GatewayContext,
+  { broker, settings }: ServiceContext,
   values: readonly (Uint8Array | string)[],
   key: Uint8Array | null,
 ): readonly Omit<PartitionBatch, 'topicId'>[] {

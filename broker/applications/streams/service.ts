@@ -11,12 +11,12 @@ import {
 } from '../../../wire/streams.ts'
 import type { Principal } from '../../security/principal.ts'
 import { hashOf } from '../../security/secrets.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { ownerName } from '../../service/producer-owner.ts'
+import { checkTopicQuota, ownership } from '../../service/admin/topic-quota.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
-import { actionOf } from '../../service/publish.ts'
 import { partitionOfStream, unknownStream } from '../../service/stream-directory.ts'
-import { checkTopicQuota, ownership } from '../../service/topic-quota.ts'
+import { ownerName } from '../../service/write/producer-owner.ts'
+import { actionOf } from '../../service/write/publish.ts'
 import { commandOf } from '../../state/application.ts'
 import { streamsLevel } from '../../state/feature-level.ts'
 import { streamKeys, streamStateOf } from '../../state/topics/stream-topics.ts'
@@ -57,7 +57,7 @@ export interface Append {
  * @throws INVALID_TOPIC_NAME, UNSUPPORTED_VERSION, QUOTA_EXCEEDED, LIMIT_EXCEEDED, TOPIC_EXISTS
  */
 export async function createStream(
-  context: GatewayContext,
+  context: ServiceContext,
   request: NewStream,
   principal: Principal,
 ): Promise<{ readonly topic: TopicState; readonly created: boolean }> {
@@ -108,7 +108,7 @@ export function streamExists(topic: string, hint?: string): LogloomError {
  * @throws UNKNOWN_TOPIC, STREAM_CLOSED, MESSAGE_TOO_LARGE, and the rejections of a writer or a `seq`
  */
 export function appendToStream(
-  context: GatewayContext,
+  context: ServiceContext,
   topic: TopicState,
   append: Append,
 ): Promise<AppendResult> {
@@ -117,7 +117,7 @@ export function appendToStream(
 }
 
 async function propose(
-  { broker, stats }: GatewayContext,
+  { broker, stats }: ServiceContext,
   { id: topicId, name }: TopicState,
   { close, reason, writer, seq }: Append,
   built: ReturnType<typeof buildBatches>,
@@ -145,7 +145,7 @@ async function propose(
   return result
 }
 
-export async function deleteStream(context: GatewayContext, { id }: TopicState): Promise<void> {
+export async function deleteStream(context: ServiceContext, { id }: TopicState): Promise<void> {
   const command = { type: 'deleteStream', topicId: id }
   await proposeOrThrow(
     context,

@@ -5,11 +5,11 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
+import { createTopic } from '../../service/admin/topic-admin.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { anyPrincipal } from '../../service/permissions.ts'
 import type { NoParams } from '../../service/requests.ts'
-import { createTopic } from '../../service/topic-admin.ts'
 import { notATable } from './find-table.ts'
 import { type CreateTableRequest, parseCreateTable } from './requests.ts'
 import { tableState } from './state/table-machine.ts'
@@ -32,7 +32,7 @@ export const listTablesOperation: FrameOperation<NoParams, Caller> = {
 }
 
 async function createTable(
-  context: GatewayContext,
+  context: ServiceContext,
   { table, config, ifNotExists, producer }: CreateTableRequest,
   caller: Caller,
 ): Promise<ServiceResponse<'createTable'>> {
@@ -55,7 +55,7 @@ async function createTable(
 }
 
 async function listTables(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   _request: NoParams,
   { access }: Caller,
 ): Promise<ServiceResponse<'listTables'>> {

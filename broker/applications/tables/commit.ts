@@ -5,9 +5,13 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { type ActionAddition, type PublishAddition, publishWith } from '../../service/publish.ts'
-import { messageBytesMax } from '../../service/record-limits.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import {
+  type ActionAddition,
+  type PublishAddition,
+  publishWith,
+} from '../../service/write/publish.ts'
+import { messageBytesMax } from '../../service/write/record-limits.ts'
 import { conditionsOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -39,7 +43,7 @@ export const commitOperation: FrameOperation<TableCommitRequest, Caller> = {
 
 /** The caller has checked {@link mayCommitRows}. */
 export function commit(
-  context: GatewayContext,
+  context: ServiceContext,
   request: TableCommitRequest,
   caller: Caller,
 ): Promise<Frame> {
@@ -48,7 +52,7 @@ export function commit(
 
 /** Like {@link commit}. With `act`, the response also has the fields of that action's result. */
 export async function commitWith(
-  context: GatewayContext,
+  context: ServiceContext,
   request: TableCommitRequest,
   caller: Caller,
   act?: () => Promise<ActionAddition>,
@@ -85,7 +89,7 @@ export async function commitWith(
 }
 
 /** Answers a commit that writes nothing, like a lookup. */
-async function testOnly(context: GatewayContext, request: TableCommitRequest): Promise<Frame> {
+async function testOnly(context: ServiceContext, request: TableCommitRequest): Promise<Frame> {
   const { broker } = context
   await broker.fresh()
   const topics = request.tables.map(element => topicOf(context, element))
@@ -124,13 +128,13 @@ function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
 }
 
 /** If not, the local state may be stale. */
-function isKnown({ broker }: GatewayContext, { table, topicId }: TableCommit): boolean {
+function isKnown({ broker }: ServiceContext, { table, topicId }: TableCommit): boolean {
   const topic = broker.topicByName(table)
   return topic !== undefined && isTable(topic) && (topicId ?? topic.id) === topic.id
 }
 
 function topicOf(
-  context: GatewayContext,
+  context: ServiceContext,
   { table, topicId, checks = [] }: TableCommit,
 ): TopicState {
   const topic = tableNamed(context, table, checks.length === 0 ? topicId : undefined)
@@ -141,7 +145,7 @@ function topicOf(
 }
 
 function prepare(
-  context: GatewayContext,
+  context: ServiceContext,
   request: TableCommitRequest,
   topics: readonly TopicState[],
   conditions: Conditions | undefined,
@@ -185,7 +189,7 @@ function conditionsFor(
   return conditions
 }
 
-function checkMessageBytes(context: GatewayContext, topic: TopicState, actual: number): void {
+function checkMessageBytes(context: ServiceContext, topic: TopicState, actual: number): void {
   const limit = messageBytesMax(context, topic)
   if (actual <= limit) return
   const name = limit === context.settings.batchBytesMax ? 'batchBytesMax' : 'max.message.bytes'

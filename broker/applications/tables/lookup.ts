@@ -4,7 +4,7 @@ import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { withinQuota } from '../../load/read-quota.ts'
 import type { Call, Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { checkListLimit } from '../../service/validation.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 import { tableNamed } from './find-table.ts'
@@ -39,7 +39,7 @@ export const lookupOperation: FrameOperation<LookupRequest, Caller> = {
 
 /** Reserves output for the response in `call`. The caller has checked {@link mayLookup}. */
 export async function lookup(
-  context: GatewayContext,
+  context: ServiceContext,
   request: LookupRequest,
   caller: Caller,
   call: Call,

@@ -2,7 +2,7 @@
 // their size.
 
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { expiredRows } from './expiry.ts'
 import { usedBytes } from './size-limit.ts'
 import { tableState } from './state/table-machine.ts'
@@ -11,7 +11,7 @@ import type { Watchers } from './watch/watchers.ts'
 
 export function tableMetrics(
   registry: MetricRegistry,
-  { broker, settings }: GatewayContext,
+  { broker, settings }: ServiceContext,
   watchers: Watchers,
 ): void {
   const machine = broker.machineOf(tableState)

@@ -1,6 +1,6 @@
 // What the service checks before it proposes a command for a table's topic.
 
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { TopicServiceHooks } from '../../service/topic-hooks.ts'
 import { applicationsLevel } from '../../state/feature-level.ts'
@@ -8,7 +8,7 @@ import { prepareBatches } from './prepare-batches.ts'
 import { checkSnapshot } from './repair.ts'
 import { checkTableChange, isTable, tableConfig } from './state/topic-rules.ts'
 
-export function tableTopicHooks(context: GatewayContext): TopicServiceHooks {
+export function tableTopicHooks(context: ServiceContext): TopicServiceHooks {
   const { broker } = context
   return {
     owns: isTable,

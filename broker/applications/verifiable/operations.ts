@@ -9,9 +9,9 @@ import { latin1Bytes } from '../../batches/latin1.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { invalid, topicPartitionOf } from '../../gateway/parse/fields.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { existingTopic } from '../../service/fetch.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { anyPrincipal, topic } from '../../service/permissions.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
 import {
   lastStableOffset,
   type PartitionState,
@@ -47,7 +47,7 @@ export function verifiableOperations(
   reader: TreeReader,
   hasher: Hasher,
 ): VerifiableOperations {
-  const sign = async (context: GatewayContext, request: TreeRequest): Promise<Frame> => {
+  const sign = async (context: ServiceContext, request: TreeRequest): Promise<Frame> => {
     // Its log is a private fork, which may be outdated.
     if (context.broker.isReadOnly)
       throw new LogloomError(
@@ -117,7 +117,7 @@ export function verifiableOperations(
 
 /** @throws UNKNOWN_TOPIC, UNKNOWN_PARTITION, NOT_VERIFIABLE */
 async function findPartition(
-  context: GatewayContext,
+  context: ServiceContext,
   { topic: name, partition }: PartitionRequest,
 ): Promise<readonly [TopicState, PartitionState]> {
   const source = await existingTopic(context, name)

@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { invalidConfig } from '../../config/setting-value.ts'
 import { secretFile } from '../../security/secret-file.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -39,14 +39,14 @@ const wrongKeyHint =
   'give all brokers the original key with --proof-key-file, or change the key with `logloom proof reset`'
 
 export class Signing {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly machine: VerifiableMachine
   /** Empty if there is neither a setting nor a data directory. */
   private readonly path: string
   private loaded: SigningKey | undefined
 
   /** @throws INVALID_CONFIG if `proofKeyFile` is set but unusable */
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     const { broker, directory, settings } = context
     this.context = context
     this.machine = broker.machineOf(verifiableState)

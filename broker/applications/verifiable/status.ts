@@ -4,7 +4,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Broker } from '../../broker.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { isHidden, type TopicState } from '../../state/topics/topics.ts'
 import { durabilityProblem, durableHint } from './durability.ts'
 import type { Hasher } from './hasher.ts'
@@ -53,7 +53,7 @@ export function verifiableFindings(
 
 export function verifiableMetrics(
   registry: MetricRegistry,
-  { broker, settings }: GatewayContext,
+  { broker, settings }: ServiceContext,
   hasher: Hasher,
 ): void {
   const machine = broker.machineOf(verifiableState)

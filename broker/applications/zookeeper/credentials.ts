@@ -8,7 +8,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { Principal } from '../../security/principal.ts'
 import { kindOf } from '../../security/secrets.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
 import { type Identities, superIdentity } from './state/acl.ts'
 import { limits, overLimit } from './state/limits.ts'
@@ -23,10 +23,10 @@ export class Credentials {
   identities: Identities
   /** Undefined while authentication is off or still missing. */
   principal: Principal | undefined
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly address: string
 
-  constructor(context: GatewayContext, address: string) {
+  constructor(context: ServiceContext, address: string) {
     this.context = context
     this.address = address
     // Behind a proxy all clients have its address, so an `ip` entry would admit them all.

@@ -1,6 +1,6 @@
 // ZooKeeper's four-letter commands, in the formats that its monitoring tools parse.
 
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import type { Stats } from './metrics.ts'
 import { zookeeperState } from './state/machine.ts'
@@ -12,7 +12,7 @@ const protocolRelease = '3.9.0'
 /** The response to the first four bytes of a connection, or undefined if they are not a command. */
 export function fourLetterResponse(
   command: string,
-  context: GatewayContext,
+  context: ServiceContext,
   stats: Stats,
 ): string | undefined {
   if (command === 'ruok') return 'imok'
@@ -28,7 +28,7 @@ export function fourLetterResponse(
   return `${report(command, context, stats).join('\n')}\n`
 }
 
-function isServing({ broker }: GatewayContext): boolean {
+function isServing({ broker }: ServiceContext): boolean {
   return (
     broker.levels.has(zookeeperLevel) &&
     broker.machineOf(zookeeperState).unfinishedRestore === undefined &&
@@ -36,7 +36,7 @@ function isServing({ broker }: GatewayContext): boolean {
   )
 }
 
-function report(command: string, context: GatewayContext, stats: Stats): readonly string[] {
+function report(command: string, context: ServiceContext, stats: Stats): readonly string[] {
   const { broker, startedAt } = context
   const machine = broker.machineOf(zookeeperState)
   const { totals } = machine.nodes

@@ -7,7 +7,7 @@ import { invalidConfig } from '../../config/setting-value.ts'
 import type { Application, ApplicationService } from '../../gateway/application.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { degraded, type Finding, noted } from '../../host/health.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
 import { propose } from './propose.ts'
@@ -83,7 +83,7 @@ function containerJob(broker: Broker, intervalMs: number): Job {
   }
 }
 
-function findingsOf({ broker, settings }: GatewayContext): readonly Finding[] {
+function findingsOf({ broker, settings }: ServiceContext): readonly Finding[] {
   const { unfinishedRestore, nodes } = broker.machineOf(zookeeperState)
   // Not degraded, because a rolling upgrade waits for each node to be healthy.
   if (!broker.levels.has(zookeeperLevel))

@@ -2,7 +2,7 @@
 
 import { count } from '../../load/count.ts'
 import type { MetricRegistry } from '../../load/metric-registry.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { zookeeperState } from './state/machine.ts'
 import { failures, opCodes } from './state/protocol.ts'
 
@@ -33,7 +33,7 @@ export class Stats {
 
 export function zookeeperMetrics(
   registry: MetricRegistry,
-  { broker, settings }: GatewayContext,
+  { broker, settings }: ServiceContext,
   stats: Stats,
 ): void {
   const machine = broker.machineOf(zookeeperState)

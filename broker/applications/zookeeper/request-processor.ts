@@ -12,7 +12,7 @@ import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
 import { closeCode } from '../../gateway/connection.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import { count } from '../../load/count.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import type { Renewals } from '../leases/renewals.ts'
 import { Credentials } from './credentials.ts'
 import { attach, negotiate, passwordBytes, type SessionRequest } from './handshake.ts'
@@ -30,7 +30,7 @@ import { batchLimits, type WriteBatcher } from './write-batcher.ts'
 import { WriteThrottle } from './write-throttle.ts'
 
 export interface Dependencies {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly stats: Stats
   readonly machine: ZooKeeperMachine
   readonly watches: Watches

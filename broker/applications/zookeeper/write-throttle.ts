@@ -7,12 +7,12 @@
 import { runAfter } from '../../../loglets/ports/timers.ts'
 import { Account } from '../../load/account.ts'
 import { beginWrite, endWrite } from '../../load/client-writes.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 
 export class WriteThrottle {
   /** True from a rejection until `onRetry`. */
   isDelaying = false
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly onRetry: () => void
   /** Quotas do not apply, so each connection gets its own share of the admission window. */
   private readonly account = new Account('zookeeper')
@@ -23,7 +23,7 @@ export class WriteThrottle {
   private writes = 0
   private bytes = 0
 
-  constructor(context: GatewayContext, onRetry: () => void) {
+  constructor(context: ServiceContext, onRetry: () => void) {
     this.context = context
     this.onRetry = onRetry
   }

@@ -6,9 +6,9 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { isListedOrigin } from '../../security/origin.ts'
 import { anonymous, type Principal } from '../../security/principal.ts'
 import { isFromJwt, isSubjectRevoked } from '../../security/subject.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
+import { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'
 import type { Services } from '../application.ts'
 import { HttpCaller } from './http-caller.ts'
 import { errorBody, invalid, sendError } from './http-error.ts'
@@ -45,14 +45,14 @@ const withPattern = (route: Route): { readonly route: Route; readonly pattern: R
 })
 
 export class HttpApi {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly requests: InFlightRequests
   private readonly routeContext: RouteContext
   private readonly patterns: readonly ReturnType<typeof withPattern>[]
   private readonly openApi: () => string
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     services: Services,
     isSecure: boolean,
     requests: InFlightRequests,

@@ -6,9 +6,9 @@ import type { MemoryBudget } from '../../load/memory-budget.ts'
 import type { Access } from '../../security/authorizer.ts'
 import type { Principal } from '../../security/principal.ts'
 import type { Caller, Reservation, ResponseBudget } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { type LaneSlot, noLane } from '../../service/lanes.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
+import { type LaneSlot, noLane } from '../../service/write/lanes.ts'
 import type { InFlightRequests } from './in-flight-requests.ts'
 
 const clientNameLengthMax = 100
@@ -19,12 +19,12 @@ export class HttpCaller implements Caller {
   readonly name: string
   readonly address: string
   readonly output: ResponseBudget
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly response: ServerResponse
   private readonly requests: InFlightRequests
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     principal: Principal,
     { headers, socket }: IncomingMessage,
     response: ServerResponse,

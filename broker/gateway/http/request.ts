@@ -5,7 +5,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Account } from '../../load/account.ts'
 import { LargeRequestPermit } from '../../load/large-request-permit.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import {
   type GeneralOperation,
   type Handler,
@@ -34,7 +34,7 @@ export interface BodyLimit {
 }
 
 export class HttpRequest {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly message: IncomingMessage
   readonly response: ServerResponse
   readonly caller: HttpCaller
@@ -44,7 +44,7 @@ export class HttpRequest {
   private readonly pipeline: RequestPipeline<HttpCaller>
 
   constructor(
-    context: GatewayContext,
+    context: ServiceContext,
     message: IncomingMessage,
     response: ServerResponse,
     caller: HttpCaller,

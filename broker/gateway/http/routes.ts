@@ -1,9 +1,9 @@
 // The route table of the HTTP API, used both to dispatch requests and to generate /openapi.json.
 
 import { decodeText } from '../../../wire/text/text-input.ts'
-import type { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
 import type { GeneralOperation } from '../../service/operations.ts'
 import type { Requests } from '../../service/requests.ts'
+import type { IdempotentPublisher } from '../../service/write/idempotent-publisher.ts'
 import { parsers } from '../parse/parsers.ts'
 import { parseQuery, parseUintParam } from '../query.ts'
 import { invalid } from './http-error.ts'

@@ -17,7 +17,7 @@ import {
   ownerIn,
   ownerName,
   sharedTransactionalId,
-} from '../../service/producer-owner.ts'
+} from '../../service/write/producer-owner.ts'
 import { checkPattern, matchesPattern } from '../../state/groups/pattern.ts'
 import { sequenceModulus } from '../../state/producers/producers.ts'
 import type { Steps } from '../../state/steps.ts'

@@ -7,7 +7,7 @@ import {
   defaultOf,
   groupConfigDef,
   groupConfigDefs,
-} from '../../service/group-config.ts'
+} from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'

@@ -3,9 +3,13 @@
 
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import { initProducerId as api } from '../../../wire/kafka/messages/transactions.ts'
-import { idsToInitialize, kafkaTransactionalId, ownerIn } from '../../service/producer-owner.ts'
+import { initProducer } from '../../service/admin/topic-admin.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { initProducer } from '../../service/topic-admin.ts'
+import {
+  idsToInitialize,
+  kafkaTransactionalId,
+  ownerIn,
+} from '../../service/write/producer-owner.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { transactionCodeOf } from '../transactional.ts'

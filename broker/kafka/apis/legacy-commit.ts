@@ -4,7 +4,7 @@
 
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { offsetCommit as api } from '../../../wire/kafka/messages/offsets.ts'
-import { countCommit } from '../../service/groups.ts'
+import { countCommit } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { claimKey } from '../../state/groups/claim.ts'
 import type { ClassicOffset, OffsetCommit } from '../../state/groups/commands.ts'

@@ -6,7 +6,7 @@ import {
   offsetCommit as commitApi,
   offsetFetch as fetchApi,
 } from '../../../wire/kafka/messages/offsets.ts'
-import { countCommit } from '../../service/groups.ts'
+import { countCommit } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import type { Command } from '../../state/commands.ts'
 import { integrityLevel } from '../../state/feature-level.ts'

@@ -10,18 +10,18 @@ import { produce as api } from '../../../wire/kafka/messages/records.ts'
 import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
 import { rejectionError } from '../../service/propose.ts'
 import {
-  batchTooLarge,
-  checkAllowedKeys,
-  hasTimestampLimit,
-  messageBytesMax,
-  timestampRange,
-} from '../../service/record-limits.ts'
-import {
   hooksOf,
   needsDecoding,
   prepareBatch,
   type TopicServiceHooks,
 } from '../../service/topic-hooks.ts'
+import {
+  batchTooLarge,
+  checkAllowedKeys,
+  hasTimestampLimit,
+  messageBytesMax,
+  timestampRange,
+} from '../../service/write/record-limits.ts'
 import type { Command, Decision } from '../../state/commands.ts'
 import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'

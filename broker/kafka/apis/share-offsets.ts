@@ -8,9 +8,9 @@ import {
   deleteShareGroupOffsets as deleteApi,
   describeShareGroupOffsets as describeApi,
 } from '../../../wire/kafka/messages/share-admin.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { requireNoShareConsumers } from '../../service/share-members.ts'
+import { requireNoShareConsumers } from '../../service/share/share-members.ts'
 import { checkCount } from '../../service/validation.ts'
 import { offsetsPerCommitMax } from '../../state/group-limits.ts'
 import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
@@ -118,7 +118,7 @@ export const alterShareGroupOffsets = defineHandler({
 
 /** In a topic that is new to the group, the other partitions start where the group's config says. */
 async function reset(
-  context: GatewayContext,
+  context: ServiceContext,
   group: string,
   topics: ReadonlySet<TopicState>,
   offsets: readonly StartOffset[],

@@ -7,8 +7,8 @@ import {
   shareFetch as fetchApi,
   shareGroupHeartbeat as heartbeatApi,
 } from '../../../wire/kafka/messages/share.ts'
-import { appendOrTimeout } from '../../service/fetch.ts'
-import { groupSettings } from '../../service/group-config.ts'
+import { groupSettings } from '../../service/groups/group-config.ts'
+import { appendOrTimeout } from '../../service/read/fetch.ts'
 import { checkGroupName, checkMemberId } from '../../service/validation.ts'
 import { defineHandler, errorFields, type RequestContext, reportError } from '../api-handler.ts'
 import { ApiError, invalidRequest, isExpected, kafkaCodeOf, kafkaError } from '../errors.ts'

@@ -10,7 +10,7 @@ import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
 import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 
 export interface FetchLimits {
@@ -34,7 +34,7 @@ export class FetchReader {
   mustWait = false
   /** Called whenever batches have been read from the log. */
   onLoad: (() => void) | undefined
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   /** Reads with batches from the log, loaded or not, that have not been sent. */
   private held = new Map<PartitionState, PlannedRead>()
   private uncommitted = false
@@ -51,7 +51,7 @@ export class FetchReader {
   private readingAhead: Promise<void> | undefined
   private isEnded = false
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     this.context = context
   }
 

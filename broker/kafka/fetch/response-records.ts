@@ -11,7 +11,7 @@ import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import type { WantedRead } from '../../engine/read/read-plan.ts'
 import { batchItem } from '../../engine/read/reader.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import type { Progress } from './fetch-reader.ts'
 
 /** The records of one partition. */
@@ -32,7 +32,7 @@ const batchesPerStep = 256
 export class ResponseRecords {
   /** The size of all partitions' records. */
   bytes = 0
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly maxBytes: number
   /** The current partition's chunks, followed by `buffer[start, used)`. */
   private chunks: Uint8Array[] = []
@@ -41,7 +41,7 @@ export class ResponseRecords {
   private start = 0
   private used = 0
 
-  constructor(context: GatewayContext, maxBytes: number) {
+  constructor(context: ServiceContext, maxBytes: number) {
     this.context = context
     this.maxBytes = maxBytes
   }

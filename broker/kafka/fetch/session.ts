@@ -9,7 +9,7 @@ import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { fetch } from '../../../wire/kafka/messages/records.ts'
 import { visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
 import type { Caller } from '../../service/caller.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import {
   lastStableOffset,
   type PartitionState,
@@ -62,11 +62,11 @@ export class FetchSession {
   readonly topics = new Map<string, FetchTopic>()
   /** The partitions that a fetch must examine. Those that were served last are at the end. */
   readonly changed = new Set<FetchPartition>()
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly metadata: ClusterMetadata
   private uncommitted = false
 
-  constructor(context: GatewayContext, metadata: ClusterMetadata) {
+  constructor(context: ServiceContext, metadata: ClusterMetadata) {
     this.context = context
     this.metadata = metadata
   }

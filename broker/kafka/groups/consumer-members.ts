@@ -8,8 +8,8 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { groupSettings } from '../../service/group-config.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { groupSettings } from '../../service/groups/group-config.ts'
 import { mayJoin } from '../../service/permissions.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
@@ -40,7 +40,7 @@ type HeartbeatResponse = ResponseOf<typeof consumerGroupHeartbeat>
 
 /** The part of the request context that is needed here. */
 interface HeartbeatContext extends Sender {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly metadata: ClusterMetadata
 }
 

@@ -7,9 +7,9 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { isLegacyGroupName } from '../../../wire/group-name.ts'
 import { proposeWithRetry } from '../../host/background-proposals.ts'
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
-import { serveShareConsumers } from '../../service/share-members.ts'
+import { serveShareConsumers } from '../../service/share/share-members.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { type ClassicArrangement, rowOf } from '../../state/groups/classic.ts'
@@ -38,7 +38,7 @@ const termCheckMs = 1000
 type StoreCommand = GroupCommand & { readonly type: 'arrangeClassicGroup' }
 
 export class GroupCoordinator {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly loaded = new Map<string, ClassicGroup>()
   readonly sessions: MemberSessions
   /** Members that use the KIP-848 protocol. */
@@ -55,7 +55,7 @@ export class GroupCoordinator {
   private readonly stopServing: () => void
   private cancelPoll: () => void = () => {}
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     this.context = context
     this.after = pauseTolerant(
       (ms, fn) => context.timers.after(ms, fn),

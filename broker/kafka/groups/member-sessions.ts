@@ -2,8 +2,8 @@
 // heartbeats is removed. Nothing here has to survive a failover: a member's next heartbeat attaches it again.
 
 import { proposeWithRetry } from '../../host/background-proposals.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { clientFields } from '../../service/groups.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { clientFields } from '../../service/groups/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import type { GroupCommand } from '../../state/groups/commands.ts'
@@ -43,13 +43,13 @@ export interface Sender {
 type JoinFields = Omit<GroupCommand & { readonly type: 'joinGroup' }, 'type'>
 
 export class MemberSessions {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly after: SetTimer
   private readonly sessions = new Map<string, MemberSession>()
   /** The joins that are proposed but not yet applied. */
   private readonly joining = new Set<JoinFields>()
 
-  constructor(context: GatewayContext, after: SetTimer) {
+  constructor(context: ServiceContext, after: SetTimer) {
     this.context = context
     this.after = after
   }

@@ -5,7 +5,7 @@
 //   JoinGroup    reports the partitions that the member still owns; the generation is the member's epoch
 //   SyncGroup    returns the assignment
 
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { type ClassicMemberRow, rowOf } from '../../state/groups/classic.ts'
 import { readOwnedPartitions, writeAssignment } from '../../state/groups/consumer-protocol.ts'
 import { type Group, isReconciled, type Member } from '../../state/groups/group.ts'
@@ -41,12 +41,12 @@ const protocolType = 'consumer'
 const issuedId = /^[0-9a-f-]{36}$/
 
 export class MigratingMembers {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly sessions: MemberSessions
   /** Groups that are being converted to the classic protocol. */
   private readonly downgrading = new Set<string>()
 
-  constructor(context: GatewayContext, sessions: MemberSessions) {
+  constructor(context: ServiceContext, sessions: MemberSessions) {
     this.context = context
     this.sessions = sessions
   }

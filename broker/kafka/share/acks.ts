@@ -6,8 +6,8 @@
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareAcknowledge } from '../../../wire/kafka/messages/share.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { groupSettings } from '../../service/group-config.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { groupSettings } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import {
   type AckRun,
@@ -45,13 +45,13 @@ export class AckRuns {
 
 /** Checks the acknowledgments of one request against this broker's state. */
 export class AckParser {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly holder: Holder
   private readonly typeMax: number
   private readonly lockMs: number
   private readonly allowsRenew: boolean
 
-  constructor(context: GatewayContext, holder: Holder, isRenewAck: boolean) {
+  constructor(context: ServiceContext, holder: Holder, isRenewAck: boolean) {
     const { allowsRenew, lockMs } = groupSettings(context, holder.group)
     this.context = context
     this.holder = holder
@@ -117,7 +117,7 @@ export class AckParser {
 
 /** Proposes the runs concurrently, in commands of bounded size. @returns the runs that the member no longer held */
 export async function proposeAcks(
-  context: GatewayContext,
+  context: ServiceContext,
   { group, memberId }: Holder,
   runs: readonly AckRun[],
 ): Promise<readonly OffsetRun[]> {
@@ -144,7 +144,7 @@ export async function proposeAcks(
  * retry could release records that the member has acquired again.
  */
 export async function proposeBrokerAcks(
-  context: GatewayContext,
+  context: ServiceContext,
   holder: Holder,
   runs: readonly AckRun[],
 ): Promise<void> {

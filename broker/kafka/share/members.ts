@@ -5,10 +5,10 @@
 
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareGroupHeartbeat } from '../../../wire/kafka/messages/share.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { groupSettings } from '../../service/group-config.ts'
-import { keepAlive } from '../../service/share-keepalive.ts'
-import type { ShareConsumer } from '../../service/share-members.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { groupSettings } from '../../service/groups/group-config.ts'
+import { keepAlive } from '../../service/share/share-keepalive.ts'
+import type { ShareConsumer } from '../../service/share/share-members.ts'
 import { checkCount, checkMemberId } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { topicsPerMemberMax } from '../../state/group-limits.ts'
@@ -23,7 +23,7 @@ type HeartbeatResponse = ResponseOf<typeof shareGroupHeartbeat>
 
 /** The part of the request context that is needed here. */
 interface HeartbeatContext {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly caller: KafkaCaller
   readonly metadata: ClusterMetadata
   readonly clientId: string
@@ -108,7 +108,7 @@ export class ShareMembers {
 
   /** @throws ApiError */
   private checkMember(
-    { broker }: GatewayContext,
+    { broker }: ServiceContext,
     { groupId, memberEpoch, memberId }: HeartbeatRequest,
   ): void {
     const member = this.groups.get(groupId)?.members.get(memberId)
@@ -170,7 +170,7 @@ export class ShareMembers {
   }
 
   /** @throws ApiError */
-  private checkCapacity({ load }: GatewayContext, members: number, addedBytes: number): void {
+  private checkCapacity({ load }: ServiceContext, members: number, addedBytes: number): void {
     if (members > shareMembersMax)
       throw new ApiError(
         kafkaError.groupMaxSizeReached,

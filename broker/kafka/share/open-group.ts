@@ -4,8 +4,8 @@
 // The group keeps the delivery limit and the dead records that SDK workers have configured.
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import { groupSettings } from '../../service/group-config.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { groupSettings } from '../../service/groups/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
@@ -17,7 +17,7 @@ import { ApiError, kafkaError } from '../errors.ts'
 type Start = Pick<ShareCommand & { type: 'openShareGroup' }, 'offsets' | 'reset' | 'topics'>
 
 /** Returns the group, after creating it if necessary. @throws ApiError if the name is a consumer group's */
-export async function createShareGroup(context: GatewayContext, name: string): Promise<ShareGroup> {
+export async function createShareGroup(context: ServiceContext, name: string): Promise<ShareGroup> {
   const { broker } = context
   if (broker.shareGroup(name) === undefined && broker.group(name) === undefined)
     await open(context, name, { topics: [], reset: 'latest' })
@@ -28,7 +28,7 @@ export async function createShareGroup(context: GatewayContext, name: string): P
 
 /** Subscribes the group to topics, starting where its `share.auto.offset.reset` says. */
 export async function addTopics(
-  context: GatewayContext,
+  context: ServiceContext,
   name: string,
   topics: readonly TopicState[],
 ): Promise<void> {
@@ -45,7 +45,7 @@ export async function addTopics(
   }
 }
 
-async function open(context: GatewayContext, name: string, start: Start): Promise<void> {
+async function open(context: ServiceContext, name: string, start: Start): Promise<void> {
   const { broker } = context
   const group = broker.shareGroup(name)
   await proposeOrThrow(context, {

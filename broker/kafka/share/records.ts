@@ -4,8 +4,8 @@ import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { readRange } from '../../engine/read/read-range.ts'
 import { type ReadItem } from '../../engine/read/reader.ts'
-import type { GatewayContext } from '../../service/context.ts'
-import type { PartitionRuns } from '../../service/share-delivery.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import type { PartitionRuns } from '../../service/share/share-delivery.ts'
 import type { OffsetRun } from '../../state/share/commands.ts'
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
@@ -26,7 +26,7 @@ export interface AcquiredRecords {
 
 /** @throws the errors of the log, BATCH_CORRUPT, UNKNOWN_TOPIC */
 export async function readAcquired(
-  context: GatewayContext,
+  context: ServiceContext,
   runs: PartitionRuns,
   uncommitted: boolean,
 ): Promise<AcquiredRecords> {
@@ -69,7 +69,7 @@ export async function readAcquired(
 
 /** The batches with records that overlap the offsets `[from, to)`. */
 async function readBatches(
-  { broker }: GatewayContext,
+  { broker }: ServiceContext,
   topicId: number,
   partition: number,
   from: number,

@@ -3,7 +3,7 @@
 // Guarantees: a session ends with the connection that opened it, and the member's records in its partitions are then
 // released. The number of sessions and of their partitions is bounded.
 
-import type { GatewayContext } from '../../service/context.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import type { AcquiredRun } from '../../state/share/acquire-records.ts'
 import { ackTypes } from '../../state/share/commands.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
@@ -48,12 +48,12 @@ interface Entry {
 }
 
 export class ShareSessions {
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly entries = new Map<string, Entry>()
   private readonly perConnection = new WeakMap<KafkaCaller, { count: number }>()
   private weight = 0
 
-  constructor(context: GatewayContext) {
+  constructor(context: ServiceContext) {
     this.context = context
   }
 

@@ -3,10 +3,10 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import type { MemberCaller } from '../../../broker/service/caller.ts'
-import type { GatewayContext } from '../../../broker/service/context.ts'
-import { joinGroup } from '../../../broker/service/groups.ts'
-import { JoinBatcher } from '../../../broker/service/join-batcher.ts'
-import { Memberships } from '../../../broker/service/memberships.ts'
+import type { ServiceContext } from '../../../broker/service/context.ts'
+import { joinGroup } from '../../../broker/service/groups/groups.ts'
+import { JoinBatcher } from '../../../broker/service/groups/join-batcher.ts'
+import { Memberships } from '../../../broker/service/groups/memberships.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { type Frame, RawClient } from './raw-client.ts'
 
@@ -85,7 +85,7 @@ it('does not add a member whose connection closes, or whose broker shuts down, d
     levels: { has: () => true },
     propose: () => Promise.reject(new Error('it was proposed')),
   }
-  const context = { broker, joins: { waitForBatch } } as unknown as GatewayContext
+  const context = { broker, joins: { waitForBatch } } as unknown as ServiceContext
   const request = { group: 'g', memberId: 'gone', topics: ['t'] }
   await expect(
     joinGroup(context, request, caller as unknown as MemberCaller),

@@ -5,7 +5,7 @@ import type { Broker } from '../../../broker/broker.ts'
 import { resolveSettings } from '../../../broker/config/settings.ts'
 import { ClusterMetadata } from '../../../broker/kafka/cluster-metadata.ts'
 import { TopicResolver } from '../../../broker/kafka/topic-resolver.ts'
-import type { GatewayContext } from '../../../broker/service/context.ts'
+import type { ServiceContext } from '../../../broker/service/context.ts'
 import { TopicDirectory } from '../../../broker/service/topic-directory.ts'
 import type { TopicState } from '../../../broker/state/topics/topics.ts'
 
@@ -23,7 +23,7 @@ function laggingBroker() {
     },
   }
   const topics = new TopicDirectory(broker as unknown as Broker, resolveSettings(), () => ({}))
-  const context = { broker, topics } as unknown as GatewayContext
+  const context = { broker, topics } as unknown as ServiceContext
   const metadata = new ClusterMetadata(context)
   return { broker, metadata, newResolver: () => new TopicResolver(context, metadata) }
 }

@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { anonymous } from '../../../broker/security/principal.ts'
-import { ownerOf, ownership } from '../../../broker/service/topic-quota.ts'
+import { ownerOf, ownership } from '../../../broker/service/admin/topic-quota.ts'
 import type { TopicState } from '../../../broker/state/topics/topics.ts'
 import { RawClient } from '../gateway/raw-client.ts'
 

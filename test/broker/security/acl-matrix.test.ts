@@ -6,7 +6,7 @@ import { resolveSettings } from '../../../broker/config/settings.ts'
 import { startApplications } from '../../../broker/gateway/application.ts'
 import { startBroker } from '../../../broker/index.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
-import type { GatewayContext } from '../../../broker/service/context.ts'
+import type { ServiceContext } from '../../../broker/service/context.ts'
 import type { Frame } from '../gateway/raw-client.ts'
 import { AclMatrix } from './acl-matrix.ts'
 import { alice, elsewhere, rows } from './acl-rows.ts'
@@ -33,7 +33,7 @@ describe('the matrix', () => {
       broker: other.broker,
       stats: new GatewayStats(1),
       settings: resolveSettings({}),
-    } as GatewayContext
+    } as ServiceContext
     const known = Object.keys(startApplications(applications, context).operations).sort()
     const listings = ['listTopics', 'listTables', 'listGroups']
     // `sql` rejects all scoped tokens, whatever their grants: see test/sql/server.test.ts.

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vites
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { MemoryBudget } from '../../../broker/load/memory-budget.ts'
 import { ReadAheadBudget } from '../../../broker/load/read-ahead-budget.ts'
-import { Replay } from '../../../broker/service/replay/replay.ts'
+import { Replay } from '../../../broker/service/read/replay/replay.ts'
 import type { PartitionState } from '../../../broker/state/topics/topics.ts'
 import { connect } from '../../../client/index.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'

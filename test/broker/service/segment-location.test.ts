@@ -1,7 +1,7 @@
 // The stripe count that `log describe` shows for a segment on Kafka.
 
 import { expect, it } from 'vitest'
-import { locationOf } from '../../../broker/service/segment-location.ts'
+import { locationOf } from '../../../broker/service/admin/segment-location.ts'
 
 it.each([
   ['kafka://k/log', undefined],

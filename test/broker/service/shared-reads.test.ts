@@ -3,9 +3,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Broker } from '../../../broker/broker.ts'
 import type { ReadResult } from '../../../broker/engine/read/reader.ts'
-import { BatchConverter } from '../../../broker/service/batch-converter.ts'
-import { readFormat } from '../../../broker/service/items.ts'
-import { type PackedRead, SharedReads } from '../../../broker/service/shared-reads.ts'
+import { BatchConverter } from '../../../broker/service/read/batch-converter.ts'
+import { readFormat } from '../../../broker/service/read/items.ts'
+import { type PackedRead, SharedReads } from '../../../broker/service/read/shared-reads.ts'
 import { packField, packFrame, packFramePrefix } from '../../../wire/frames/frame.ts'
 import { rawBatch } from '../gateway/raw-client.ts'
 

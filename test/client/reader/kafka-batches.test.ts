@@ -1,7 +1,7 @@
 // Native clients reading the batches of Kafka producers: as stored, and converted by the broker.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { BatchConverter } from '../../../broker/service/batch-converter.ts'
+import { BatchConverter } from '../../../broker/service/read/batch-converter.ts'
 import { type Client, connect, type ReadGap } from '../../../client/index.ts'
 import { type Frame, openSocket, RequestChannel } from '../../../wire/index.ts'
 import { isKafkaBatch } from '../../../wire/kafka/kafka-batch.ts'

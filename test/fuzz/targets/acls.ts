@@ -13,8 +13,8 @@ import { Authenticator } from '../../../broker/security/authenticator.ts'
 import { readBinding } from '../../../broker/security/check-binding.ts'
 import type { Principal } from '../../../broker/security/principal.ts'
 import { ScopedTokens } from '../../../broker/security/scoped-tokens.ts'
-import type { GatewayContext } from '../../../broker/service/context.ts'
-import { noLane } from '../../../broker/service/lanes.ts'
+import type { ServiceContext } from '../../../broker/service/context.ts'
+import { noLane } from '../../../broker/service/write/lanes.ts'
 import type { SecurityCommand } from '../../../broker/state/security/commands.ts'
 import { SecurityMachine } from '../../../broker/state/security/security-machine.ts'
 import { SecurityRegistry } from '../../../broker/state/security/security-registry.ts'
@@ -125,7 +125,7 @@ class Fixture {
   given = 0
   private readonly registry = new SecurityRegistry(new MemoryStore())
   private readonly machine = new SecurityMachine(this.registry, new StateHash())
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   private readonly scopedTokens = new ScopedTokens(new Uint8Array(32))
 
   constructor() {
@@ -149,7 +149,7 @@ class Fixture {
       security: registry,
       propose: (command: SecurityCommand) => Promise.resolve(machine.apply(command, now)),
     }
-    this.context = { broker, authenticator } as unknown as GatewayContext
+    this.context = { broker, authenticator } as unknown as ServiceContext
     machine.apply({ type: 'createAcls', bindings: stored }, now)
     const key = { principal: 'User:alice', hash: new Uint8Array(32), description: '' }
     machine.apply({ type: 'createToken', id: 'a'.repeat(16), ...key }, now)

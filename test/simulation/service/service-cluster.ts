@@ -8,7 +8,7 @@ import { applications } from '../../../broker/applications/index.ts'
 import { resolveSettings, type Settings } from '../../../broker/config/settings.ts'
 import type { BrokerSettings } from '../../../broker/engine/broker-options.ts'
 import type { Application } from '../../../broker/gateway/application.ts'
-import type { GatewayContext } from '../../../broker/service/context.ts'
+import type { ServiceContext } from '../../../broker/service/context.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { sliceClock } from '../../../wire/async/time-slice.ts'
 import { brokerErrors, brokerLogLines } from '../broker-errors.ts'
@@ -49,7 +49,7 @@ export interface ServiceOptions {
   readonly applications?: readonly Application[]
   /** Warnings that the workload causes. */
   readonly logLines?: LogLines
-  readonly directory?: GatewayContext['directory']
+  readonly directory?: ServiceContext['directory']
   /** Makes one broker read the log slowly, so that its state is often stale. */
   readonly hasLaggingBroker?: boolean
   readonly workload: (cluster: ServiceCluster) => Workload

@@ -8,7 +8,7 @@ import type { BrokerLogger } from '../../../broker/host/logger.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
 import { Authenticator } from '../../../broker/security/authenticator.ts'
 import { ScopedTokens } from '../../../broker/security/scoped-tokens.ts'
-import type { GatewayContext } from '../../../broker/service/context.ts'
+import type { ServiceContext } from '../../../broker/service/context.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Process } from '../world.ts'
 
@@ -23,8 +23,8 @@ export interface ServiceNodeOptions extends Pick<GatewayOptions, 'cluster' | 'no
   readonly settings: Settings
   readonly logger: BrokerLogger
   readonly applications: readonly Application[]
-  readonly directory: GatewayContext['directory']
-  readonly brokers: GatewayContext['brokers']
+  readonly directory: ServiceContext['directory']
+  readonly brokers: ServiceContext['brokers']
 }
 
 export class ServiceNode {
@@ -32,7 +32,7 @@ export class ServiceNode {
   readonly process: Process
   readonly broker: Broker
   readonly gateway: Gateway
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly services: Services
   /** Resolves when the process crashes. */
   readonly died: Promise<void>

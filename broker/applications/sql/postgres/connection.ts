@@ -13,7 +13,7 @@ import type { SharedPort } from '../../../gateway/protocol-detection.ts'
 import { Session, type SessionConnection } from '../../../gateway/session.ts'
 import { count } from '../../../load/count.ts'
 import { anonymous, type Principal } from '../../../security/principal.ts'
-import type { GatewayContext } from '../../../service/context.ts'
+import type { ServiceContext } from '../../../service/context.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
 import type { SqlService } from '../service.ts'
 import { sqlError } from '../session/errors.ts'
@@ -31,7 +31,7 @@ import type { PostgresSocket } from './socket.ts'
 import { startupBytesMax } from './startup-message.ts'
 
 export interface Dependencies {
-  readonly context: GatewayContext
+  readonly context: ServiceContext
   readonly service: SqlService
   readonly port: SharedPort
 }
@@ -49,7 +49,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   readonly address: string
   readonly output: Output
   closed = false
-  private readonly context: GatewayContext
+  private readonly context: ServiceContext
   readonly clock: Clock
   private readonly service: SqlService
   private readonly socket: PostgresSocket

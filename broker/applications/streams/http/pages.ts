@@ -3,8 +3,8 @@
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
-import { appendOrTimeout, fetch } from '../../../service/fetch.ts'
-import { RecordBudget } from '../../../service/items.ts'
+import { appendOrTimeout, fetch } from '../../../service/read/fetch.ts'
+import { RecordBudget } from '../../../service/read/items.ts'
 import { partitionOfStream, unknownStream } from '../../../service/stream-directory.ts'
 import { reportStreamRead } from '../../../service/topic-hooks.ts'
 import { isClosedStream } from '../../../state/topics/stream-topics.ts'

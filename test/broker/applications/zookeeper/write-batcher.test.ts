@@ -5,7 +5,7 @@ import {
   lingerMsMax,
   WriteBatcher,
 } from '../../../../broker/applications/zookeeper/write-batcher.ts'
-import type { GatewayContext } from '../../../../broker/service/context.ts'
+import type { ServiceContext } from '../../../../broker/service/context.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -18,7 +18,7 @@ async function batcherAfter(runs: number, latencyMs: number) {
     broker: { now: 0, clock: nodeClock, propose },
     settings: { zookeeperBytesMax: 1 },
   }
-  const batcher = new WriteBatcher(context as unknown as GatewayContext)
+  const batcher = new WriteBatcher(context as unknown as ServiceContext)
   const connection = { closed: false, fail: expect.unreachable as () => void }
   /** Adds one run per event loop iteration. */
   const add = async (count: number): Promise<void> => {

@@ -1,0 +1,201 @@
+// Admin operations on the log and the cluster (protocol.md 7.1).
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
+import { operatorError } from '../../engine/log-operations.ts'
+import type { Access } from '../../security/authorizer.ts'
+import { clusterName } from '../../security/grant.ts'
+import type { Caller } from '../caller.ts'
+import type { ClusterChanges, ServiceContext } from '../context.ts'
+import type { Requests } from '../requests.ts'
+import type { ServiceRules } from '../topic-hooks.ts'
+import { locationOf } from './segment-location.ts'
+
+/** Bounded so that the response fits in a frame. */
+const degradedSegmentsListedMax = 1000
+
+/** Describes the log. If this broker cannot catch up, the result has the reason in `stale`. */
+export async function describeLog(
+  context: ServiceContext,
+): Promise<ServiceResponse<'describeLog'>> {
+  const describe = (): ServiceResponse<'describeLog'> => {
+    const log = context.broker.describeLog()
+    const dirs = context.logDirs()
+    return { ...log, segments: log.segments.map(each => ({ ...each, ...locationOf(each, dirs) })) }
+  }
+  try {
+    await context.broker.fresh()
+    return describe()
+  } catch (error) {
+    if (!(error instanceof LogloomError) || error.code !== 'LOG_UNAVAILABLE') throw error
+    return { ...describe(), stale: error.message }
+  }
+}
+
+/** A log position that covers everything acknowledged before the request. */
+export async function snapshot({ broker }: ServiceContext): Promise<ServiceResponse<'snapshot'>> {
+  await broker.fresh()
+  return { position: broker.applied }
+}
+
+export async function switchLog(
+  { broker, applications }: ServiceContext,
+  { spec, expectedIndex }: Requests['switchLog'],
+): Promise<ServiceResponse<'switchLog'>> {
+  await checkLoglet(applications.rules, spec)
+  return { ...(await broker.switchLog(spec, expectedIndex)) }
+}
+
+export async function checkSwitch(
+  { broker, applications }: ServiceContext,
+  { spec }: Requests['checkSwitch'],
+): Promise<ServiceResponse<'checkSwitch'>> {
+  await checkLoglet(applications.rules, spec)
+  return { ...(await broker.checkSwitch(spec)) }
+}
+
+export function describeLoad(
+  { stats }: ServiceContext,
+  { since }: Requests['describeLoad'],
+): ServiceResponse<'describeLoad'> {
+  return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
+}
+
+export async function sealLog(context: ServiceContext): Promise<ServiceResponse<'sealLog'>> {
+  return { ...(await context.broker.sealLog()) }
+}
+
+export function confirmTime(
+  { broker }: ServiceContext,
+  { time }: Requests['confirmTime'],
+): Promise<ServiceResponse<'confirmTime'>> {
+  return broker.confirmTime(time)
+}
+
+export async function moveSegment(
+  { broker, applications }: ServiceContext,
+  { index, spec }: Requests['moveSegment'],
+): Promise<ServiceResponse<'moveSegment'>> {
+  await checkLoglet(applications.rules, spec)
+  return { ...(await broker.moveSegment(index, spec)) }
+}
+
+export async function trimLog(
+  { broker }: ServiceContext,
+  { lsn, force = false }: Requests['trimLog'],
+): Promise<ServiceResponse<'trimLog'>> {
+  return { trim: await broker.trimLog(lsn, force) }
+}
+
+/** Lists as many corrupt ranges as fit in a frame. `ok` is false if there are any. */
+export async function verifyLog(context: ServiceContext): Promise<ServiceResponse<'verifyLog'>> {
+  // Replicas first: a corrupt entry that a read of the log finds may be repaired before it is reported.
+  const replicas = (await context.cluster?.replication.verify()) ?? []
+  const { ok, entries, bytes, damaged } = await context.broker.verifyLog()
+  return {
+    ok: ok && replicas.length === 0,
+    entries,
+    bytes,
+    damaged: [...damaged, ...replicas].slice(0, 1000),
+  }
+}
+
+/** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */
+export function describeCluster(context: ServiceContext): ServiceResponse<'describeCluster'> {
+  const lost = context.cluster?.degradedSegments() ?? []
+  const lagging = context.cluster?.replication.laggingSegments() ?? []
+  return {
+    nodes: context.nodes().map(node => ({ ...node })),
+    lostCopies: lost.slice(0, degradedSegmentsListedMax).map(segment => ({ ...segment })),
+    ...(lagging.length > 0 && {
+      lagging: lagging.slice(0, degradedSegmentsListedMax).map(segment => ({ ...segment })),
+    }),
+  }
+}
+
+/** Adds a node, which becomes a member as soon as it is up. */
+export async function addNode(
+  context: ServiceContext,
+  { node, peerUrl }: Requests['addNode'],
+): Promise<ServiceResponse<'addNode'>> {
+  await onCluster(context, cluster => cluster.addNode(node, peerUrl))
+  return { node, peerUrl }
+}
+
+export async function drainNode(
+  context: ServiceContext,
+  { node, cancel }: Requests['drainNode'],
+): Promise<ServiceResponse<'drainNode'>> {
+  const action = cancel === true ? 'cancel' : 'drain'
+  return { ...(await onCluster(context, cluster => cluster.drain(node, action))) }
+}
+
+export async function describeDrain(
+  context: ServiceContext,
+  { node }: Requests['describeDrain'],
+): Promise<ServiceResponse<'describeDrain'>> {
+  return { ...(await onCluster(context, cluster => cluster.drain(node, 'describe'))) }
+}
+
+export async function removeNode(
+  context: ServiceContext,
+  { node, force = false }: Requests['removeNode'],
+): Promise<ServiceResponse<'removeNode'>> {
+  const losses = await onCluster(context, cluster => cluster.removeNode(node, force))
+  return force ? { node, losses: losses.map(loss => ({ ...loss })) } : { node }
+}
+
+/** @throws as mapped by {@link operatorError} */
+function onCluster<T>(
+  { cluster }: ServiceContext,
+  work: (cluster: ClusterChanges) => Promise<T>,
+): Promise<T> {
+  if (cluster !== undefined)
+    return work(cluster).catch(error => Promise.reject(operatorError(error)))
+  throw new LogloomError(
+    'INVALID_REQUEST',
+    'this is a standalone broker, not part of a cluster',
+    {},
+    { hint: 'start the nodes with the node and peers settings' },
+  )
+}
+
+/** Also says what the caller may do, so that a client need not find out by being denied. */
+export function health(
+  context: ServiceContext,
+  _: Requests['health'],
+  { access, principal }: Caller,
+): ServiceResponse<'health'> {
+  const clusterOperations = (
+    ['describe', 'alter', 'describeConfigs', 'alterConfigs'] as const
+  ).filter(operation => access?.may('cluster', clusterName, operation) !== false)
+  const found = healthFor(context, access)
+  return {
+    ...found,
+    ...(found.status === 'unavailable' && context.broker.isReady && { ready: true }),
+    authentication: context.authenticator.required ? 'required' : 'none',
+    ...(context.broker.isReadOnly && { readOnly: true }),
+    ...(context.settings.sql && { sql: true }),
+    ...(context.authenticator.required && {
+      caller: { principal: principal.name, clusterOperations },
+    }),
+  }
+}
+
+/** The log directories require the describe permission on the cluster, as in the metrics and in DescribeLogDirs. */
+export function healthFor(
+  context: ServiceContext,
+  access: Access | undefined,
+): ServiceResponse<'health'> {
+  const mayDescribe = access?.may('cluster', clusterName, 'describe') !== false
+  return {
+    ...context.broker.health(),
+    version: context.version,
+    ...(mayDescribe ? { logDirs: context.logDirs() } : {}),
+  }
+}
+
+/** @throws if an application rejects the loglet */
+async function checkLoglet(all: readonly ServiceRules[], spec: string): Promise<void> {
+  for (const rules of all) await rules.checkLoglet?.(spec)
+}

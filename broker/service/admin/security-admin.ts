@@ -1,0 +1,319 @@
+// Operations on API keys, SCRAM users, ACLs and quotas (protocol.md 12).
+
+import { apiKeyHashBytes, apiKeyIdPattern } from '../../../wire/api-key.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
+import { skewMsMax } from '../../engine/time/clock-guard.ts'
+import { type AclBinding, bindingKey, matches } from '../../security/acl.ts'
+import { entityKey } from '../../security/client-quota.ts'
+import { clusterName } from '../../security/grant.ts'
+import { checkPrincipal } from '../../security/principal-name.ts'
+import {
+  isScramVerifier,
+  passwordVerifier,
+  scramVerifierBytes,
+  verifierProblem,
+} from '../../security/scram.ts'
+import { aclsPerCommandMax } from '../../state/security/commands.ts'
+import type { Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
+import type { CreateTokenRequest, Requests } from '../requests.ts'
+import { checkListLimit } from '../validation.ts'
+import { resultOf } from '../write/duplicates.ts'
+
+const tokenDescriptionLengthMax = 200
+const tokensListedMax = 5000
+
+export async function createToken(
+  context: ServiceContext,
+  request: CreateTokenRequest,
+  caller: Caller,
+): Promise<ServiceResponse<'createToken'>> {
+  const id = checkTokenId(request.tokenId)
+  const principal = checkPrincipal(request.principal)
+  const { hash, scram, description = '' } = request
+  if (hash.length !== apiKeyHashBytes)
+    throw invalid('hash', `must be the SHA-256 of the secret, ${apiKeyHashBytes} bytes`, {
+      limit: apiKeyHashBytes,
+      actual: hash.length,
+    })
+  if (scram !== undefined && !isScramVerifier(scram))
+    throw invalid(
+      'scram',
+      `must be a SCRAM verifier of ${scramVerifierBytes} bytes (protocol.md 12.2)`,
+      { limit: scramVerifierBytes, actual: scram.length },
+    )
+  if (description.length > tokenDescriptionLengthMax)
+    throw invalid(
+      'description',
+      `has ${description.length} characters, the limit is ${tokenDescriptionLengthMax} (tokenDescriptionLengthMax)`,
+      { limit: tokenDescriptionLengthMax, actual: description.length },
+    )
+  const expiresAt = expiryOf(context, request)
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const decision = await proposeOrThrow(context, {
+      type: 'createToken',
+      ...producer,
+      id,
+      principal,
+      // Copy, because the view would retain the whole frame.
+      hash: hash.slice(),
+      ...(scram === undefined ? {} : { scram: scram.slice() }),
+      description,
+      ...(expiresAt === undefined ? {} : { expiresAt }),
+    })
+    return resultOf<ServiceResponse<'createToken'>>(decision, {
+      matching: { tokenId: id, principal, description },
+      required: ['createdAt'],
+      optional: ['expiresAt'],
+    })
+  })
+}
+
+export async function revokeToken(
+  context: ServiceContext,
+  request: Requests['revokeToken'],
+  caller: Caller,
+): Promise<ServiceResponse<'revokeToken'>> {
+  const id = checkTokenId(request.tokenId)
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const decision = await proposeOrThrow(context, { type: 'revokeToken', ...producer, id })
+    return resultOf<ServiceResponse<'revokeToken'>>(decision, {
+      matching: { tokenId: id },
+      required: ['principal'],
+    })
+  })
+}
+
+/** Sorted by id, starting after `after`. Hashes are omitted, because only the broker needs them. */
+export async function listTokens(
+  { broker }: ServiceContext,
+  { after = '', limit = tokensListedMax }: Requests['listTokens'],
+): Promise<ServiceResponse<'listTokens'>> {
+  checkListLimit(limit, tokensListedMax, 'tokensListedMax')
+  await broker.fresh()
+  const keys = [...broker.security.apiKeys()].filter(key => key.id > after)
+  keys.sort((a, b) => (a.id < b.id ? -1 : 1))
+  const tokens = keys
+    .slice(0, limit)
+    .map(({ id, principal, description, createdAt, expiresAt }) => ({
+      tokenId: id,
+      principal,
+      description,
+      createdAt,
+      expiresAt: expiresAt ?? null,
+    }))
+  return { tokens, more: keys.length > tokens.length }
+}
+
+export async function createAcls(
+  context: ServiceContext,
+  request: Requests['createAcls'],
+  caller: Caller,
+): Promise<ServiceResponse<'createAcls'>> {
+  const { bindings } = request
+  if (bindings.length === 0 || bindings.length > aclsPerCommandMax)
+    throw invalid(
+      'bindings',
+      `has ${bindings.length} entries: use 1 to ${aclsPerCommandMax} (aclsPerCommandMax)`,
+      { limit: aclsPerCommandMax, actual: bindings.length },
+    )
+  const host = bindings.find(each => each.host !== undefined)?.host
+  if (host !== undefined && context.authorizer.isBehindProxy)
+    throw invalid(
+      'bindings',
+      `host ${host} cannot be enforced behind a proxy (tlsTerminatedUpstream): use *, and filter in the proxy`,
+    )
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const decision = await proposeOrThrow(context, { type: 'createAcls', ...producer, bindings })
+    return resultOf<ServiceResponse<'createAcls'>>(decision, { required: ['created'] })
+  })
+}
+
+export async function deleteAcls(
+  context: ServiceContext,
+  request: Requests['deleteAcls'],
+  caller: Caller,
+): Promise<ServiceResponse<'deleteAcls'>> {
+  const { filter, dryRun = false } = request
+  if (dryRun) {
+    await context.broker.fresh()
+    const found = [...context.broker.security.acls()].filter(each => matches(filter, each))
+    const deleted = found.slice(0, aclsPerCommandMax)
+    return { deleted: forClients(deleted), more: found.length > deleted.length }
+  }
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const decision = await proposeOrThrow(context, { type: 'deleteAcls', ...producer, filter })
+    const result = resultOf<ServiceResponse<'deleteAcls'>>(decision, {
+      required: ['deleted', 'more'],
+    })
+    return { ...result, deleted: forClients(result.deleted) }
+  })
+}
+
+export async function listAcls(
+  { broker }: ServiceContext,
+  { filter = {}, asStored = false }: Requests['listAcls'],
+): Promise<ServiceResponse<'listAcls'>> {
+  await broker.fresh()
+  const bindings = [...broker.security.acls()].filter(each => matches(filter, each))
+  return { bindings: asStored ? bindings : forClients(bindings) }
+}
+
+/** Omits `separate`, which concerns only Kafka's tools, and the duplicates that this leaves. */
+function forClients(bindings: readonly AclBinding[]): readonly AclBinding[] {
+  const plain = bindings.map(({ separate: _separate, ...binding }) => binding)
+  return [...new Map(plain.map(binding => [bindingKey(binding), binding])).values()]
+}
+
+export async function setQuota(
+  context: ServiceContext,
+  request: Requests['setQuota'],
+  caller: Caller,
+): Promise<ServiceResponse<'setQuota'>> {
+  const principal = checkPrincipal(request.principal, true)
+  const { quota } = request
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const decision = await proposeOrThrow(context, {
+      type: 'setQuota',
+      ...producer,
+      principal,
+      ...(quota === null ? {} : { quota }),
+    })
+    return resultOf<ServiceResponse<'setQuota'>>(decision, {
+      matching: { principal },
+      required: ['quota'],
+    })
+  })
+}
+
+export async function listQuotas({
+  broker,
+}: ServiceContext): Promise<ServiceResponse<'listQuotas'>> {
+  await broker.fresh()
+  const quotas = [...broker.security.quotas()].map(([principal, quota]) => ({ principal, quota }))
+  return { quotas: quotas.sort((a, b) => (a.principal < b.principal ? -1 : 1)) }
+}
+
+export async function setClientQuota(
+  context: ServiceContext,
+  request: Requests['setClientQuota'],
+  caller: Caller,
+): Promise<ServiceResponse<'setClientQuota'>> {
+  const { entity, quota } = request
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const command = { entity, ...producer, ...(quota === null ? {} : { quota }) }
+    const decision = await proposeOrThrow(context, { type: 'setClientQuota', ...command })
+    return resultOf<ServiceResponse<'setClientQuota'>>(decision, { required: ['entity', 'quota'] })
+  })
+}
+
+export async function listClientQuotas({
+  broker,
+}: ServiceContext): Promise<ServiceResponse<'listClientQuotas'>> {
+  await broker.fresh()
+  return { quotas: sortedBy(broker.security.clientQuotas(), ({ entity }) => entityKey(entity)) }
+}
+
+export async function setScramCredential(
+  context: ServiceContext,
+  request: Requests['setScramCredential'],
+  caller: Caller,
+): Promise<ServiceResponse<'setScramCredential'>> {
+  const { mechanism, password } = request
+  const principal = checkPrincipal(request.principal)
+  const verifier = password === null ? undefined : passwordVerifier(mechanism, password)
+  if (verifier !== undefined) {
+    checkScramUser(context, principal, caller)
+    const problem = verifierProblem(mechanism, verifier)
+    if (problem !== undefined) throw invalid('password', problem)
+  }
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const command = { principal, mechanism, ...producer, ...(verifier && { verifier }) }
+    const decision = await proposeOrThrow(context, { type: 'setScramCredential', ...command })
+    return resultOf<ServiceResponse<'setScramCredential'>>(decision, {
+      matching: { principal, mechanism },
+    })
+  })
+}
+
+/** A password must not give the caller more than it has. @throws AUTHORIZATION_FAILED, INVALID_REQUEST */
+function checkScramUser(
+  { authorizer, broker }: ServiceContext,
+  name: string,
+  { access }: Caller,
+): void {
+  const isScoped = access?.principal.scope !== undefined
+  if (access !== undefined && (isScoped || authorizer.isSuper({ name, superUser: false })))
+    throw new LogloomError(
+      'AUTHORIZATION_FAILED',
+      isScoped
+        ? 'a scoped token may not set passwords'
+        : `only a super user may set the password of ${name}`,
+      {
+        principal: access.principal.name,
+        operation: 'alter',
+        resource: 'cluster',
+        name: clusterName,
+      },
+    )
+  if (broker.security.apiKey(name.slice('User:'.length)) !== undefined)
+    throw invalid('principal', `${name} is named after an API key: choose another name`)
+}
+
+/** Salts and keys are omitted, because only the broker needs them. */
+export async function listScramCredentials({
+  broker,
+}: ServiceContext): Promise<ServiceResponse<'listScramCredentials'>> {
+  await broker.fresh()
+  const all = sortedBy(
+    broker.security.scramCredentials(),
+    each => `${each.principal} ${each.mechanism}`,
+  )
+  return {
+    credentials: all.map(({ principal, mechanism, iterations, createdAt }) => ({
+      principal,
+      mechanism,
+      iterations,
+      createdAt,
+    })),
+  }
+}
+
+function sortedBy<T>(values: Iterable<T>, keyOf: (value: T) => string): readonly T[] {
+  const keyed = [...values].map(value => [keyOf(value), value] as const)
+  return keyed.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value)
+}
+
+function checkTokenId(id: string): string {
+  if (apiKeyIdPattern.test(id)) return id
+  throw invalid('tokenId', 'must be 16 characters from a-z and 0-9')
+}
+
+function expiryOf(
+  { broker }: ServiceContext,
+  { ttlMs, expiresAt }: CreateTokenRequest,
+): number | undefined {
+  if (ttlMs === undefined && expiresAt === undefined) return undefined
+  if (ttlMs !== undefined && expiresAt !== undefined)
+    throw invalid('ttlMs', 'set either this or expiresAt, not both')
+  const { clientTime, isDoubted, time } = broker.clockGuard
+  if (ttlMs !== undefined && isDoubted && clientTime > time + skewMsMax) {
+    throw invalid(
+      'ttlMs',
+      "the broker's clock may be ahead: follow `logloom health`, or set expiresAt",
+    )
+  }
+  // Keys are checked against the system clock, not against log time.
+  const now = Math.floor(Math.max(time, clientTime))
+  // Clamp to a safe integer, which in effect means "never expires".
+  const at = Math.min(expiresAt ?? now + (ttlMs ?? 0), Number.MAX_SAFE_INTEGER)
+  if (at > now) return at
+  throw invalid(ttlMs === undefined ? 'expiresAt' : 'ttlMs', 'the key would already have expired')
+}
+
+function invalid(field: string, reason: string, details: Frame = {}): LogloomError {
+  return new LogloomError('INVALID_REQUEST', `field ${field}: ${reason}`, { field, ...details })
+}

@@ -1,0 +1,376 @@
+// Snapshots and restores (protocol.md 13). The broker captures its state at one log position and pauses retention and
+// compaction while the snapshot is open. A restore is a series of commands. The client reads and writes the archive
+// files.
+
+import { runEvery } from '../../../loglets/ports/timers.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { isStreamTopic } from '../../../wire/streams.ts'
+import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
+import { chunkTypes } from '../../snapshot/format.ts'
+import { ItemsError, parseItems } from '../../snapshot/items.ts'
+import {
+  packNumbers,
+  packPairs,
+  parseApplicationPage,
+  parseGroupConfigs,
+  parseGroups,
+  parseProducers,
+  parseSecurityEntries,
+  parseShareGroups,
+  parseTopicStatePage,
+  parseTopics,
+  RowsError,
+} from '../../snapshot/rows.ts'
+import { verifiableLevel } from '../../state/feature-level.ts'
+import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
+import { isHidden, type TopicState } from '../../state/topics/topics.ts'
+import type { ServiceContext } from '../context.ts'
+import { checkGroupConfig } from '../groups/group-config.ts'
+import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
+import type {
+  Requests,
+  RestoreBatchesRequest,
+  RestoreStateRequest,
+  RestoreTopicRequest,
+} from '../requests.ts'
+import { checkTopicChange, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
+import { checkPartitions } from '../write/produce.ts'
+import { topicBatchBytesMax } from '../write/record-limits.ts'
+import { restoreCompactedEnds } from './restore-compaction.ts'
+import { topicConfigOf } from './topic-config.ts'
+
+/** Default and maximum duration of a hold. The client renews it. */
+const holdMsDefault = 60_000
+const holdMsMax = 600_000
+const renewalsPerHold = 4
+const renewalMsMin = 100
+const restoreIdLengthMax = 64
+const restoreRowsMax = 1000
+/** Records per command for an application's topic. Apply opens them all without yielding. */
+const ownedRecordsMax = 10_000
+
+export async function openSnapshot(
+  context: ServiceContext,
+  { holdMs, security = false, force = false }: Requests['openSnapshot'],
+): Promise<Frame> {
+  const { broker, settings, snapshots, version } = context
+  const ms = boundedHold(holdMs)
+  snapshots.checkCapacity()
+  const id = broker.random.hex(16)
+  const { snapshotHoldMsMax: maxMs } = settings
+  const hold = { type: 'holdSnapshot', hold: id, ms, maxMs, begins: true } as const
+  const decision = await proposeOrThrow(context, hold)
+  // The client cannot renew before it has the id, and a large image takes long. Its own renewal reports a lost hold.
+  const renew = (): void =>
+    void broker
+      .propose({ ...hold, begins: false })
+      .catch(logUnexpected(context.logger, 'renew a snapshot hold', unavailableCodes))
+  const stopRenewing = runEvery(broker.clock, Math.max(ms / renewalsPerHold, renewalMsMin), renew)
+  try {
+    // Include everything that any broker acknowledged before the request.
+    await broker.fresh()
+    if (!force) for (const hooks of context.applications.topics) hooks.checkSnapshot()
+    const image = await broker.captureImage(security)
+    snapshots.add(id, image, ms)
+    const { position, time, nextProducerId, openForMs, pages } = image
+    return {
+      snapshot: id,
+      position,
+      time,
+      nextProducerId,
+      openForMs,
+      pages: pages.length,
+      holdMs: Math.min(ms, maxMs),
+      until: decision.result?.until,
+      clusterId: settings.clusterId,
+      version,
+    }
+  } catch (error) {
+    await broker
+      .propose({ type: 'releaseSnapshot', hold: id })
+      .catch(logUnexpected(context.logger, 'release a snapshot hold', unavailableCodes))
+    throw error
+  } finally {
+    stopRenewing()
+  }
+}
+
+export function readSnapshot(
+  { snapshots }: ServiceContext,
+  request: Requests['readSnapshot'],
+): Frame {
+  const { type, page } = snapshots.page(checkId(request.snapshot, 'snapshot'), request.page)
+  return { kind: type, page }
+}
+
+export async function renewSnapshot(
+  context: ServiceContext,
+  request: Requests['renewSnapshot'],
+): Promise<Frame> {
+  const { broker, settings, snapshots } = context
+  const [hold, ms] = [checkId(request.snapshot, 'snapshot'), boundedHold(request.holdMs)]
+  const { snapshotHoldMsMax: maxMs } = settings
+  const decision = await broker.propose({ type: 'holdSnapshot', hold, ms, maxMs, begins: false })
+  const { result } = acceptedOrThrow(decision)
+  snapshots.renew(hold, ms)
+  return { until: result?.until, time: result?.time }
+}
+
+export async function closeSnapshot(
+  context: ServiceContext,
+  { snapshot }: Requests['closeSnapshot'],
+): Promise<Frame> {
+  const hold = checkId(snapshot, 'snapshot')
+  context.snapshots.drop(hold)
+  const decision = await proposeOrThrow(context, { type: 'releaseSnapshot', hold })
+  return { lasted: decision.result?.lasted }
+}
+
+/** Creates a topic from its row in an archive. */
+export async function restoreTopic(
+  context: ServiceContext,
+  request: RestoreTopicRequest,
+): Promise<Frame> {
+  const { command, row } = checkTopicRow(context, request)
+  const decision = await proposeOrThrow(context, command)
+  const topic = context.broker.restoredTopics(request.restore).get(request.index)
+  if (row.compactedEnds !== undefined && topic !== undefined && isHidden(topic)) {
+    await restoreCompactedEnds(context, topic, row.compactedEnds)
+  }
+  return { ...decision.result }
+}
+
+/** @throws if this broker would not propose the topic */
+function checkTopicRow(context: ServiceContext, { restore, index, page }: RestoreTopicRequest) {
+  checkId(restore, 'restore')
+  const row = parseOrReject(() => parseTopics(page)[0])
+  if (row === undefined) throw invalid('page', 'contains no topic')
+  // A stream or an internal topic has the settings and partitions that its application gave it.
+  const isInternal = isInternalTopicName(row.topic)
+  const isManaged = isInternal || isStreamTopic(row.topic)
+  const config = isManaged ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
+  if (isInternal) context.broker.levels.require('an internal topic', verifiableLevel)
+  else checkPartitions(context, row.ranges.length)
+  const command = {
+    type: 'restoreTopic',
+    restore,
+    index,
+    topic: row.topic,
+    config,
+    createdAt: row.createdAt,
+    epochs: row.epochs,
+    ranges: packPairs(row.ranges),
+  } as const
+  checkTopicChange(context, command)
+  return { command, row }
+}
+
+export async function restoreBatches(
+  context: ServiceContext,
+  request: RestoreBatchesRequest,
+): Promise<Frame> {
+  const { index, after } = request
+  const restore = checkId(request.restore, 'restore')
+  const known = context.broker.restoredTopics(restore).get(index)
+  const hooks = known && hooksOf(context, known)
+  // An application may have stored its batches decompressed, and applies its own limit.
+  const bytesMax = hooks === undefined ? topicBatchBytesMax(context) : request.items.length
+  const items = parseOrReject(() => parseItems(request.items, bytesMax))
+  const last = items.at(-1)
+  if (last === undefined) throw invalid('items', 'is empty')
+  const topic = restoredTopic(context, restore, index)
+  const { partition, next } = context.topics.partition(topic, request.partition)
+  // The restore may have been dropped and started again, which this broker learns only by catching up or proposing.
+  const isReplaced = (): boolean =>
+    (context.broker.restoredTopics(restore).get(index) ?? topic) !== topic
+  if (last.next <= next || !isHidden(topic)) {
+    await context.broker.fresh()
+    // Offsets only grow, so the same topic already has these records.
+    return isReplaced() ? restoreBatches(context, request) : { next, taken: 0 }
+  }
+  const command = { type: 'restoreBatches', topicId: topic.id, partition, after, items } as const
+  try {
+    if (hooks !== undefined) return await restoreOwned(context, hooks, command)
+    return { ...(await proposeOrThrow(context, command)).result }
+  } catch (error) {
+    if (isReplaced()) return restoreBatches(context, request)
+    throw error
+  }
+}
+
+/** Restores batches of an application's topic. The commands are proposed together, ahead of the next request's. */
+async function restoreOwned(
+  context: ServiceContext,
+  hooks: TopicServiceHooks,
+  command: SnapshotCommand & { readonly type: 'restoreBatches' },
+): Promise<Frame> {
+  const { items, topicId } = command
+  const batches = items.flatMap(({ batch, header }) => (header ? [{ topicId, batch, header }] : []))
+  const prepared = await hooks.prepareBatches(batches, false)
+  const parts: RestoredBatch[][] = []
+  let [next, records] = [0, Number.POSITIVE_INFINITY]
+  for (const item of items) {
+    const count = item.header?.count ?? 0
+    if (records + count > ownedRecordsMax) {
+      parts.push([])
+      records = 0
+    }
+    records += count
+    parts.at(-1)?.push(item.header ? { ...item, ...prepared[next++] } : item)
+  }
+  const decisions = await Promise.all(
+    parts.map((part, i) =>
+      proposeOrThrow(context, {
+        ...command,
+        after: parts[i - 1]?.at(-1)?.next ?? command.after,
+        items: part,
+      }),
+    ),
+  )
+  const taken = decisions.reduce((sum, { result }) => sum + Number(result?.taken), 0)
+  return { ...decisions.at(-1)?.result, taken }
+}
+
+export async function restoreState(
+  context: ServiceContext,
+  { restore, kind = '', page, nextProducerId }: RestoreStateRequest,
+): Promise<Frame> {
+  checkId(restore, 'restore')
+  if ((kind === 'application' || kind === 'topicState') && page !== undefined) {
+    const parsed =
+      kind === 'application'
+        ? parseOrReject(() => parseApplicationPage(page))
+        : await withTopicId(context, restore, page)
+    const restorer = context.applications.restorers.get(parsed.application)
+    if (restorer?.restorePage === undefined)
+      throw invalid('page', `is for the unknown application ${parsed.application}`)
+    await restorer.restorePage(restore, parsed)
+    return {}
+  }
+  const rows = page === undefined ? {} : parseOrReject(() => rowsOf(kind, page))
+  const decision = await proposeOrThrow(context, {
+    type: 'restoreState',
+    restore,
+    ...rows,
+    ...(nextProducerId === undefined ? {} : { nextProducerId }),
+  })
+  return { ...decision.result }
+}
+
+async function withTopicId(context: ServiceContext, restore: string, page: Uint8Array) {
+  const parsed = parseOrReject(() => parseTopicStatePage(page))
+  // A lagging broker may still have the topic of a dropped restore, for which the page would have no effect.
+  await context.broker.fresh()
+  return { ...parsed, topicId: restoredTopic(context, restore, parsed.index).id }
+}
+
+export async function finishRestore(
+  context: ServiceContext,
+  { restore, topics }: Requests['finishRestore'],
+): Promise<Frame> {
+  checkId(restore, 'restore')
+  const decision = await context.broker.propose({ type: 'finishRestore', restore, topics })
+  context.broker.enforceRetention()
+  return { ...acceptedOrThrow(decision).result }
+}
+
+export async function dropRestore(
+  context: ServiceContext,
+  { restore }: Requests['dropRestore'],
+): Promise<Frame> {
+  checkId(restore, 'restore')
+  const decision = await proposeOrThrow(context, { type: 'dropRestore', restore })
+  return { ...decision.result }
+}
+
+/**
+ * The progress of a restore: `next` is the offset up to which each partition has been restored. Without `restore`,
+ * lists the unfinished ones.
+ */
+export async function describeRestore(
+  context: ServiceContext,
+  { restore, from = 0, application, page }: Requests['describeRestore'],
+): Promise<Frame> {
+  if (restore === undefined) return listUnfinished(context)
+  checkId(restore, 'restore')
+  await context.broker.fresh()
+  if (application !== undefined)
+    context.applications.restorers.get(application)?.checkRestore?.(restore)
+  if (page !== undefined) checkTopicRow(context, { restore, index: 0, page })
+  const restoredTopics = [...context.broker.restoredTopics(restore)]
+    .filter(([index]) => index >= from)
+    .sort(([a], [b]) => a - b)
+  const topics = restoredTopics.slice(0, restoreRowsMax).map(([index, topic]) => ({
+    index,
+    topic: topic.name,
+    done: !isHidden(topic),
+    next: packNumbers(topic.partitions.map(({ next }) => next)),
+  }))
+  return { topics, more: restoredTopics.length > topics.length }
+}
+
+async function listUnfinished({ broker }: ServiceContext): Promise<Frame> {
+  await broker.fresh()
+  const restores = new Map<string, { topics: number; bytes: number }>()
+  for (const { partitions, restore } of broker.hiddenTopics()) {
+    const id = restore?.id ?? ''
+    const { topics, bytes } = restores.get(id) ?? { topics: 0, bytes: 0 }
+    const more = partitions.reduce((sum, partition) => sum + partition.bytes, 0)
+    restores.set(id, { topics: topics + 1, bytes: bytes + more })
+  }
+  const rows = [...restores].map(([restore, row]) => ({ restore, ...row }))
+  return { restores: rows.slice(0, restoreRowsMax) }
+}
+
+function rowsOf(kind: string, page: Uint8Array) {
+  if (kind === 'groups') return { groups: parseGroups(page) }
+  if (kind === 'shares') return { shares: parseShareGroups(page) }
+  if (kind === 'producers') return { producers: parseProducers(page) }
+  if (kind === 'security') return { rights: parseSecurityEntries(page) }
+  if (kind === 'groupConfigs') {
+    const groupConfigs = parseGroupConfigs(page)
+    for (const [, config] of groupConfigs) checkGroupConfig(config)
+    return { groupConfigs }
+  }
+  const known = Object.keys(chunkTypes).join(', ')
+  throw invalid('kind', `${JSON.stringify(kind.slice(0, 40))} is not one of ${known}`)
+}
+
+/** Finds a topic of the restore. A broker always knows the topics whose creation it acknowledged. */
+function restoredTopic(context: ServiceContext, restore: string, index: number): TopicState {
+  const topic = context.broker.restoredTopics(restore).get(index)
+  if (topic !== undefined) return topic
+  // Retriable: another broker may have created it, and this one has not caught up yet.
+  throw new LogloomError(
+    'UNKNOWN_TOPIC',
+    `restore ${restore} has no topic ${index} on this broker`,
+    { topic: '', autoCreate: false },
+    { retriable: true, hint: 'call restoreTopic first' },
+  )
+}
+
+function boundedHold(ms = holdMsDefault): number {
+  return Math.min(Math.max(ms, 1), holdMsMax)
+}
+
+function checkId(id: string, key: string): string {
+  if (id.length >= 1 && id.length <= restoreIdLengthMax && /^[\x21-\x7e]+$/.test(id)) return id
+  throw invalid(key, `must be 1 to ${restoreIdLengthMax} visible ASCII characters`)
+}
+
+/** Reports a failure to parse client data as INVALID_REQUEST. */
+function parseOrReject<T>(parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    if (error instanceof RowsError || error instanceof ItemsError)
+      throw new LogloomError('INVALID_REQUEST', error.message, {}, { cause: error })
+    throw error
+  }
+}
+
+function invalid(field: string, reason: string): LogloomError {
+  return new LogloomError('INVALID_REQUEST', `field ${field} ${reason}`, { field })
+}

@@ -1,0 +1,226 @@
+// Validates and describes topic configs; config/topic-settings.ts defines the keys.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { wireLimits } from '../../../wire/limits.ts'
+import type { ConfigWarnings } from '../../../wire/responses/topics.ts'
+import { sqlColumnsBytesMax, sqlColumnsKey } from '../../../wire/sql.ts'
+import { quantities } from '../../../wire/text/units.ts'
+import type { Settings } from '../../config/settings.ts'
+import {
+  describeTopicSettings,
+  type TopicSetting,
+  topicSetting,
+  topicSettings,
+} from '../../config/topic-settings.ts'
+import { kafka4Level, sqlLevel } from '../../state/feature-level.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import type { ServiceContext } from '../context.ts'
+import type { Configuration } from '../requests.ts'
+import { messageBytesMax } from '../write/record-limits.ts'
+import { ownerKey } from './topic-quota.ts'
+
+type Config = TopicState['config']
+
+/**
+ * Keys that can have an effect. Kafka clients set the others anyway and expect to read them back, so those are stored
+ * for Kafka clients and rejected for native ones.
+ */
+export const topicConfigKeys: readonly string[] = Object.keys(topicSettings).filter(
+  key => topicSettings[key]?.doc !== undefined,
+)
+
+/** Keys that accept any Java long and store it unchanged. Snapshots of 0.6.0 may have values below their minimum. */
+const verbatimKeys = /^(max\.compaction\.lag\.ms|message\.timestamp\..*\.ms|segment\.(ms|bytes))$/
+const javaLong = /^-?\d{1,19}$/
+const javaIntMax = 2 ** 31 - 1
+
+/** The origin of a config: a native client, a Kafka client, or a snapshot, which may contain all keys and the owner. */
+export type ConfigSource = 'native' | 'kafka' | 'stored'
+
+/** Converts a config to its stored form. @throws INVALID_CONFIG for unknown keys and out-of-range values */
+export function topicConfigOf(
+  context: ServiceContext,
+  input: Configuration = {},
+  source: ConfigSource = 'native',
+): Record<string, string> {
+  const config: Record<string, string> = {}
+  for (const [key, value] of Object.entries(input)) {
+    if (source === 'stored' && key === ownerKey) {
+      config[key] = textOf(key, value)
+      continue
+    }
+    if (key === sqlColumnsKey) {
+      config[key] = sqlColumnsOf(context, textOf(key, value))
+      continue
+    }
+    const definition = topicSetting(key)
+    if (definition === undefined || (definition.doc === undefined && source === 'native'))
+      throw new LogloomError(
+        'INVALID_CONFIG',
+        `configuration key ${key.slice(0, 100)} has no effect in this version`,
+        { key, known: topicConfigKeys },
+        { hint: `use ${suggestKeys(key)}: keys that have no effect are rejected` },
+      )
+    // Kafka clients send plain numbers, and expect Kafka's error for anything else.
+    const text = source === 'native' ? parseUnit(key, textOf(key, value)) : textOf(key, value)
+    const isVerbatim =
+      verbatimKeys.test(key) &&
+      javaLong.test(text) &&
+      (source === 'stored' || Number(text) >= (definition.min ?? 0))
+    if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
+    else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
+  }
+  checkMessageBytes(context.settings, config)
+  return config
+}
+
+/** Only SQL parses the list. @throws INVALID_CONFIG; UNSUPPORTED_VERSION while a node could not restore or keep it */
+function sqlColumnsOf({ broker }: ServiceContext, list: string): string {
+  broker.levels.require(`CREATE TABLE (${sqlColumnsKey})`, sqlLevel)
+  const [key, limit, actual] = [sqlColumnsKey, sqlColumnsBytesMax, Buffer.byteLength(list)]
+  if (actual > 0 && actual <= limit) return list
+  const message = `${key} has ${actual} bytes: use 1 to ${limit} (sqlColumnsBytesMax)`
+  const hint = 'use a column list such as "id bigint, name text", or unset it'
+  throw new LogloomError('INVALID_CONFIG', message, { key, limit, actual }, { hint })
+}
+
+/** Validates the keys that a native client resets. @throws INVALID_CONFIG */
+export function checkUnset(unset: readonly string[], config: Config): void {
+  for (const [i, key] of unset.entries()) {
+    const details = { key: key.slice(0, 100) }
+    if (topicSetting(key) === undefined)
+      throw new LogloomError('INVALID_CONFIG', `${details.key} is not a topic setting`, details, {
+        hint: `use ${suggestKeys(key)}`,
+      })
+    if (key in config || unset.indexOf(key) < i)
+      throw new LogloomError('INVALID_CONFIG', `${key} occurs twice in config and unset`, details)
+  }
+}
+
+/** Values above the built-in ceiling are accepted, because scripts use 2147483647 for "unlimited". */
+function checkMessageBytes({ topicBatchBytesMax: limit }: Settings, config: Config): void {
+  const key = 'max.message.bytes'
+  const actual = config[key]
+  if (actual === undefined || Number(actual) <= limit || limit >= wireLimits.topicBatchBytesMax)
+    return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${key}=${actual}: this broker allows at most ${limit} (topicBatchBytesMax)`,
+    { key, limit, actual },
+    { hint: 'use a smaller value, or start the brokers with a higher --topic-batch-bytes-max' },
+  )
+}
+
+/** Checks a topic's resulting config if `change` sets a compaction lag. @throws INVALID_CONFIG */
+export function checkCompactionLags(change: Config, config: Config = change): void {
+  const [key, maxKey] = ['min.compaction.lag.ms', 'max.compaction.lag.ms']
+  if (!(key in change || maxKey in change) || !(Number(config[key]) > Number(config[maxKey])))
+    return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${key}=${config[key]} is above ${maxKey}=${config[maxKey]}`,
+    { key },
+    { hint: 'lower the first or raise the second' },
+  )
+}
+
+/** The `settings` of `describeTopic`: those in effect, and the topic's own that have no effect. */
+export function settingsOf(context: ServiceContext, config: Config): readonly SettingEntry[] {
+  const bytesMax = messageBytesMax(context, { config })
+  return describeTopicSettings(context.settings, config)
+    .filter(({ source, noEffect }) => source === 'topic' || noEffect === undefined)
+    .map(({ name, value, source, noEffect }) => {
+      const setting = { name, value, source, effective: noEffect === undefined }
+      if (noEffect !== undefined) return { ...setting, note: `has no effect: ${noEffect}` }
+      if (name !== 'max.message.bytes' || Number(value) <= bytesMax) return setting
+      const cause = context.broker.levels.has(kafka4Level)
+        ? '(topicBatchBytesMax)'
+        : 'until all nodes are upgraded'
+      return { ...setting, note: `is limited to ${bytesMax} ${cause}` }
+    })
+}
+
+interface SettingEntry {
+  readonly name: string
+  readonly value: string
+  readonly source: 'topic' | 'default'
+  readonly effective: boolean
+  readonly note?: string
+}
+
+/** The response field that names the settings of `config` that do not apply as given. */
+export function configWarnings(
+  context: ServiceContext,
+  config: Config,
+): ConfigWarnings | undefined {
+  const warnings = settingsOf(context, config).flatMap(({ name, note }) =>
+    note === undefined ? [] : `${name} ${note}`,
+  )
+  return warnings.length === 0 ? undefined : { warnings }
+}
+
+/** Suggestions: the keys with the same first word as `key`, or all keys if there are none. */
+function suggestKeys(key: string): string {
+  const [first = ''] = key.toLowerCase().split(/[._-]/)
+  const near = first === '' ? [] : topicConfigKeys.filter(name => name.startsWith(first))
+  return (near.length > 0 ? near : topicConfigKeys).join(', ')
+}
+
+/** Rejects maps and lists, which could control their own string conversion. @throws INVALID_CONFIG */
+function textOf(key: string, value: unknown): string {
+  if (typeof value === 'string') return value.trim()
+  if (typeof value === 'number' || typeof value === 'bigint') return String(value)
+  throw new LogloomError('INVALID_CONFIG', `${key}: the value must be a string or a number`, {
+    key,
+  })
+}
+
+/** Validates a value and returns its stored form. @throws INVALID_CONFIG */
+function configValue(key: string, { type, min = 0, values }: TopicSetting, value: string): string {
+  const actual = value.slice(0, 100)
+  if (values !== undefined) {
+    const name = value.replaceAll(' ', '')
+    if (values.includes(name)) return name
+    const use = values.slice(0, 3).join(', ')
+    throw new LogloomError('INVALID_CONFIG', `${key}=${actual}: use one of ${use}`, { key, actual })
+  }
+  const isRatio = type === 'double'
+  const max = isRatio ? 1 : type === 'int' ? javaIntMax : Number.MAX_SAFE_INTEGER
+  const number = value === '' ? Number.NaN : Number(value)
+  const isValidNumber = isRatio ? Number.isFinite(number) : Number.isSafeInteger(number)
+  if (isValidNumber && number >= min && number <= max) return String(number)
+  const measure = measureOf(key)
+  const units = measure === undefined ? '' : `, or a ${measure.name}: ${measure.examples}`
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${key}=${actual}: use a ${isRatio ? '' : 'whole '}number from ${min} to ${max}${units}`,
+    { key, limit: max, actual },
+  )
+}
+
+/** Converts values like `1d` and `10GiB` to the key's unit. Other values are unchanged. */
+function parseUnit(key: string, value: string): string {
+  return String(measureOf(key)?.parse(value) ?? value)
+}
+
+function measureOf(key: string) {
+  if (key.endsWith('.ms')) return quantities.ms
+  return key.endsWith('.bytes') ? quantities.bytes : undefined
+}
+
+/** Maps Java's Long.MAX_VALUE ("unlimited") to the largest safe integer. */
+function clampLongMax(value: string): string {
+  return value === '9223372036854775807' ? String(Number.MAX_SAFE_INTEGER) : value
+}
+
+/** @throws INVALID_CONFIG */
+function kafkaOnlyValue(key: string, { type, values }: TopicSetting, value: string): string {
+  const isValid =
+    values?.includes(value) ??
+    (type === 'list' || (type === 'boolean' ? /^(true|false)$/i : javaLong).test(value))
+  if (isValid && value.length <= 1000) return value
+  const actual = value.slice(0, 100)
+  const kind = type === 'int' || type === 'long' ? 'number' : type
+  const use = values === undefined ? `a ${kind}` : `one of ${values.join(', ')}`
+  throw new LogloomError('INVALID_CONFIG', `${key}=${actual}: use ${use}`, { key, actual })
+}

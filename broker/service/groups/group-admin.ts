@@ -1,0 +1,303 @@
+// Consumer group administration (protocol.md 10.4): list, describe, reset. Lag is exact, both in records (from the
+// committed offset to the end) and in time (since the first uncommitted record was appended).
+
+import { mapSliced, nextSlice } from '../../../wire/async/time-slice.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { GroupMemberDescription, GroupPartition } from '../../../wire/responses/groups.ts'
+import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
+import { checkTopicName } from '../../../wire/topic-name.ts'
+import { partitionOf } from '../../engine/read/reader.ts'
+import type { Access } from '../../security/authorizer.ts'
+import { claimKey } from '../../state/groups/claim.ts'
+import { memberCount } from '../../state/groups/classic.ts'
+import { readSubscription } from '../../state/groups/consumer-protocol.ts'
+import {
+  committed,
+  type Group,
+  isReconciled,
+  membersOf,
+  partitionsIn,
+} from '../../state/groups/group.ts'
+import { topicPartitionKey } from '../../state/share/share-group.ts'
+import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
+import type { Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import { proposeOrThrow } from '../propose.ts'
+import type { Requests, ResetOffsetsRequest, TopicPartitions } from '../requests.ts'
+import { shareDescription, shareListing, sharePartitions } from '../share/share-admin.ts'
+import { fetchShareConsumers, requireNoShareConsumers } from '../share/share-members.ts'
+import { type ClassicOwner, classicOwners } from './classic-groups.ts'
+import { checkStoredGroupName } from './groups.ts'
+
+/** With `topic`, lists the groups that read it, each with its lag on that topic. */
+export async function listGroups(
+  context: ServiceContext,
+  { topic }: Requests['listGroups'],
+  { access }: Caller,
+): Promise<ServiceResponse<'listGroups'>> {
+  const { broker } = context
+  if (topic !== undefined) access?.require('topic', topic, 'describe')
+  await broker.fresh()
+  const only = topic === undefined ? undefined : await context.topics.find(topic)
+  const isVisible = ({ name }: { readonly name: string }): boolean =>
+    access?.mayDescribe('group', name) !== false
+  const groups = await mapSliced([...broker.groups()].filter(isVisible), group =>
+    only !== undefined && !reads(group, only)
+      ? []
+      : {
+          group: group.name,
+          type: 'consumer' as const,
+          state: stateOf(group),
+          members: memberCount(group),
+          assignor: assignorOf(group),
+          generation: group.generation,
+          lag: lagOf(context, group, only?.id),
+        },
+  )
+  const consumers = await fetchShareConsumers(context)
+  const shares = await mapSliced([...broker.shareGroups()].filter(isVisible), group =>
+    only !== undefined && !group.topics.has(only.id)
+      ? []
+      : shareListing(context, group, consumers, only?.id),
+  )
+  return {
+    groups: [...groups.flat(), ...shares.flat()].sort((a, b) => (a.group < b.group ? -1 : 1)),
+  }
+}
+
+/** Omits topics that the caller may not describe. */
+export async function describeGroup(
+  context: ServiceContext,
+  request: Requests['describeGroup'],
+  { access }: Caller,
+): Promise<ServiceResponse<'describeGroup'>> {
+  const { broker } = context
+  const name = checkStoredGroupName(context, request.group)
+  await broker.fresh()
+  const share = broker.shareGroup(name)
+  const isVisible = (topic: string): boolean => access?.mayDescribe('topic', topic) !== false
+  if (share !== undefined) return shareDescription(context, share, isVisible)
+  const group = existingGroup(context, name)
+  return {
+    group: name,
+    type: 'consumer',
+    state: stateOf(group),
+    assignor: assignorOf(group),
+    generation: group.generation,
+    members: [...nativeMembers(context, group), ...classicMembers(context, group)].map(member => ({
+      ...member,
+      topics: member.topics.filter(isVisible),
+    })),
+    partitions: (await describePartitions(context, group)).filter(({ topic }) => isVisible(topic)),
+  }
+}
+
+/** `to` is a start position as in a read, or `{ shift: N }` relative to each current offset. */
+export async function resetOffsets(
+  context: ServiceContext,
+  { group: groupName, topics, to: target, dryRun = false }: ResetOffsetsRequest,
+  { access }: Caller,
+): Promise<ServiceResponse<'resetOffsets'>> {
+  const { broker } = context
+  const name = checkStoredGroupName(context, groupName)
+  await broker.fresh()
+  const group = broker.group(name)
+  const share = broker.shareGroup(name)
+  if (group === undefined && share === undefined && topics === undefined)
+    existingGroup(context, name)
+  const partitions =
+    topics === undefined
+      ? (sharePartitions(context, share) ?? committedPartitions(context, group))
+      : topics.flatMap(topic => partitionsOf(context, topic))
+  for (const topicId of new Set(partitions.map(entry => entry.topicId)))
+    requireRead(access, broker.topicById(topicId)?.name ?? '')
+  const resets = await mapSliced(partitions, async state => {
+    const { topicId, partition } = state
+    const from =
+      share === undefined
+        ? group && committed(group, topicId, partition)?.offset
+        : share.partitions.get(topicPartitionKey(topicId, partition))?.start
+    return { topicId, partition, from, to: await targetOf(context, target, state, from) }
+  })
+  if (!dryRun) {
+    await requireNoShareConsumers(context, name)
+    const offsets = resets.map(({ topicId, partition, to }) => [topicId, partition, to] as const)
+    // Encoding and applying a large command each block the event loop, so yield before and after.
+    await nextSlice()
+    await proposeOrThrow(context, { type: 'resetOffsets', group: name, offsets })
+    await nextSlice()
+  }
+  return {
+    group: name,
+    offsets: await mapSliced(resets, ({ topicId, partition, from, to }) => {
+      const topic = broker.topicById(topicId)?.name ?? ''
+      return { topic, partition, from: from ?? null, to }
+    }),
+  }
+}
+
+function nativeMembers(
+  { broker }: ServiceContext,
+  group: Group,
+): readonly GroupMemberDescription[] {
+  return membersOf(group).map(member => ({
+    memberId: member.id,
+    groupInstanceId: member.instanceId ?? null,
+    clientId: member.client?.id ?? null,
+    host: member.client?.host ?? null,
+    attached: member.session !== undefined,
+    node: broker.nodeOfSession(member.session) ?? null,
+    topics: member.topics,
+    pattern: member.pattern ?? null,
+    partitions: group.holdings.of(member.id).size,
+  }))
+}
+
+/** Members that use Kafka's classic protocol. They are shown on the coordinator's node. */
+function classicMembers(
+  { broker }: ServiceContext,
+  group: Group,
+): readonly GroupMemberDescription[] {
+  const owners = [...classicOwners(broker, group).values()]
+  const node = broker.coordinator(group.name)?.node ?? null
+  return [...(group.classic?.members.values() ?? [])].map(member => ({
+    memberId: member.id,
+    groupInstanceId: member.instanceId ?? null,
+    clientId: member.clientId,
+    host: member.clientHost.slice(1),
+    attached: true,
+    node,
+    topics: readSubscription(member.subscription),
+    pattern: null,
+    partitions: owners.filter(owner => owner.member === member).length,
+  }))
+}
+
+/** The current or last assignor; empty if the group never had members, or if Kafka clients did not name one. */
+function assignorOf({ assignor, classic, generation, members }: Group): string {
+  if (classic !== undefined) return classic.protocol
+  return members.size === 0 && generation === 0 ? '' : assignor
+}
+
+/** Whether the group has offsets or partitions of the topic, or a classic member that subscribes to it. */
+function reads({ offsets, claims, classic }: Group, { id, name }: TopicState): boolean {
+  if (offsets.has(id) || claims.has(claimKey(id, 0))) return true
+  const members = [...(classic?.members.values() ?? [])]
+  return members.some(({ subscription }) => readSubscription(subscription).includes(name))
+}
+
+/** Records that the group has not committed, in all topics or in the one with the id `only`. */
+function lagOf({ broker }: ServiceContext, group: Group, only?: number): number {
+  let sum = 0
+  for (const [topicId, topicOffsets] of group.offsets)
+    if (only === undefined || topicId === only)
+      for (const [partition, { offset }] of topicOffsets)
+        sum += broker.lagRecords(topicId, partition, offset)
+  return sum
+}
+
+/** The partitions that the group owns or has committed, sorted by topic and partition. */
+async function describePartitions(
+  context: ServiceContext,
+  group: Group,
+): Promise<readonly Unbranded<GroupPartition>[]> {
+  const owners = classicOwners(context.broker, group)
+  const uncommitted = [...owners.values()].filter(
+    ({ partition, topicId }) => committed(group, topicId, partition) === undefined,
+  )
+  const all = [
+    ...partitionsIn(group),
+    ...uncommitted.map(({ partition, topicId }) => [topicId, partition] as const),
+  ]
+  const described = await mapSliced(all, ([topicId, partition]) =>
+    describePartition(context, group, owners, topicId, partition),
+  )
+  return described
+    .filter(entry => entry !== undefined)
+    .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+}
+
+/** Undefined if the partition no longer exists. */
+function describePartition(
+  { broker }: ServiceContext,
+  group: Group,
+  owners: ReadonlyMap<string, ClassicOwner>,
+  topicId: number,
+  partition: number,
+): Unbranded<GroupPartition> | undefined {
+  const topic = broker.topicById(topicId)
+  const state = topic?.partitions[partition]
+  if (topic === undefined || state === undefined) return undefined
+  const commit = committed(group, topicId, partition)
+  const offset = commit?.offset
+  const claim = group.claims.get(claimKey(topicId, partition))
+  return {
+    topic: topic.name,
+    partition,
+    offset: offset ?? null,
+    startOffset: state.start,
+    endOffset: state.next,
+    lag: offset === undefined ? null : broker.lagRecords(topicId, partition, offset),
+    lagMs: offset === undefined ? null : broker.lagMs(topicId, partition, offset),
+    memberId: claim?.owner ?? owners.get(claimKey(topicId, partition))?.member.id ?? null,
+    revoking: claim?.owner !== undefined && claim.owner !== claim.target,
+    committedAt: commit?.committedAt ?? null,
+  }
+}
+
+function stateOf(group: Group): 'empty' | 'stable' | 'rebalancing' {
+  if (memberCount(group) === 0) return 'empty'
+  return isReconciled(group) ? 'stable' : 'rebalancing'
+}
+
+function existingGroup({ broker }: ServiceContext, name: string): Group {
+  const group = broker.group(name)
+  if (group !== undefined) return group
+  throw new LogloomError('UNKNOWN_GROUP', `group ${name} does not exist`, { group: name })
+}
+
+/** Checks the read permission on a topic that the request did not name, without revealing its name. */
+function requireRead(access: Access | undefined, topic: string): void {
+  if (access?.may('topic', topic, 'read') === false)
+    throw access.hiddenDenial('topic', topic, 'read')
+}
+
+function committedPartitions(
+  { broker }: ServiceContext,
+  group: Group | undefined,
+): readonly PartitionState[] {
+  return [...(group?.offsets ?? [])].flatMap(([topicId, topicOffsets]) =>
+    [...topicOffsets.keys()].flatMap(partition => {
+      const state = broker.topicById(topicId)?.partitions[partition]
+      return state === undefined ? [] : [state]
+    }),
+  )
+}
+
+/** Resolves an element of `topics`: a name, or `{ topic, partitions }`. Older brokers accept only names. */
+function partitionsOf(
+  { broker }: ServiceContext,
+  selection: TopicPartitions,
+): readonly PartitionState[] {
+  const isName = typeof selection === 'string'
+  const [name, numbers] = isName ? [selection] : [selection.topic, selection.partitions]
+  checkTopicName(name)
+  const topic = broker.topicByName(name)
+  if (topic === undefined)
+    throw new LogloomError('UNKNOWN_TOPIC', `topic ${name} does not exist`, { topic: name })
+  if (numbers === undefined) return topic.partitions
+  return [...new Set(numbers)].map(partition => partitionOf(topic, partition))
+}
+
+async function targetOf(
+  { broker }: ServiceContext,
+  to: ResetOffsetsRequest['to'],
+  { topicId, partition, start, next }: PartitionState,
+  from: number | undefined,
+): Promise<number> {
+  const clamp = (offset: number): number => Math.min(Math.max(offset, start), next)
+  if (typeof to === 'object' && 'shift' in to) return clamp((from ?? start) + to.shift)
+  // Clamp an out-of-range offset to the nearest valid one.
+  if (typeof to === 'number') return clamp(to)
+  return broker.offsetAt(topicId, partition, to)
+}

@@ -1,0 +1,96 @@
+// Converts batches to the consumer's format, so that native and Kafka clients can read each other's records. An LRU
+// cache lets consumers at the same position share one conversion.
+
+import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
+import { toKafka, toNative } from '../../batches/convert.ts'
+import { readStoredHeader } from '../../batches/stored-batch.ts'
+import type { ReadItem, ReadResult } from '../../engine/read/reader.ts'
+import { batchBytesOf, type ReadFormat } from './items.ts'
+
+export const convertedBytesMax = 16 << 20
+
+type BatchItem = ReadItem & { readonly kind: 'batch' }
+
+interface CacheEntry {
+  readonly batch: Promise<Uint8Array>
+  bytes: number
+}
+
+export class BatchConverter {
+  private readonly cache = new Map<string, CacheEntry>()
+  private bytes = 0
+
+  /**
+   * Converts the Kafka batches that `format` does not accept to the native format. The result is returned unchanged if
+   * there are none. Otherwise, views of the tail cache are copied, because they are valid only synchronously. A batch
+   * that cannot be converted becomes a `lost` gap.
+   */
+  asNative(
+    topicId: number,
+    partition: number,
+    result: ReadResult,
+    { kafkaCodecs }: ReadFormat,
+  ): ReadResult | Promise<ReadResult> {
+    const { items } = result
+    const needsConversion = (batch: Uint8Array): boolean =>
+      isKafkaBatch(batch) && !kafkaCodecs.includes(kafkaCodecOf(batch))
+    if (!items.some(item => item.kind === 'batch' && needsConversion(item.batch))) return result
+    const partitionKey = `${topicId}/${partition}`
+    const converted = items.map(async (item): Promise<ReadItem> => {
+      if (item.kind === 'gap') return item
+      if (!needsConversion(item.batch)) return { ...item, batch: new Uint8Array(item.batch) }
+      return this.convert(partitionKey, item, toNative).then(
+        batch => ({ ...item, batch }),
+        (): ReadItem => ({
+          kind: 'gap',
+          gap: 'lost',
+          offset: item.offset,
+          next: item.offset + item.span,
+        }),
+      )
+    })
+    return Promise.all(converted).then(all => ({ ...result, items: all, bytes: batchBytesOf(all) }))
+  }
+
+  /** Converts to a Kafka batch with base offset 0 and no Logloom header. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+  asKafka(topicId: number, partition: number, item: BatchItem): Promise<Uint8Array> {
+    return this.convert(`${topicId}/${partition}`, item, toKafka)
+  }
+
+  private convert(
+    partitionKey: string,
+    { batch, lsn, offset }: BatchItem,
+    convert: (stored: Uint8Array) => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
+    // The length distinguishes a batch from its version after compaction.
+    const key = `${partitionKey}/${offset}/${lsn}/${batch.length}/${readStoredHeader(batch).count}`
+    const cached = this.cache.get(key)
+    if (cached !== undefined) {
+      this.cache.delete(key)
+      this.cache.set(key, cached)
+      return cached.batch
+    }
+    const entry: CacheEntry = { batch: convert(new Uint8Array(batch)), bytes: 0 }
+    this.cache.set(key, entry)
+    entry.batch.then(
+      ({ length }) => {
+        if (this.cache.get(key) === entry) this.account(entry, length)
+      },
+      () => this.cache.delete(key),
+    )
+    return entry.batch
+  }
+
+  /** Accounts for a finished conversion and evicts the least recently used batches. */
+  private account(entry: CacheEntry, length: number): void {
+    entry.bytes = length
+    this.bytes += length
+    for (const [key, { bytes }] of this.cache) {
+      if (this.bytes <= convertedBytesMax) return
+      // Keep conversions in progress, because consumers are waiting for them.
+      if (bytes === 0) continue
+      this.cache.delete(key)
+      this.bytes -= bytes
+    }
+  }
+}

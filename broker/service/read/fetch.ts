@@ -1,0 +1,184 @@
+// `fetch`: a read with long polling (protocol.md 6.3). A waiting request costs only a listener and a timer.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
+import { isStreamTopic } from '../../../wire/streams.ts'
+import { checkTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
+import type { PastResult } from '../../engine/read/past-read.ts'
+import { detachFromCache, type OffsetSpec } from '../../engine/read/reader.ts'
+import { withinQuota } from '../../load/read-quota.ts'
+import type { PastRange } from '../../state/topics/past.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import type { Call, Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import type { FetchRequest } from '../requests.ts'
+import { unknownStream } from '../stream-directory.ts'
+import type { CatchUp } from '../topic-directory.ts'
+import { forTopic } from '../write/record-limits.ts'
+import { asOfPosition } from './as-of.ts'
+import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
+import type { PartitionReader } from './sequential-reader.ts'
+import { readInTime } from './timed-read.ts'
+
+const maxBytesDefault = 1 << 20
+const maxWaitMsDefault = 500
+
+/** Options for the HTTP API. */
+export interface FetchOptions {
+  /** The stream that the request names. Clients cannot fetch from one. */
+  readonly stream?: TopicState
+  /** The reader of this partition, for callers that read sequentially. */
+  readonly reader?: PartitionReader
+  /** The limits for the `records` format; default: what fits in one frame. */
+  readonly budget?: RecordBudget
+}
+
+export async function fetch(
+  context: ServiceContext,
+  request: FetchRequest,
+  caller: Caller,
+  call: Call,
+  { stream, reader, budget = new RecordBudget() }: FetchOptions = {},
+): Promise<ServiceResponse<'fetch'>> {
+  const { broker, settings } = context
+  const asOf = await asOfPosition(context, request.asOf)
+  // A snapshot also reads the internal topics, with the permission of their source, and streams, even deleted ones.
+  const internal = asOf === undefined ? undefined : broker.internalTopic(request.topic)
+  const pastStream = asOf === undefined ? undefined : broker.streams.at(request.topic, asOf)
+  if (asOf !== undefined && pastStream === undefined && isStreamTopic(request.topic))
+    throw unknownStream(request.topic)
+  if (pastStream !== undefined) caller.access?.requireCluster('alter')
+  const source =
+    stream ??
+    pastStream ??
+    (await existingTopic(context, internal ? sourceTopicName(internal.name) : request.topic))
+  const topic = internal ?? source
+  const { partition } = await context.topics.findPartition(topic, request.partition)
+  const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
+  const format = forTopic(context, topic, readFormat(request, caller.kafkaCodecs))
+  const maxBytes = withinQuota(
+    call.quota,
+    request.maxBytes ?? maxBytesDefault,
+    settings.fetchBytesMax,
+  )
+  const minBytes = Math.min(request.minBytes ?? 1, maxBytes)
+  const maxWaitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
+  const from = await startOffset(context, request.from, topic, partition, past)
+  const deadline = context.broker.clock.now() + maxWaitMs
+  // A client that does not wait for new records still expects a full response.
+  const readDeadline = maxWaitMs === 0 ? deadline + maxWaitMsDefault : deadline
+  for (;;) {
+    const firstBytes = broker.batchBytesAt(topic.id, partition, from)
+    const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
+    if (reservation !== undefined) await reservation
+    caller.access?.require('topic', source.name, 'read')
+    if (pastStream === undefined && broker.topicById(source.id) === undefined)
+      throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
+        topic: topic.name,
+      })
+    const partitions = topic.partitions.length
+    const trimmed = past === undefined ? undefined : trimmedSince(topic, partition, from, past)
+    if (past !== undefined && trimmed !== undefined) {
+      caller.output.release(call)
+      const { start } = context.topics.partition(topic, partition)
+      return { items: [trimmed], next: trimmed['next'], start, end: past.end, partitions }
+    }
+    const until = past?.end
+    const recordsMax = format.records ? budget.recordsLeft : Number.POSITIVE_INFINITY
+    const reading =
+      // The topic may have been deleted and recreated since the reader was created.
+      reader?.topicId === topic.id
+        ? reader.read(from, maxBytes, { until, recordsMax })
+        : readInTime(context, {
+            from,
+            maxBytes,
+            recordsMax,
+            deadline: readDeadline,
+            read: (at, bytes, options) =>
+              broker.read(topic.id, partition, at, bytes, until, options),
+          })
+    const found = await (format.records ? detachFromCache(reading) : reading)
+    const read: PastResult =
+      asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)
+    const result = format.records
+      ? read
+      : await context.converter.asNative(topic.id, partition, read, format)
+    const now = context.broker.clock.now()
+    // Waiting adds nothing to a point-in-time read, or to one that a limit has ended.
+    const isComplete =
+      past !== undefined ||
+      result.next < result.end ||
+      result.bytes >= minBytes ||
+      (result.items.length > 0 && result.bytes === 0)
+    if (isComplete || now >= deadline || caller.isClosing) {
+      caller.output.release(call, result.bytes)
+      const { items, next } = await formatItems(result, from, format, budget)
+      context.stats.fetched(source.name, countRecords(result), result.bytes)
+      call.readBytes = result.bytes
+      const compacted = read.compacted === true ? { compacted: true } : {}
+      return { items, next, start: result.start, end: result.end, partitions, ...compacted }
+    }
+    caller.output.release(call)
+    await appendOrTimeout(context, caller, [[topic.id, partition]], deadline - now)
+    call.parkedMs += context.broker.clock.now() - now
+  }
+}
+
+/** Resolves the start offset. If it depends on the end of the partition, the broker catches up with the log first. */
+export async function startOffset(
+  context: ServiceContext,
+  spec: OffsetSpec,
+  topic: TopicState,
+  partition: number,
+  past: PastRange | undefined,
+  fresh: CatchUp = () => context.broker.fresh(),
+): Promise<number> {
+  const state = context.topics.partition(topic, partition)
+  // An existing offset or a point-in-time read needs no catch-up.
+  const isKnown = past !== undefined || (typeof spec === 'number' && spec <= state.next)
+  if (spec !== 'beginning' && !isKnown) await fresh()
+  return context.broker.offsetAt(topic.id, partition, spec, past)
+}
+
+/** A gap for the records from `from` that existed at the `asOf` position but have since been trimmed. */
+function trimmedSince(
+  topic: TopicState,
+  partition: number,
+  from: number,
+  past: PastRange,
+): { gap: 'trimmed'; offset: number; next: number } | undefined {
+  const next = Math.min(topic.partitions[partition]?.start ?? 0, past.end)
+  return from < next ? { gap: 'trimmed', offset: from, next } : undefined
+}
+
+/** Finds a topic without auto-creating it. */
+export async function existingTopic(context: ServiceContext, name: string): Promise<TopicState> {
+  checkTopicName(name)
+  return context.topics.find(name)
+}
+
+/**
+ * Resolves when one of the partitions changes, after `ms`, on a permission change, or when the caller is closing.
+ * `alsoWatch` subscribes to further events and returns the functions that unsubscribe.
+ */
+export function appendOrTimeout(
+  { broker, timers }: ServiceContext,
+  caller: Caller,
+  partitions: readonly (readonly [topicId: number, partition: number])[],
+  ms: number,
+  alsoWatch?: (wake: () => void) => readonly (() => void)[],
+): Promise<void> {
+  return new Promise(resolve => {
+    const wake = (): void => {
+      for (const stop of stops) stop()
+      resolve()
+    }
+    const stops = [
+      ...partitions.map(([topicId, partition]) => broker.onAppend(topicId, partition, wake)),
+      timers.after(Math.max(0, ms), wake),
+      caller.onClosing(wake),
+      ...(alsoWatch?.(wake) ?? []),
+    ]
+    if (caller.access !== undefined) stops.push(caller.onReauthorize(wake))
+  })
+}

@@ -1,0 +1,308 @@
+// Formats read results as the items of `fetch` and `subscribe`, as batches or as records (protocol.md 6.2).
+
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import {
+  type BatchRecord,
+  type Codec,
+  codecOf,
+  supportedCodecs,
+} from '../../../wire/batches/batch.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
+import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from '../../../wire/kafka/kafka-batch.ts'
+import { walkStored } from '../../batches/stored-batch.ts'
+import type { PastResult } from '../../engine/read/past-read.ts'
+import type { GapItem, ReadResult } from '../../engine/read/reader.ts'
+import type { FormatOptions } from '../requests.ts'
+
+export interface ReadFormat {
+  /** A cache key: equal for formats that give the same result. */
+  readonly name: string
+  readonly records: boolean
+  readonly codecs: ReadonlySet<string>
+  /** Kafka batches with these codecs are returned as stored. Others are converted. */
+  readonly kafkaCodecs: readonly KafkaCodec[]
+  /** The topic's batch size limit, which raises the size limit of a decoded record. */
+  readonly messageBytesMax?: number
+}
+
+/** `announced` are the codecs of the Kafka batches that the client reads; see {@link Caller.kafkaCodecs}. */
+export function readFormat(
+  { format = 'batches', codecs: requested, stored }: FormatOptions,
+  announced: readonly KafkaCodec[] = [],
+): ReadFormat {
+  const unconverted = stored === undefined ? announced : stored ? kafkaCodecs : []
+  const codecs =
+    requested === undefined ? allCodecs : allCodecs.filter(codec => requested.includes(codec))
+  const name = `${format}:${codecs.join()}:${unconverted.join()}`
+  const known = formats.get(name) ?? {
+    name,
+    records: format === 'records',
+    codecs: new Set(codecs),
+    kafkaCodecs: unconverted,
+  }
+  formats.set(name, known)
+  return known
+}
+
+/** Subscriptions keep their format, so equal ones are shared. There are a few hundred at most. */
+const formats = new Map<string, ReadFormat>()
+
+const allCodecs = ['none', 'gzip', 'zstd'] as const satisfies readonly Codec[]
+
+export interface FormattedItems {
+  readonly items: Frame[]
+  /** The next offset to read, which may be inside a batch that did not fit completely. */
+  readonly next: number
+}
+
+/** Element limit for the records of a frame, below the protocol's limit for the whole frame. */
+const recordElementsMax = 8000
+const elementsPerRecord = 6
+/** Soft limit on the keys, values and headers in a frame, because a small batch may decompress to a large size. */
+const recordBytesMax = 1 << 20
+/** Largest single record that this format can return, unless the topic allows more or it is stored uncompressed. */
+const singleRecordBytesMax = 4 << 20
+/** Codecs that this broker can decompress. */
+const brokerCodecs: ReadonlySet<string> = new Set(supportedCodecs)
+
+/**
+ * Converts items to the requested format. The `records` format is asynchronous and time-sliced, so the batches MUST
+ * stay valid until it completes.
+ * @throws UNSUPPORTED_CODEC
+ */
+export function formatItems(
+  result: PastResult,
+  from: number,
+  format: ReadFormat,
+  budget?: RecordBudget,
+): FormattedItems | Promise<FormattedItems> {
+  if (format.records) return recordItems(result, from, format, budget)
+  const items: Frame[] = []
+  for (const item of result.items) {
+    if (item.kind === 'gap') {
+      items.push(gapItem(item))
+      continue
+    }
+    const codec = unacceptedCodec(item.batch, format.codecs)
+    // Return the preceding items first. The next read starts here and fails.
+    if (codec !== undefined && items.length > 0) return { items, next: item.offset }
+    if (codec !== undefined) throw unsupported(codec, format.codecs)
+    const { offset, lsn, timestamp, batch } = item
+    items.push({ offset, lsn, timestamp, batch })
+  }
+  return { items, next: result.next }
+}
+
+async function recordItems(
+  result: PastResult,
+  from: number,
+  format: ReadFormat,
+  budget?: RecordBudget,
+): Promise<FormattedItems> {
+  const frame = new RecordFrame(budget)
+  const { items } = frame
+  for (const item of result.items) {
+    if (item.kind === 'gap') {
+      frame.addGap(gapItem(item))
+      continue
+    }
+    const codec = unacceptedCodec(item.batch, brokerCodecs)
+    if (codec !== undefined && items.length > 0) return { items, next: item.offset }
+    if (codec !== undefined) throw unsupported(codec, brokerCodecs)
+    const before = frame.mark()
+    const wait = yieldIfNeeded()
+    if (wait !== undefined) await wait
+    let next = Math.max(from, item.offset)
+    /** A point-in-time read also reports the offsets that compaction has removed from within the batch. */
+    const skipTo = (offset: number): void => {
+      if (result.compacted !== undefined && offset > next)
+        frame.addGap({ gap: 'compacted', offset: next, next: offset })
+      next = offset + 1
+    }
+    const limit = Math.max(singleRecordBytesMax, format.messageBytesMax ?? 0, item.batch.length)
+    try {
+      await walkStored(item.batch, {
+        from: from - item.offset,
+        recordBytesMax: limit,
+        visit: (record, bytes) => {
+          const offset = item.offset + record.offsetDelta
+          skipTo(offset)
+          return frame.tryAdd(offset, record, bytes, limit)
+        },
+      })
+      if (frame.stoppedAt === undefined) skipTo(item.offset + item.span)
+    } catch (error) {
+      if (!(error instanceof LogloomError) || error.code !== 'BATCH_CORRUPT') throw error
+      // Discard all records of this batch.
+      frame.reset(before)
+      items.push({
+        gap: 'corrupt',
+        offset: Math.max(from, item.offset),
+        next: item.offset + item.span,
+      })
+    }
+    if (frame.error !== undefined) throw frame.error
+    if (frame.stoppedAt !== undefined) return { items, next: frame.stoppedAt }
+  }
+  return { items, next: result.next }
+}
+
+/** Keys, values and headers are valid only during the call. */
+export type DecodedRecord = Omit<BatchRecord, 'offsetDelta'> & { readonly offset: number }
+
+export interface RecordBudgetOptions {
+  readonly elementsMax?: number
+  readonly recordsMax?: number
+  /** Converts a record; default: copies it. */
+  readonly convert?: (record: DecodedRecord) => Frame
+}
+
+function copyOf({ headers, key, offset, timestamp, value }: DecodedRecord): Frame {
+  return {
+    offset,
+    timestamp,
+    key: key && new Uint8Array(key),
+    value: value && new Uint8Array(value),
+    headers: Object.fromEntries(headers.map(([name, bytes]) => [name, new Uint8Array(bytes)])),
+  }
+}
+
+/** The remaining capacity of one frame or HTTP page, whose records may come from several reads. */
+export class RecordBudget {
+  readonly elementsMax: number
+  readonly recordsMax: number
+  records = 0
+  /** The exclusive end offset of the current read. */
+  until = Number.MAX_SAFE_INTEGER
+  elements = 0
+  bytes = 0
+  /** True if a record did not fit. */
+  isFull = false
+
+  readonly convert: (record: DecodedRecord) => Frame
+
+  constructor({
+    elementsMax = recordElementsMax,
+    convert = copyOf,
+    recordsMax = Number.POSITIVE_INFINITY,
+  }: RecordBudgetOptions = {}) {
+    this.elementsMax = elementsMax
+    this.recordsMax = recordsMax
+    this.convert = convert
+  }
+
+  /** Upper limit for the number of records that still fit. */
+  get recordsLeft(): number {
+    const { elements, elementsMax, records, recordsMax } = this
+    return Math.min(recordsMax - records, Math.ceil((elementsMax - elements) / elementsPerRecord))
+  }
+}
+
+interface FrameMark {
+  readonly items: number
+  readonly records: number
+  readonly elements: number
+  readonly bytes: number
+}
+
+/** Collects only the records that fit in a frame, so that a decompressed batch is never retained as a whole. */
+class RecordFrame {
+  readonly items: Frame[] = []
+  /** Offset of the first record that did not fit, if any. */
+  stoppedAt: number | undefined
+  /** The error if the first record is too large. */
+  error: LogloomError | undefined
+  private readonly budget: RecordBudget
+
+  constructor(budget = new RecordBudget()) {
+    this.budget = budget
+  }
+
+  addGap(gap: Frame): void {
+    this.items.push(gap)
+    this.budget.elements += elementsPerRecord
+  }
+
+  mark(): FrameMark {
+    const { bytes, elements, records } = this.budget
+    return { items: this.items.length, records, elements, bytes }
+  }
+
+  reset({ items, records, elements, bytes }: FrameMark): void {
+    this.items.length = items
+    this.budget.records = records
+    this.budget.elements = elements
+    this.budget.bytes = bytes
+    this.budget.isFull = false
+    this.stoppedAt = undefined
+    this.error = undefined
+  }
+
+  /** @returns false if the walk should stop */
+  tryAdd(offset: number, record: BatchRecord, recordBytes: number, limit: number): boolean {
+    const { timestamp, key, value, headers } = record
+    const { budget } = this
+    if (offset >= budget.until) {
+      this.stoppedAt = offset
+      return false
+    }
+    const elements = budget.elements + elementsPerRecord + headers.length
+    const bytes = budget.bytes + recordBytes
+    const isFull =
+      elements > budget.elementsMax || bytes > recordBytesMax || budget.records >= budget.recordsMax
+    if (isFull && budget.elements > 0) {
+      this.stoppedAt = offset
+      budget.isFull = true
+      return false
+    }
+    if (recordBytes > limit) {
+      this.error = new LogloomError(
+        'MESSAGE_TOO_LARGE',
+        `the record at offset ${offset} has ${recordBytes} bytes, but format "records" allows ` +
+          `${limit}: read it with format "batches"`,
+        { limit, actual: recordBytes, offset },
+      )
+      return false
+    }
+    budget.records++
+    budget.elements = elements
+    budget.bytes = bytes
+    this.items.push(budget.convert({ offset, timestamp, key, value, headers }))
+    return true
+  }
+}
+
+/** The number of records, for metrics. */
+export function countRecords(result: ReadResult): number {
+  return result.items.reduce((sum, item) => sum + (item.kind === 'batch' ? item.count : 0), 0)
+}
+
+export function batchBytesOf(items: ReadResult['items']): number {
+  return items.reduce((sum, item) => sum + (item.kind === 'batch' ? item.batch.length : 0), 0)
+}
+
+/** A gap as in protocol.md 6.2. */
+export function gapItem({ gap, offset, next, cause }: GapItem): Frame {
+  return { gap, offset, next, ...(cause && { cause }) }
+}
+
+/** The batch's codec if the client does not accept it. */
+function unacceptedCodec(
+  batch: Uint8Array,
+  accepted: ReadonlySet<string>,
+): StoredHeader['codec'] | undefined {
+  // The broker can decompress all Kafka codecs, and has converted those that the client cannot.
+  if (isKafkaBatch(batch)) return undefined
+  const codec = codecOf(batch)
+  return accepted.has(codec) ? undefined : codec
+}
+
+function unsupported(codec: StoredHeader['codec'], accepted: ReadonlySet<string>): LogloomError {
+  return new LogloomError(
+    'UNSUPPORTED_CODEC',
+    `the next batch uses ${codec}, but the reader accepts only ${[...accepted].join(', ')}`,
+    { codec },
+  )
+}

@@ -1,0 +1,227 @@
+// Reads ahead for all partitions that one connection replays. Small batches of many partitions are interleaved in the
+// log, so reading each partition on its own takes one log read per batch. A scan instead merges the partitions by log
+// position and reads the next few megabytes for all of them, whichever have credit at that moment.
+//
+//   log   a b c a c b a b c c a b│b a c a b c a c b a b c│a b …
+//         └─────── scan 1 ───────┴─────── scan 2 ────────┘   starts when half of the buffered bytes are consumed
+//
+// A reader whose buffer is empty waits for the next scan, which keeps the partitions at one log position. It reads
+// directly if that scan has nothing for it, or if the other readers stop consuming, so they cannot block it.
+//
+// Guarantees: memory comes from the read-ahead budget, and is freed when a reader is no longer used.
+
+import { runSoon } from '../../../../loglets/ports/timers.ts'
+import { runSliced } from '../../../../wire/async/time-slice.ts'
+import type { Broker } from '../../../broker.ts'
+import type { PlannedRead } from '../../../engine/read/planned-read.ts'
+import type { PartitionState } from '../../../state/topics/topics.ts'
+import type { ServiceContext } from '../../context.ts'
+import { SequentialReader } from '../sequential-reader.ts'
+import { ReplayReader, type Scanner, type ScanPart } from './replay-reader.ts'
+
+/** The batch bytes of one scan. A replay holds about two scans. */
+const scanBytesMax = 4 << 20
+/** With less memory than this, reads are direct. */
+const scanBytesMin = 64 << 10
+/** Readers stop waiting for the others if those consume less than `progressBytesMin` within `checkMs`. */
+const progressBytesMin = 256 << 10
+const checkMs = 200
+/** Readers that are not used for this many checks are evicted. */
+const checksPerEviction = 10
+/** A scan is delayed while more readers keep arriving, in steps of `lingerMs`. */
+const lingerMs = 5
+const lingersMax = 20
+
+type Context = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
+  readonly broker: Pick<Broker, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
+  readonly timers: Pick<ServiceContext['timers'], 'after'>
+}
+
+interface Loading {
+  readonly part: ScanPart
+  readonly read: PlannedRead
+}
+
+interface Waiter {
+  readonly promise: Promise<void>
+  readonly resolve: () => void
+}
+
+export class Replay implements Scanner {
+  readonly broker: Context['broker']
+  private readonly context: Context
+  private readonly partitions: () => number
+  /** The readers that are behind. */
+  private readonly readers = new Set<ReplayReader>()
+  private readonly waiters = new Map<ReplayReader, Waiter>()
+  /** The readers whose part of the current scan is in flight. */
+  private readonly loading = new Map<ReplayReader, Loading>()
+  private phase: 'idle' | 'planning' | 'loading' = 'idle'
+  private bufferedBytes = 0
+  /** The next scan starts when no more than this is buffered. */
+  private lowBytes = 0
+  private consumedBytes = 0
+  /** True while the buffered batches are not being consumed. */
+  private isStalled = false
+  /** The number of partitions at the last scan. */
+  private knownPartitions = 0
+  private checks = 0
+  private isChecking = false
+
+  /** `partitions` returns the number of partitions that the connection reads. */
+  constructor(context: Context, partitions: () => number) {
+    this.context = context
+    this.broker = context.broker
+    this.partitions = partitions
+  }
+
+  /** A reader that starts at offset `next`. It MUST be ended. */
+  open(state: PartitionState, next: number): ReplayReader {
+    const { broker, readAhead } = this.context
+    return new ReplayReader(this, state, next, new SequentialReader(broker, readAhead, state))
+  }
+
+  get isMerging(): boolean {
+    return this.partitions() > 1
+  }
+
+  request(reader: ReplayReader): Promise<void> {
+    this.readers.add(reader)
+    this.scheduleCheck()
+    const waiter = this.waiters.get(reader) ?? newWaiter()
+    this.waiters.set(reader, waiter)
+    this.scanIfLow()
+    if (this.isStalled && !this.loading.has(reader)) this.release(reader)
+    return waiter.promise
+  }
+
+  onBuffered(bytes: number): void {
+    this.bufferedBytes += bytes
+    this.context.readAhead.add(bytes)
+    if (bytes >= 0) return
+    this.consumedBytes -= bytes
+    if (this.consumedBytes >= progressBytesMin) this.isStalled = false
+    this.scanIfLow()
+  }
+
+  remove(reader: ReplayReader): void {
+    this.readers.delete(reader)
+    this.wake(reader)
+  }
+
+  private scanIfLow(): void {
+    if (this.phase !== 'idle' || this.bufferedBytes > this.lowBytes || this.readers.size === 0)
+      return
+    this.phase = 'planning'
+    this.isStalled = false
+    void this.scan()
+      .catch((error: unknown) => {
+        this.context.onInternalError(error, 'replay')
+        this.loading.clear()
+        this.releaseWaiters()
+      })
+      .then(() => {
+        this.phase = 'idle'
+        this.lowBytes = this.bufferedBytes / 2
+        if (this.waiters.size > 0) this.scanIfLow()
+      })
+  }
+
+  private async scan(): Promise<void> {
+    const { broker, readAhead } = this.context
+    await this.linger()
+    // Small batches take up to twice their size in memory, and half of the budget remains for other connections.
+    const maxBytes = Math.min(scanBytesMax, Math.floor(readAhead.availableBytes / 4))
+    if (maxBytes < scanBytesMin) return this.releaseWaiters()
+    const waiting = [...this.waiters.keys()]
+    const parts = [...this.readers].flatMap(reader => {
+      const part = reader.nextPart()
+      return part === undefined ? [] : [{ reader, part }]
+    })
+    readAhead.add(2 * maxBytes)
+    try {
+      const wanted = parts.map(({ part }) => part)
+      const options = { maxBytes, uncommitted: false, isCachedOnly: false }
+      const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+      this.phase = 'loading'
+      parts.forEach(({ reader, part }, i) => {
+        const read = plan.reads[i] as PlannedRead
+        // The plan gives some partitions one batch wherever it is.
+        reader.isPastScan = read.size <= 1
+        if (read.size > 0) this.loading.set(reader, { part, read })
+      })
+      for (const reader of waiting) {
+        if (reader.isPastScan) reader.isReleased = true
+        if (!this.loading.has(reader)) this.release(reader)
+      }
+      const chunks = broker.plannedReads.load(plan)
+      this.fillLoaded()
+      await Promise.all(chunks.map(chunk => chunk.then(() => this.fillLoaded())))
+    } finally {
+      readAhead.add(-2 * maxBytes)
+    }
+  }
+
+  /** Waits for the readers that start together. A client's subscriptions arrive over several event loop iterations. */
+  private async linger(): Promise<void> {
+    await new Promise<void>(resolve => runSoon(this.broker.clock, resolve))
+    for (let i = 0; i < lingersMax && this.knownPartitions < this.partitions(); i++) {
+      this.knownPartitions = this.partitions()
+      await this.broker.clock.sleep(lingerMs)
+    }
+    this.knownPartitions = this.partitions()
+  }
+
+  /** A reader waits only for its own batches, so slow storage under one partition does not delay the others. */
+  private fillLoaded(): void {
+    for (const [reader, { part, read }] of this.loading) {
+      if (read.isLoading) continue
+      this.loading.delete(reader)
+      part.fill(read)
+      this.wake(reader)
+    }
+  }
+
+  private wake(reader: ReplayReader): void {
+    this.waiters.get(reader)?.resolve()
+    if (this.waiters.delete(reader)) reader.isUsed = true
+  }
+
+  /** Lets a reader read directly. */
+  private release(reader: ReplayReader): void {
+    reader.isReleased = true
+    this.wake(reader)
+  }
+
+  private releaseWaiters(): void {
+    for (const reader of this.waiters.keys()) if (!this.loading.has(reader)) this.release(reader)
+  }
+
+  private scheduleCheck(): void {
+    if (this.isChecking || this.readers.size === 0) return
+    this.isChecking = true
+    this.context.timers.after(checkMs, () => {
+      this.isChecking = false
+      this.check()
+      this.scheduleCheck()
+    })
+  }
+
+  private check(): void {
+    this.isStalled = this.phase !== 'planning' && this.consumedBytes < progressBytesMin
+    this.consumedBytes = 0
+    if (this.isStalled) this.releaseWaiters()
+    if (++this.checks % checksPerEviction !== 0) return
+    for (const reader of this.readers)
+      if (reader.isUsed || this.waiters.has(reader)) reader.isUsed = false
+      else reader.evict()
+  }
+}
+
+function newWaiter(): Waiter {
+  let resolve = (): void => {}
+  const promise = new Promise<void>(settle => {
+    resolve = settle
+  })
+  return { promise, resolve }
+}

@@ -1,0 +1,95 @@
+// Share group administration (protocol.md 11.4).
+
+import { mapSliced } from '../../../wire/async/time-slice.ts'
+import type { GroupListing, ShareGroupDescription } from '../../../wire/responses/groups.ts'
+import type { Unbranded } from '../../../wire/responses/responses.ts'
+import type { Broker } from '../../broker.ts'
+import { jobsLevel } from '../../state/feature-level.ts'
+import type { ShareGroup } from '../../state/share/share-group.ts'
+import type { SharePartition } from '../../state/share/share-partition.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
+import type { ServiceContext } from '../context.ts'
+import { fetchShareConsumers, type ShareConsumers, shareMembersOf } from './share-members.ts'
+
+/** `only` limits the lag to the topic with this id. */
+export function shareListing(
+  context: ServiceContext,
+  group: ShareGroup,
+  consumers: ShareConsumers,
+  only?: number,
+): GroupListing {
+  const members = shareMembersOf(group, consumers).length
+  let lag = 0
+  for (const [topicId, partition] of partitionIdsOf(group))
+    if (only === undefined || topicId === only)
+      lag += context.broker.shareLag(group, topicId, partition)
+  return { group: group.name, type: 'share', state: stateOf(members), members, lag }
+}
+
+export async function shareDescription(
+  context: ServiceContext,
+  group: ShareGroup,
+  isVisible: (topic: string) => boolean,
+): Promise<Unbranded<ShareGroupDescription>> {
+  const { broker } = context
+  const members = shareMembersOf(group, await fetchShareConsumers(context, group.name))
+  const found = await mapSliced([...group.partitions.values()], partition => {
+    const { topicId, partition: number } = partition
+    const topic = broker.topicById(topicId)
+    if (topic === undefined || !isVisible(topic.name)) return undefined
+    const { start, end, held, records, delivered, redelivered, acknowledged, archived } = partition
+    return {
+      topic: topic.name,
+      partition: number,
+      startOffset: start,
+      nextOffset: end,
+      endOffset: topic.partitions[number]?.next ?? end,
+      held,
+      waiting: records.size - held,
+      lag: broker.shareLag(group, topicId, number),
+      delivered,
+      redelivered,
+      acknowledged,
+      archived,
+      deadLettered: partition.deadLettered,
+      expired: expiredRecords(broker, partition),
+    }
+  })
+  const partitions = found.filter(row => row !== undefined)
+  return {
+    group: group.name,
+    type: 'share',
+    state: stateOf(members.length),
+    deliveryCountLimit: group.deliveryCountLimit,
+    keepsDead: group.keepsDead,
+    members,
+    partitions: partitions.sort((a, b) =>
+      a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
+    ),
+  }
+}
+
+/** The records that were trimmed before the group finished them, including those that no fetch has noticed yet. */
+export function expiredRecords(broker: Broker, share: SharePartition): number {
+  if (!broker.levels.has(jobsLevel)) return 0
+  const start = broker.topicById(share.topicId)?.partitions[share.partition]?.start ?? 0
+  const [, , unnoticed = 0] = share.expiredBelow(start) ?? []
+  return share.expired + unnoticed
+}
+
+/** The partitions that a share group reads; undefined if the group does not exist. */
+export function sharePartitions(
+  { broker }: ServiceContext,
+  group: ShareGroup | undefined,
+): readonly PartitionState[] | undefined {
+  if (group === undefined) return undefined
+  return partitionIdsOf(group).flatMap(([topicId, partition]) => {
+    const state = broker.topicById(topicId)?.partitions[partition]
+    return state === undefined ? [] : [state]
+  })
+}
+
+const partitionIdsOf = (group: ShareGroup): readonly (readonly [number, number])[] =>
+  [...group.partitions.values()].map(({ topicId, partition }) => [topicId, partition])
+
+const stateOf = (members: number): 'stable' | 'empty' => (members === 0 ? 'empty' : 'stable')

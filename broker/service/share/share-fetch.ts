@@ -1,0 +1,175 @@
+// `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
+import { withinQuota } from '../../load/read-quota.ts'
+import { jobsLevel } from '../../state/feature-level.ts'
+import { type Isolation, isolations } from '../../state/share/commands.ts'
+import type { ShareGroup } from '../../state/share/share-group.ts'
+import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../../state/share-limits.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import type { Call, Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import { memberKey } from '../groups/memberships.ts'
+import { readFormat } from '../read/items.ts'
+import type { ShareFetchRequest } from '../requests.ts'
+import { checkGroupName, checkMemberId, checkRange, checkTopicNames } from '../validation.ts'
+import { deliver } from './share-delivery.ts'
+import { type Polled, pollShareGroup } from './share-poll.ts'
+
+const recordLockDurationMsDefault = 30_000
+const maxRecordsDefault = 500
+const maxBytesDefault = 1 << 20
+const maxWaitMsDefault = 500
+
+/** Pending share fetches, which are aborted when their member leaves. */
+const pendingFetches = new WeakMap<Caller, Map<string, AbortController>>()
+
+/** Acquires records and locks them for the member. It long-polls like `fetch`. */
+export async function shareFetch(
+  context: ServiceContext,
+  request: ShareFetchRequest,
+  caller: Caller,
+  call: Call,
+): Promise<ServiceResponse<'shareFetch'>> {
+  const { settings } = context
+  const name = checkGroupName(request.group)
+  const memberId = checkMemberId(request.memberId)
+  const { topics } = request
+  checkTopicNames(topics)
+  const maxRecords = checkRange(request, 'maxRecords', maxRecordsDefault, shareRecordsPerFetchMax)
+  const lockMs = lockMsOf(request)
+  const maxBytes = withinQuota(
+    call.quota,
+    request.maxBytes ?? maxBytesDefault,
+    settings.fetchBytesMax,
+  )
+  const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
+  const format = readFormat(request, caller.kafkaCodecs)
+  const isolation = isolationOf(context, request)
+  const abort = registerFetch(caller, memberKey(name, memberId))
+  const lease = {
+    group: name,
+    memberId,
+    maxRecords,
+    maxBytes,
+    lockMs,
+    ...(isolation && { isolation }),
+  }
+  try {
+    const polled = await pollShareGroup(context, caller, call, {
+      lease,
+      waitMs,
+      signal: abort.signal,
+      topicIds: group => readableTopics(caller, subscribedTopics(context, group, topics)),
+    })
+    const { acquired = [], skipped = [], waitedMs = 0 } = polled ?? {}
+    const reply = {
+      waitedMs,
+      ...(skipped.length > 0 && { skipped }),
+      ...(isolation && polled && isolationFields(context, name, polled)),
+      records: await deliver(context, { group: name, memberId }, acquired, format, call),
+    }
+    // The wire field `unread` lists the requested topics that the group does not subscribe to.
+    const unread = unsubscribedTopics(context, name, topics)
+    return unread.length === 0 ? reply : { ...reply, unread }
+  } finally {
+    unregisterFetch(caller, memberKey(name, memberId), abort)
+  }
+}
+
+/** Below `jobsLevel`, the field is ignored, as it is by older brokers. @throws INVALID_REQUEST */
+function isolationOf(
+  { broker }: ServiceContext,
+  request: ShareFetchRequest,
+): Isolation | undefined {
+  if (request.isolation === undefined) return undefined
+  const isolation = isolations.find(each => each === request.isolation)
+  if (isolation === undefined) {
+    throw new LogloomError(
+      'INVALID_REQUEST',
+      `field isolation must be one of ${isolations.join(', ')}`,
+      { field: 'isolation' },
+    )
+  }
+  return broker.levels.has(jobsLevel) ? isolation : undefined
+}
+
+/** The response fields for a member that asked for isolation. */
+function isolationFields(
+  { broker }: ServiceContext,
+  group: string,
+  { acquired, expiredLocks, expired }: Polled,
+) {
+  const [, , , , deliveryCount = 0] = acquired[0] ?? []
+  const isDead = deliveryCount > (broker.shareGroup(group)?.deliveryCountLimit ?? deliveryCount)
+  const ranges = expired?.flatMap(([topicId, partition, offset, next, count]) => {
+    const topic = broker.topicById(topicId)?.name
+    return topic === undefined ? [] : [{ topic, partition, offset, next, count }]
+  })
+  return {
+    isolation: true,
+    ...(expiredLocks !== undefined && { suspect: { expiredLocks, isDead } }),
+    ...(ranges && { expired: ranges }),
+  }
+}
+
+/** Requested topics that the group is not subscribed to, for example after a topic was deleted and recreated. */
+function unsubscribedTopics(
+  { broker }: ServiceContext,
+  group: string,
+  topics: readonly string[] = [],
+): readonly string[] {
+  const read = broker.shareGroup(group)?.topics
+  return topics.filter(name => read?.has(broker.topicByName(name)?.id ?? -1) !== true)
+}
+
+/** The group's topics, restricted to `names` if given. */
+function subscribedTopics(
+  { broker }: ServiceContext,
+  group: ShareGroup,
+  names: readonly string[] | undefined,
+): readonly TopicState[] {
+  return [...group.topics]
+    .flatMap(id => broker.topicById(id) ?? [])
+    .filter(({ name }) => names?.includes(name) !== false)
+}
+
+/** The ids of the topics that the member may read. @throws AUTHORIZATION_FAILED if it may read none of them */
+function readableTopics({ access }: Caller, topics: readonly TopicState[]): ReadonlySet<number> {
+  const readable = topics.filter(({ name }) => access?.may('topic', name, 'read') !== false)
+  const [first] = topics
+  if (access !== undefined && readable.length === 0 && first !== undefined)
+    throw access.hiddenDenial('topic', first.name, 'read')
+  return new Set(readable.map(({ id }) => id))
+}
+
+/** Registers a pending fetch and aborts the member's previous one on this connection. */
+function registerFetch(caller: Caller, key: string): AbortController {
+  const keys = pendingFetches.get(caller) ?? new Map<string, AbortController>()
+  pendingFetches.set(caller, keys)
+  keys.get(key)?.abort()
+  const controller = new AbortController()
+  keys.set(key, controller)
+  return controller
+}
+
+function unregisterFetch(caller: Caller, key: string, controller: AbortController): void {
+  const keys = pendingFetches.get(caller)
+  if (keys?.get(key) === controller) keys.delete(key)
+}
+
+/** Ends the member's pending fetch on this connection. */
+export function abortFetch(caller: Caller, key: string): void {
+  pendingFetches.get(caller)?.get(key)?.abort()
+}
+
+/** The requested lock duration, or the default. @throws INVALID_REQUEST */
+export function lockMsOf(request: Pick<ShareFetchRequest, 'recordLockDurationMs'>): number {
+  return checkRange(
+    request,
+    'recordLockDurationMs',
+    recordLockDurationMsDefault,
+    recordLockDurationMsMax,
+  )
+}

@@ -1,0 +1,225 @@
+// Long-polls a share group and acquires records for a member, whichever protocol it uses.
+//
+// Guarantees: one command acquires from many partitions, and a poll that finds nothing writes nothing to the log.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { visibleEnd } from '../../engine/read/read-plan.ts'
+import type { AcquiredRun, AcquireRecordsResult } from '../../state/share/acquire-records.ts'
+import type { Isolation, KafkaAcquireOptions } from '../../state/share/commands.ts'
+import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
+import {
+  partitionsPerKafkaShareFetchMax,
+  partitionsPerShareFetchMax,
+} from '../../state/share-limits.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
+import type { Call, Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import { acceptedOrThrow } from '../propose.ts'
+import { appendOrTimeout } from '../read/fetch.ts'
+import { activityOf } from './share-activity.ts'
+import { demandOf } from './share-demand.ts'
+import { keepAlive, msUntilKeepalive } from './share-keepalive.ts'
+import { watchLosses } from './share-losses.ts'
+import { throttleAcquisitions } from './share-throttle.ts'
+
+/** Backoff before polling again when records looked available but none could be acquired. */
+const emptyPauseMs = 20
+
+/** The member's part of an `acquireRecords` command. */
+export interface Lease {
+  readonly group: string
+  readonly memberId: string
+  readonly maxRecords: number
+  readonly maxBytes: number
+  readonly lockMs: number
+  readonly kafka?: KafkaAcquireOptions
+  readonly isolation?: Isolation
+}
+
+export interface PollOptions {
+  readonly lease: Lease
+  readonly waitMs: number
+  readonly signal: AbortSignal
+  /** The topics to read. Called again after each wait, because permissions may change. */
+  readonly topicIds: (group: ShareGroup) => ReadonlySet<number>
+  /** Selects among their partitions. Default: all. */
+  readonly includes?: (state: PartitionState) => boolean
+  /** Leaves the records of further partitions to other members. */
+  readonly partitionsMax?: number
+}
+
+export interface Polled extends Omit<AcquireRecordsResult, 'taken'> {
+  /** The locks started after this time, however long the response takes. */
+  readonly waitedMs: number
+  readonly acquired: readonly AcquiredRun[]
+  /** The lost ranges that the group has passed. */
+  readonly skipped: readonly Frame[]
+}
+
+/**
+ * Returns undefined if the wait ends without records. Otherwise `lease.maxBytes` of the caller's output are reserved.
+ * @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL, AUTHORIZATION_FAILED, LOG_UNAVAILABLE …
+ */
+export async function pollShareGroup(
+  context: ServiceContext,
+  caller: Caller,
+  call: Call,
+  { includes, lease, partitionsMax, signal, topicIds: topicIdsOf, waitMs }: PollOptions,
+): Promise<Polled | undefined> {
+  const { broker } = context
+  const { group: name, memberId, maxBytes } = lease
+  const demand = demandOf(broker)
+  const startMs = context.broker.clock.now()
+  const deadline = startMs + waitMs
+  const resumeAt = throttleAcquisitions(broker.clock, caller, call, lease.lockMs)
+  if (broker.shareGroup(name) === undefined) await broker.fresh()
+  for (;;) {
+    caller.access?.require('group', name, 'read')
+    const group = existingShareGroup(context, name)
+    keepAlive(context, group, memberId)
+    const topicIds = new Set([...topicIdsOf(group)].filter(id => !broker.isSharePaused(id)))
+    const activity = activityOf(context, group, waitMs)
+    const active = (): Iterable<PartitionState> => activity.partitions(topicIds, includes)
+    const available = availability(context, group, lease)
+    const found = withAvailableRecords(active(), available, lease, demand.pending(name))
+    const chosen = found.slice(0, partitionsMax)
+    // The next acquisition starts elsewhere. The first partition goes last, since it may fill this one alone.
+    if (chosen.length < found.length) for (const state of chosen) activity.rotate(state)
+    if (found[0] !== undefined) activity.rotate(found[0])
+    // In-flight acquisitions may take everything that is available.
+    const hasUnclaimed = (): boolean =>
+      found.reduce((sum, state) => sum + available(state), 0) > demand.pending(name)
+    if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
+      const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
+      if (reservation !== undefined) await reservation
+      // A departing member must not lock records that it will never receive.
+      if (caller.isClosing || signal.aborted) return undefined
+      if (reservation !== undefined && !hasUnclaimed()) {
+        caller.output.release(call)
+        continue
+      }
+      const waitedMs = Math.floor(context.broker.clock.now() - startMs)
+      const polled = await acquire(context, group, lease, chosen)
+      const { acquired, skipped, expired } = polled
+      const batchBytes = oversizedBatchBytes(context, acquired)
+      if (batchBytes > maxBytes) {
+        caller.output.release(call)
+        await caller.output.reserve(call, batchBytes)
+      }
+      const reportsExpired = expired !== undefined && lease.isolation !== undefined
+      if (acquired.length > 0 || skipped.length > 0 || reportsExpired)
+        return { waitedMs, ...polled }
+      caller.output.release(call)
+    }
+    const now = context.broker.clock.now()
+    if (now >= deadline || caller.isClosing || signal.aborted) return undefined
+    const waitMsMax = Math.min(
+      deadline - now,
+      msUntilNextExpiry(context, group, active()),
+      Math.max(emptyPauseMs, msUntilKeepalive(context, group)),
+    )
+    const pauseMs =
+      found.length > 0 ? Math.max(emptyPauseMs, Math.min(waitMsMax, resumeAt - now)) : waitMsMax
+    await appendOrTimeout(context, caller, [], pauseMs, wake => {
+      signal.addEventListener('abort', wake)
+      const stopAbort = (): void => signal.removeEventListener('abort', wake)
+      const stopAppend = activity.onAppend(topicIds, wake)
+      return [stopAppend, broker.onShareGroup(name, wake), demand.onEnd(name, wake), stopAbort]
+    })
+    call.parkedMs += context.broker.clock.now() - now
+  }
+}
+
+async function acquire(
+  context: ServiceContext,
+  group: ShareGroup,
+  lease: Lease,
+  states: readonly PartitionState[],
+): Promise<Omit<Polled, 'waitedMs'>> {
+  const { broker } = context
+  const partitions = states.map(({ topicId, partition }) => [topicId, partition] as const)
+  const end = demandOf(broker).begin(group.name, lease.maxRecords)
+  const skippedBy = watchLosses(context, group, partitions)
+  // The limit is omitted if an older broker in the cluster would not understand it.
+  const { unfinishedMax } = broker
+  const limit = unfinishedMax === undefined ? {} : { unfinishedMax }
+  const decision = await broker
+    .propose({ type: 'acquireRecords', ...lease, partitions, ...limit })
+    .finally(end)
+  const { result = {} } = acceptedOrThrow(decision)
+  const { taken: acquired, ...rest } = result as AcquireRecordsResult
+  return { ...rest, acquired, skipped: skippedBy(acquired) }
+}
+
+/** The size of an acquired batch above `batchBytesMax`, or 0. Only the first or last run can exceed `maxBytes`. */
+function oversizedBatchBytes(
+  { broker, settings }: ServiceContext,
+  acquired: readonly AcquiredRun[],
+): number {
+  const sizeAt = (run: AcquiredRun | undefined): number =>
+    run === undefined ? 0 : broker.batchBytesAt(run[0], run[1], run[2])
+  const bytes = Math.max(sizeAt(acquired[0]), sizeAt(acquired.at(-1)))
+  return bytes > settings.batchBytesMax ? bytes : 0
+}
+
+function existingShareGroup({ broker }: ServiceContext, name: string): ShareGroup {
+  const group = broker.shareGroup(name)
+  if (group !== undefined) return group
+  if (broker.group(name) !== undefined)
+    throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', `${name} is a consumer group`, {
+      group: name,
+      kind: 'consumer',
+    })
+  throw new LogloomError('UNKNOWN_GROUP', `share group ${name} does not exist`, { group: name })
+}
+
+/** The number of records that could be acquired now; a partition with expired locks or delays counts as having one. */
+type Availability = (state: PartitionState) => number
+
+function availability(
+  { broker }: ServiceContext,
+  group: ShareGroup,
+  { kafka, isolation }: Lease,
+): Availability {
+  const { unfinishedMax } = broker
+  return state => {
+    if (!group.topics.has(state.topicId)) return 0
+    const share = group.partitions.get(topicPartitionKey(state.topicId, state.partition))
+    const end = visibleEnd(state, kafka?.uncommitted === true)
+    if (share === undefined) return end - state.start
+    return kafka === undefined
+      ? share.available(broker.now, end, unfinishedMax, isolation)
+      : share.availableToKafka(broker.now, end, kafka.locksMax, group)
+  }
+}
+
+/** The first partitions with records to deliver. In-flight acquisitions may take `claimed` of those. */
+function withAvailableRecords(
+  active: Iterable<PartitionState>,
+  available: Availability,
+  { kafka, maxRecords }: Lease,
+  claimed: number,
+): readonly PartitionState[] {
+  const max = kafka === undefined ? partitionsPerShareFetchMax : partitionsPerKafkaShareFetchMax
+  const found: PartitionState[] = []
+  let missing = claimed + maxRecords
+  for (const state of active) {
+    const records = available(state)
+    if (records > 0) found.push(state)
+    missing -= records
+    if (found.length >= (missing > 0 ? max : partitionsPerShareFetchMax)) break
+  }
+  return found
+}
+
+function msUntilNextExpiry(
+  { broker }: ServiceContext,
+  group: ShareGroup,
+  partitions: Iterable<PartitionState>,
+): number {
+  let due = Number.POSITIVE_INFINITY
+  for (const { topicId, partition } of partitions)
+    due = Math.min(due, group.partitions.get(topicPartitionKey(topicId, partition))?.due ?? due)
+  return Math.max(0, due - broker.now)
+}

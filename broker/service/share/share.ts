@@ -1,0 +1,193 @@
+// Share group operations other than fetching (protocol.md 11): open, acknowledge and leave.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { RejectedRange } from '../../../wire/responses/groups.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
+import { topicsPerMemberMax } from '../../state/group-limits.ts'
+import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
+import {
+  type AckRun,
+  ackTypes,
+  isolationAckTypes,
+  type OffsetRun,
+  type ShareAck,
+} from '../../state/share/commands.ts'
+import {
+  acksPerRequestMax,
+  deliveryCountLimitMax,
+  releaseDelayMsMax,
+} from '../../state/share-limits.ts'
+import { type TopicState } from '../../state/topics/topics.ts'
+import type { Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import { memberKey } from '../groups/memberships.ts'
+import { proposeOrThrow, runOnLane } from '../propose.ts'
+import { existingTopic } from '../read/fetch.ts'
+import type { AcknowledgeRequest, OpenShareGroupRequest, RecordRun, Requests } from '../requests.ts'
+import {
+  boundedRows,
+  checkCount,
+  checkGroupName,
+  checkMemberId,
+  checkRange,
+} from '../validation.ts'
+import { resultOf } from '../write/duplicates.ts'
+import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
+import { abortFetch, lockMsOf } from './share-fetch.ts'
+
+const wireAckTypes = new Map(Object.entries({ ...ackTypes, ...isolationAckTypes }))
+
+/** Creates the group if necessary, and adds these topics to it. */
+export async function openShareGroup(
+  context: ServiceContext,
+  request: OpenShareGroupRequest,
+): Promise<ServiceResponse<'openShareGroup'>> {
+  const group = checkGroupName(request.group)
+  const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
+  if (names.length === 0)
+    throw new LogloomError('INVALID_REQUEST', 'openShareGroup: field topics is empty', {
+      field: 'topics',
+    })
+  checkCount(names.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
+  // A topic may have been recreated on another broker, with a new id.
+  await context.broker.fresh()
+  const topics: number[] = []
+  for (const topic of names) topics.push((await existingTopic(context, topic)).id)
+  if (reset !== 'earliest' && reset !== 'latest')
+    throw new LogloomError(
+      'INVALID_REQUEST',
+      `field autoOffsetReset must be "earliest" or "latest", got ${JSON.stringify(reset.slice(0, 40))}`,
+      { field: 'autoOffsetReset' },
+    )
+  const deliveryCountLimit = checkRange(
+    request,
+    'deliveryCountLimit',
+    deliveryCountLimitDefault,
+    deliveryCountLimitMax,
+  )
+  await proposeOrThrow(context, {
+    type: 'openShareGroup',
+    group,
+    topics,
+    reset,
+    deliveryCountLimit,
+    keepsDead,
+  })
+  return { group, deliveryCountLimit, keepsDead }
+}
+
+/** @returns the rejected acknowledgments, such as for records that the member does not hold; the others took effect */
+export async function shareAcknowledge(
+  context: ServiceContext,
+  request: AcknowledgeRequest,
+  caller: Caller,
+): Promise<ServiceResponse<'shareAcknowledge'>> {
+  // Records of a deleted topic are not held by any member, but the other acknowledgments must still take effect.
+  const missing: RecordRun[] = []
+  const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing)
+  return runOnLane(context, request, caller, prepare, async (producer, ack) => {
+    const { accepted, tooMany } = applyDelayLimit(context, ack)
+    const decision = await proposeOrThrow(context, {
+      type: 'acknowledgeRecords',
+      ...producer,
+      ...ack,
+      acks: accepted,
+    })
+    const { refused = [] } = resultOf<{ refused?: readonly OffsetRun[] }>(decision, {
+      optional: ['refused'],
+    })
+    const nameOf = (topicId: number): string => context.broker.topicById(topicId)?.name ?? ''
+    return {
+      refused: [
+        ...refused.map(([topicId, ...run]) => rejectedRow(nameOf(topicId), run)),
+        ...missing.map(run => rejectedRow(run.topic, [run.partition, run.offset, runLength(run)])),
+        ...tooMany.map(run => {
+          const [topicId, ...rest] = run
+          const { code, message, details } = tooManyDelays(context, run)
+          const range = [rest[0], rest[1], rest[2]] as const
+          return {
+            ...rejectedRow(nameOf(topicId), range),
+            code,
+            message,
+            limit: details['limit'] as number,
+          }
+        }),
+      ],
+    }
+  })
+}
+
+const rejectedRow = (
+  topic: string,
+  [partition, offset, count]: readonly [number, number, number],
+): RejectedRange => ({ topic, partition, offset, count })
+
+/** Releases all records that the member holds, other than `except`, without counting a delivery. */
+export async function leaveShareGroup(
+  context: ServiceContext,
+  request: Requests['leaveShareGroup'],
+  caller: Caller,
+): Promise<ServiceResponse<'leaveShareGroup'>> {
+  const group = checkGroupName(request.group)
+  const memberId = checkMemberId(request.memberId)
+  abortFetch(caller, memberKey(group, memberId))
+  const except: OffsetRun[] = []
+  for (const run of boundedRows(request.except ?? [], 'except')) {
+    const topic = context.broker.topicByName(run.topic)
+    if (topic !== undefined) except.push([topic.id, run.partition, run.offset, runLength(run)])
+  }
+  checkAckCount(except)
+  const { result = {} } = await proposeOrThrow(context, {
+    type: 'releaseRecords',
+    group,
+    memberId,
+    except,
+  })
+  return { released: result['released'] as number }
+}
+
+/**
+ * Also used by publish. Runs of topics that do not exist are added to `missing`, if it is given.
+ * @throws INVALID_REQUEST, UNKNOWN_TOPIC, LIMIT_EXCEEDED
+ */
+export async function shareAckOf(
+  context: ServiceContext,
+  request: AcknowledgeRequest,
+  missing?: RecordRun[],
+): Promise<ShareAck> {
+  const acks: AckRun[] = []
+  for (const row of boundedRows(request.records, 'records')) {
+    let topic: TopicState
+    try {
+      topic = await existingTopic(context, row.topic)
+    } catch (error) {
+      if (!(error instanceof LogloomError) || error.code !== 'UNKNOWN_TOPIC') throw error
+      if (missing === undefined) throw error
+      missing.push(row)
+      continue
+    }
+    const { partition } = await context.topics.findPartition(topic, row.partition)
+    const { type: name } = row
+    const type = wireAckTypes.get(name)
+    if (type === undefined)
+      throw new LogloomError(
+        'INVALID_REQUEST',
+        `records: type ${JSON.stringify(name.slice(0, 40))} is not one of ${[...wireAckTypes.keys()].join(', ')}`,
+        { field: 'type' },
+      )
+    const ms = name === 'renew' ? lockMsOf(row) : checkRange(row, 'delayMs', 0, releaseDelayMsMax)
+    acks.push([topic.id, partition, row.offset, runLength(row), type, ms])
+  }
+  checkAckCount(acks)
+  return { group: checkGroupName(request.group), memberId: checkMemberId(request.memberId), acks }
+}
+
+/** The number of records in a run; default 1. */
+function runLength(run: Pick<RecordRun, 'count'>): number {
+  return checkRange(run, 'count', 1, acksPerRequestMax)
+}
+
+function checkAckCount(runs: readonly (OffsetRun | AckRun)[]): void {
+  const records = runs.reduce((sum, [, , , count]) => sum + count, 0)
+  checkCount(records, 'records', acksPerRequestMax, 'acksPerRequestMax')
+}

@@ -1,0 +1,162 @@
+// The limits on batch size, record timestamps and record keys, for all protocols.
+
+import { type BatchHeader, checkBatch, walkBatch } from '../../../wire/batches/batch.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { wireLimits } from '../../../wire/limits.ts'
+import { walkStored } from '../../batches/stored-batch.ts'
+import type { AllowedKeys } from '../../security/record-key.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
+import { limitOf } from '../../state/topics/topic-policy.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import type { ServiceContext } from '../context.ts'
+import type { ReadFormat } from '../read/items.ts'
+
+type Configured = Pick<TopicState, 'config'>
+
+/** The largest batch of any topic. Nodes below `kafka4Level` cannot serve batches above `batchBytesMax`. */
+export function topicBatchBytesMax({ broker, settings }: ServiceContext): number {
+  return broker.levels.has(kafka4Level) ? settings.topicBatchBytesMax : settings.batchBytesMax
+}
+
+/** The largest batch that a topic accepts. */
+export function messageBytesMax(context: ServiceContext, { config }: Configured): number {
+  const limit = config['max.message.bytes']
+  if (limit === undefined) return context.settings.batchBytesMax
+  return Math.min(Number(limit), topicBatchBytesMax(context))
+}
+
+/** The error for a batch of `actual` bytes, which names the limit in effect and how to raise it. */
+export function batchTooLarge(
+  context: ServiceContext,
+  topic: TopicState,
+  actual: number,
+): LogloomError {
+  const limit = messageBytesMax(context, topic)
+  const ceiling = context.settings.topicBatchBytesMax
+  const isGated = Number(topic.config['max.message.bytes']) > limit && limit < ceiling
+  const [name, hint] = isGated
+    ? ['batchBytesMax', 'finish the upgrade of all nodes, after which max.message.bytes applies']
+    : limit < ceiling
+      ? ['max.message.bytes', `raise max.message.bytes of topic ${topic.name}, up to ${ceiling}`]
+      : ['topicBatchBytesMax', 'compress the records, or split them']
+  const message = `the batch has ${actual} bytes, the limit is ${limit} (${name})`
+  return new LogloomError('MESSAGE_TOO_LARGE', message, { limit, actual }, { hint })
+}
+
+/** {@link checkBatch} with the topic's size limit. */
+export function checkBatchFor(
+  context: ServiceContext,
+  topic: TopicState,
+  batch: Uint8Array,
+): BatchHeader {
+  const bytesMax = messageBytesMax(context, topic)
+  if (batch.length > bytesMax) throw batchTooLarge(context, topic, batch.length)
+  return checkBatch(batch, { bytesMax })
+}
+
+/** The format for reading this topic. */
+export function forTopic(
+  context: ServiceContext,
+  topic: TopicState | undefined,
+  format: ReadFormat,
+): ReadFormat {
+  if (!format.records || topic === undefined) return format
+  return { ...format, messageBytesMax: messageBytesMax(context, topic) }
+}
+
+/** The timestamps `[min, max]` that a topic accepts at the broker's time `now`. */
+export interface TimestampRange {
+  readonly now: number
+  readonly min: number
+  readonly max: number
+}
+
+const afterKey = 'message.timestamp.after.max.ms'
+const beforeKey = 'message.timestamp.before.max.ms'
+
+/** `afterMsDefault` applies if the topic sets no limit. */
+export function timestampRange(
+  topic: TopicState,
+  now: number,
+  afterMsDefault = Number.POSITIVE_INFINITY,
+): TimestampRange {
+  if (topic.config['message.timestamp.type'] === 'LogAppendTime')
+    return { now, min: 0, max: Number.POSITIVE_INFINITY }
+  const min = Math.max(0, now - (limitOf(topic, beforeKey, 0) ?? now))
+  const afterMs = limitOf(topic, afterKey, 0) ?? afterMsDefault
+  return { now, min, max: Math.min(now + afterMs, Number.MAX_SAFE_INTEGER) }
+}
+
+export function hasTimestampLimit({ config }: Configured): boolean {
+  return config[afterKey] !== undefined || config[beforeKey] !== undefined
+}
+
+/** @returns why the timestamp is rejected, or undefined if it is in the range */
+export function timestampError(
+  timestamp: number,
+  { now, min, max }: TimestampRange,
+): string | undefined {
+  if (timestamp >= min && timestamp <= max) return undefined
+  // The SDK could not read it.
+  if (timestamp > Number.MAX_SAFE_INTEGER)
+    return `timestamp ${timestamp} is above 2^53 - 1: use milliseconds since 1970`
+  const [ms, side, key] =
+    timestamp > max ? [max - now, 'ahead of', afterKey] : [now - min, 'behind', beforeKey]
+  return `timestamp ${timestamp} is more than ${ms} ms ${side} the broker's time ${now} (${key})`
+}
+
+/**
+ * Checks a native batch against the limits that the topic sets. It is decoded only if the bounds in its header are out
+ * of range. @throws INVALID_RECORD
+ */
+export function checkTimestamps(
+  topic: TopicState,
+  header: BatchHeader,
+  batch: Uint8Array,
+  clock: { readonly clientTime: number },
+): Promise<void> | undefined {
+  if (!hasTimestampLimit(topic)) return undefined
+  const range = timestampRange(topic, clock.clientTime)
+  if (header.baseTimestamp >= range.min && header.maxTimestamp <= range.max) return undefined
+  return walkBatch(batch, {
+    from: 0,
+    recordBytesMax: 0,
+    visit: ({ offsetDelta, timestamp }) => {
+      requireTimestamp(topic, offsetDelta, timestamp, range)
+      return true
+    },
+  })
+}
+
+/** @throws BATCH_CORRUPT */
+export function checkDecodable(batch: Uint8Array): Promise<void> {
+  return walkBatch(batch, { from: 0, recordBytesMax: 0, visit: () => true })
+}
+
+/**
+ * Checks the key of each record in a batch of either format. Like all decompression, it is limited to
+ * `batchRawBytesMax`, and waits for its memory. @throws AUTHORIZATION_FAILED, BATCH_CORRUPT, UNSUPPORTED_CODEC
+ */
+export function checkAllowedKeys(keys: AllowedKeys, batch: Uint8Array): Promise<void> {
+  return walkStored(batch, {
+    from: 0,
+    recordBytesMax: wireLimits.batchRawBytesMax,
+    visit: ({ key }) => {
+      keys.require(key)
+      return true
+    },
+  })
+}
+
+/** @throws INVALID_RECORD */
+export function requireTimestamp(
+  { name: topic }: TopicState,
+  index: number,
+  timestamp: number,
+  range: TimestampRange,
+): void {
+  const error = timestampError(timestamp, range)
+  if (error === undefined) return
+  const hint = `correct the timestamp or the producer's clock, or raise the limit of topic ${topic}`
+  throw new LogloomError('INVALID_RECORD', `record ${index}: ${error}`, { topic, index }, { hint })
+}
