@@ -70,11 +70,11 @@ import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
 import { clockFindings } from './engine/time/clock-findings.ts'
 import { ClockGuard, clockCheckMs, skewMsMax } from './engine/time/clock-guard.ts'
-import { clockJob, loadClockState } from './engine/time/clock-job.ts'
+import { clockTask, loadClockState } from './engine/time/clock-task.ts'
 import { waitForLogTime } from './engine/time/stale-log-time.ts'
 import { type VerifyResult, verifyLog } from './engine/verify-log.ts'
-import { BackgroundJobs, type Job, jobDone } from './host/background-jobs.ts'
 import { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
+import { BackgroundTasks, type Task, taskDone } from './host/background-tasks.ts'
 import { type BrokerHealth, type Finding, summarizeHealth, unavailable } from './host/health.ts'
 import { LogThrottle } from './host/log-throttle.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
@@ -150,7 +150,7 @@ export class Broker {
   private readonly reader: Reader
   private readonly liveBatches: LiveBatches
   private readonly logOperations: LogOperations
-  private readonly jobs: BackgroundJobs
+  private readonly tasks: BackgroundTasks
   private readonly checkpointer: Checkpointer
   private readonly uploader: CheckpointUploader
   private readonly trimmer: LogTrimmer
@@ -200,7 +200,7 @@ export class Broker {
         longRunLevel,
       ),
     )
-    this.jobs = new BackgroundJobs(clock, options.logger, this.stopping.signal)
+    this.tasks = new BackgroundTasks(clock, options.logger, this.stopping.signal)
     this.clockGuard = new ClockGuard({
       clock,
       machine,
@@ -209,7 +209,7 @@ export class Broker {
       session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
       propose: command => this.propose(command),
     })
-    this.checkClock = clockJob(this.clockGuard, options)
+    this.checkClock = clockTask(this.clockGuard, options)
     this.cache = new TailCache(settings.tailCacheBytes)
     this.reader = new Reader({
       log,
@@ -353,20 +353,20 @@ export class Broker {
         await options.prove?.(spec)
       },
       durableSpec: settings.durableSpec,
-      volatileCopy: this.jobs.reporterOf('volatile-copy'),
+      volatileCopy: this.tasks.reporterOf('volatile-copy'),
       appliedUpTo: lsn => this.applier.appliedUpTo(lsn),
       logger: options.logger,
     })
     this.maintenance = new Maintenance(options, settings, {
       ...core,
-      jobs: this.jobs,
+      tasks: this.tasks,
       time: () => this.time,
       downtime: () => this.clockGuard.downtime,
       space: this.space,
       trimmer: this.trimmer,
       logOperations: this.logOperations,
       now: () => this.now,
-      isJobLeader: () => this.isOldest,
+      isLeader: () => this.isOldest,
       sync: () => this.sync(),
       canClean: () => this.isOldest && lowestLevel(this.peers()) >= cleaningLevel,
     })
@@ -404,7 +404,7 @@ export class Broker {
       }
       broker.logOperations.onChainChanged()
       broker.startLoops()
-      await broker.startClockJob()
+      await broker.startClockTask()
       options.checkpoints?.offer(
         async (past, acceptsStore = false) => {
           // The trimming broker waits for this node, so that this node does not fall behind the trim point.
@@ -483,7 +483,7 @@ export class Broker {
 
   /** Failures per maintenance task since startup. */
   get jobFailures(): ReadonlyMap<string, number> {
-    return this.jobs.failures
+    return this.tasks.failures
   }
 
   /** Tiering status; undefined without `tierTo`. */
@@ -542,9 +542,9 @@ export class Broker {
     return this.machine.applications.machineOf(application)
   }
 
-  /** Runs an application's job until the broker closes. A read-only broker runs none. */
-  startJob(job: Job): void {
-    if (!this.isReadOnly) this.loops.push(this.jobs.add(job))
+  /** Runs an application's task until the broker closes. A read-only broker runs none. */
+  startJob(task: Task): void {
+    if (!this.isReadOnly) this.loops.push(this.tasks.add(task))
   }
 
   get isReadOnly(): boolean {
@@ -792,7 +792,8 @@ export class Broker {
   }
 
   /**
-   * True on the maintenance leader, which has the oldest session, runs the cluster-wide jobs and reports their metrics.
+   * True on the maintenance leader, which has the oldest session, runs the cluster-wide tasks and reports their
+   * metrics.
    */
   get isOldest(): boolean {
     return this.machine.sessions.isOldest(this.proposer.sessionId)
@@ -973,7 +974,7 @@ export class Broker {
       ...corruptionFindings(this.corruptRanges),
       ...(this.options.findings?.() ?? []),
       ...stallFindings(this.applier, this.proposer),
-      ...this.jobs.findings(),
+      ...this.tasks.findings(),
       ...this.levels.findings(),
       ...chainLimitFindings(this.options.log),
       ...stateLimitFindings(this.machine),
@@ -1024,15 +1025,15 @@ export class Broker {
   }
 
   /** The first check precedes the clients' writes, which need the session's stamps to count. */
-  private async startClockJob(): Promise<void> {
+  private async startClockTask(): Promise<void> {
     if (this.isReadOnly) return
-    await this.checkClock().catch(this.jobs.reporterOf('clock-check').failed)
-    this.loops.push(this.jobs.every('clock-check', clockCheckMs, this.checkClock))
+    await this.checkClock().catch(this.tasks.reporterOf('clock-check').failed)
+    this.loops.push(this.tasks.every('clock-check', clockCheckMs, this.checkClock))
   }
 
   private startLoops(): void {
     this.opened = true
-    const { machine, settings, proposer, applier, jobs } = this
+    const { machine, settings, proposer, applier, tasks } = this
     const { clock, log } = this.options
     const { signal } = this.stopping
     const isWritable = this.options.readOnly === undefined
@@ -1043,8 +1044,8 @@ export class Broker {
     }
     this.loops.push(
       ...this.maintenance.start(signal),
-      ...(isWritable ? [...this.uploader.start(jobs), this.space.run(jobs, signal)] : []),
-      jobs.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
+      ...(isWritable ? [...this.uploader.start(tasks), this.space.run(tasks, signal)] : []),
+      tasks.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
     )
     if (this.options.needsStoreCheck === true) {
       const check = (): Promise<unknown> =>
@@ -1054,7 +1055,7 @@ export class Broker {
           ),
           signal,
         )
-      this.loops.push(jobs.every('store-check', storeCheckRetryMs, check, 0))
+      this.loops.push(tasks.every('store-check', storeCheckRetryMs, check, 0))
     }
     if (!settings.shared) return
     const { stampEveryMs, sessionTimeoutMs } = settings
@@ -1071,10 +1072,10 @@ export class Broker {
     })
     this.loops.push(
       followTail(log, applier, clock, this.options.logger, signal),
-      jobs.every('session-watch', stampEveryMs, heartbeat),
-      jobs.every('feature-level', finalizeCheckMs, async () => {
+      tasks.every('session-watch', stampEveryMs, heartbeat),
+      tasks.every('feature-level', finalizeCheckMs, async () => {
         for (const command of this.levels.finalizeCommands()) await proposer.propose(command)
-        return this.levels.has(featureLevel) ? jobDone : undefined
+        return this.levels.has(featureLevel) ? taskDone : undefined
       }),
     )
   }
@@ -1283,7 +1284,7 @@ export class Broker {
     if (this.opened) this.options.onFatal(error)
   }
 
-  /** Ends this broker's session, so that other brokers can take over its jobs without waiting for the timeout. */
+  /** Ends this broker's session, so that other brokers can take over its tasks without waiting for the timeout. */
   private async endSession(): Promise<void> {
     const { live } = this.machine.sessions
     const own = live.get(this.proposer.sessionId ?? -1)

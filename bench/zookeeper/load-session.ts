@@ -15,7 +15,9 @@ const ping = new JuteWriter(8).int(reservedXids.ping).int(11).frame()
 /** Shared by all sessions, since each read is parsed before the next. */
 const readBuffer = Buffer.allocUnsafe(256 * 1024)
 
-/** Returns the next request, or undefined after the last. Its xid is filled in, and it is copied before the next call. */
+/**
+ * Returns the next request, or undefined after the last. Its xid is filled in, and it is copied before the next call.
+ */
 export type RequestSource = () => Buffer | undefined
 
 /** An error response or a closed connection throws from the socket's callback, which ends the process. */

@@ -480,7 +480,9 @@ export class ClusterNode {
     this.pendingImport = undefined
   }
 
-  /** Ends the sessions of discovered brokers that are not running, which would delay jobs and groups. Never rejects. */
+  /**
+   * Ends the sessions of discovered brokers that are not running, which would delay tasks and groups. Never rejects.
+   */
   async endDeadSessions(broker: Pick<Broker, 'endSessions'>): Promise<void> {
     const { discovery } = this
     if (discovery === undefined) return

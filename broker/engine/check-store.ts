@@ -15,7 +15,7 @@ import {
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { jobDone } from '../host/background-jobs.ts'
+import { taskDone } from '../host/background-tasks.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { isTransient } from './unavailable.ts'
 
@@ -78,13 +78,13 @@ export async function finishStoreCheck(
   log: VirtualLog,
   applied: number,
   onMissing: (lsn: number, detail: string) => void,
-): Promise<typeof jobDone> {
+): Promise<typeof taskDone> {
   const { missing = [], absent = [], unchecked = [] } = (await log.checkCompleteness(applied)) ?? {}
   for (const range of [...missing, ...absent]) {
     if (range.to > log.trimPoint) onMissing(range.from, describeMissing(range))
   }
   if (unchecked[0] !== undefined) throw unchecked[0].error
-  return jobDone
+  return taskDone
 }
 
 /** For `log verify`: the ranges whose objects are missing or could not be checked, in log order. */

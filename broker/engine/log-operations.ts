@@ -12,7 +12,7 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
-import type { JobReporter } from '../host/background-jobs.ts'
+import type { TaskReporter } from '../host/background-tasks.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { notOwner } from './not-owner.ts'
@@ -72,7 +72,7 @@ export interface LogOperationsOptions {
   readonly machine: StateMachine
   readonly clock: Clock
   readonly durableSpec: string | undefined
-  readonly volatileCopy: JobReporter
+  readonly volatileCopy: TaskReporter
   readonly backlogBytes: () => number
   readonly appliedUpTo: (lsn: number) => Promise<void>
   /** Runs before a loglet is created or a segment is sealed. See {@link LogOperations.checkSpec}. */

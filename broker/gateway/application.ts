@@ -3,7 +3,7 @@
 
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Settings } from '../config/settings.ts'
-import type { Job } from '../host/background-jobs.ts'
+import type { Task } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import type { ServiceContext } from '../service/context.ts'
@@ -46,7 +46,7 @@ export interface ApplicationService {
   /** For a dry run. @throws what the first page of the restore would, given the current state */
   checkRestore?(restore: string): void
   /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
-  readonly jobs?: readonly Job[]
+  readonly tasks?: readonly Task[]
   /** For `health`. */
   findings?(): readonly Finding[]
   /** Declares its metrics, at the first scrape. */
@@ -98,7 +98,7 @@ export function startApplications(
     protocols: services.flatMap(({ protocols = [] }) => protocols),
     listeners: services.flatMap(({ listeners = [] }) => listeners),
     restorers: new Map(services.map((service, i) => [applications[i]?.state?.name, service])),
-    jobs: services.flatMap(({ jobs = [] }) => jobs),
+    tasks: services.flatMap(({ tasks = [] }) => tasks),
     findings: () => services.flatMap(service => service.findings?.() ?? []),
     metrics: registry => {
       for (const service of services) service.metrics?.(registry)

@@ -288,9 +288,9 @@ export class Gateway {
     return bound
   }
 
-  /** Starts the applications' jobs and the periodic checks. A simulation calls this instead of {@link listen}. */
+  /** Starts the applications' tasks and the periodic checks. A simulation calls this instead of {@link listen}. */
   start(): void {
-    for (const job of this.services.jobs) this.options.broker.startJob(job)
+    for (const task of this.services.tasks) this.options.broker.startJob(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     this.forEachPeriodically(connectionCheckMs, connection =>
       connection.checkOutput(this.clock.now()),

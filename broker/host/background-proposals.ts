@@ -1,7 +1,7 @@
 // Error handling for proposals that no client waits for, such as those from a timer or a disconnect.
 //
 // If nothing else would repair the state, use `proposeWithRetry`. If a timeout in the state has the same effect later,
-// one attempt with `logUnexpected` is enough. Periodic jobs use background-jobs.ts instead.
+// one attempt with `logUnexpected` is enough. Periodic tasks use background-tasks.ts instead.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'

@@ -1,4 +1,4 @@
-// Assembles and runs a broker's maintenance jobs: retention, cleaning, tiering, merging and the periodic sweeps.
+// Assembles and runs a broker's maintenance tasks: retention, cleaning, tiering, merging and the periodic sweeps.
 
 import { isStoreFull } from '../../loglets/block/ballast.ts'
 import { segmentAt } from '../../loglets/chain.ts'
@@ -10,24 +10,24 @@ import type { LogOperations } from '../engine/log-operations.ts'
 import { isDiskFull } from '../engine/persister.ts'
 import type { LiveBatches } from '../engine/read/live-batches.ts'
 import type { SpaceMonitor } from '../engine/space/space-monitor.ts'
-import type { BackgroundJobs } from '../host/background-jobs.ts'
+import type { BackgroundTasks } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
 import { Headroom } from './cleaner/headroom.ts'
 import { IoThrottle } from './cleaner/io-throttle.ts'
 import { SparseSegments } from './cleaner/sparse-segments.ts'
-import type { JobContext } from './job-context.ts'
 import { BlockMerger } from './merging/block-merger.ts'
 import { isExpiring } from './merging/merge-plan.ts'
-import { runPeriodicJobs } from './periodic-jobs.ts'
+import { runPeriodicTasks } from './periodic-tasks.ts'
 import { Retention } from './retention.ts'
 import { sweepGroupsOnce, sweepShareGroupsOnce } from './sweeps.ts'
+import type { TaskContext } from './task-context.ts'
 import { tierFindings } from './tiering/tier-health.ts'
 import { Tiering } from './tiering/tiering.ts'
 
-export interface MaintenanceDependencies extends JobContext {
-  readonly jobs: BackgroundJobs
+export interface MaintenanceDependencies extends TaskContext {
+  readonly tasks: BackgroundTasks
   /** The broker's own time, ms since the epoch. */
   readonly time: () => number
   readonly space: SpaceMonitor
@@ -52,7 +52,7 @@ export class Maintenance {
 
   constructor(options: BrokerOptions, settings: BrokerSettings, deps: MaintenanceDependencies) {
     const { clock, log, logger } = options
-    const { backlogBytes, canClean, jobs, liveBatches, logOperations, machine, trimmer } = deps
+    const { backlogBytes, canClean, tasks, liveBatches, logOperations, machine, trimmer } = deps
     const bytesPerSecond = settings.logCleanerIoMaxBytesPerSecond
     const common = { ...deps, clock, log, intervalMs: settings.retentionCheckIntervalMs }
     const headroom = new Headroom(deps.space.gate, clock)
@@ -63,7 +63,7 @@ export class Maintenance {
       ...common,
       defaults: { ms: settings.logRetentionMs, bytes: settings.logRetentionBytes },
       growthBytes: Math.max(1, settings.reclaimBytesMin),
-      reporter: jobs.reporterOf('retention'),
+      reporter: tasks.reporterOf('retention'),
     })
     this.cleaner = new Cleaner({
       ...common,
@@ -74,7 +74,7 @@ export class Maintenance {
       throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
       keyBytesMax: settings.logCleanerDedupeBufferSize,
       tailBytes: settings.logCleanerTailBytes,
-      isJobLeader: canClean,
+      isLeader: canClean,
       whileDurable: work => logOperations.whileDurable(work),
       eraseIntervalMs: settings.logEraseIntervalMs,
       trim: before => trimmer.trim(before, false),
@@ -85,14 +85,14 @@ export class Maintenance {
           deps.space.onTrimFailed(cause)
           throw new LogloomError('STORAGE_FULL', cause.message, {}, { cause })
         }),
-      reporter: jobs.reporterOf('cleaning'),
+      reporter: tasks.reporterOf('cleaning'),
     })
     this.merger = new BlockMerger({
       ...common,
       logger,
       applied: () => machine.applied,
       bytesOf: segment => logOperations.bytesOf(segment),
-      isJobLeader: () => deps.isJobLeader() && machine.level >= remoteStateLevel && !headroom.isLow,
+      isLeader: () => deps.isLeader() && machine.level >= remoteStateLevel && !headroom.isLow,
       isTiered: segment => this.tiering?.hasMoved(segment) === true,
       isRetained: async ({ start, end = Number.POSITIVE_INFINITY }, ageMs, signal) => {
         if (isExpiring(machine.topics.byId.values(), settings.logRetentionMs, ageMs)) return false
@@ -100,7 +100,7 @@ export class Maintenance {
         return (await liveBatches.first({ lsn: start, start: 0 }, before, signal)) !== undefined
       },
       throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
-      reporter: jobs.reporterOf('block-merge'),
+      reporter: tasks.reporterOf('block-merge'),
     })
     if (settings.tierTo === '') return
     this.tiering = new Tiering({
@@ -116,7 +116,7 @@ export class Maintenance {
         return deps.space.gate.isFull ? 0 : settings.tierAfterBytes
       },
       time: deps.time,
-      isJobLeader: canClean,
+      isLeader: canClean,
       isFull: () => headroom.isFull,
       holdsRecords: from => liveBatches.hasAny(from),
       firstLive: signal => liveBatches.lowest(signal),
@@ -127,12 +127,12 @@ export class Maintenance {
       }),
       ensureCheckpoint: position => trimmer.ensureCheckpoint(position),
       checkSpec: spec => logOperations.checkSpec(spec),
-      reporters: { seal: jobs.reporterOf('tier-seal'), cleanup: jobs.reporterOf('tier-cleanup') },
+      reporters: { seal: tasks.reporterOf('tier-seal'), cleanup: tasks.reporterOf('tier-cleanup') },
       throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
     })
   }
 
-  /** Starts the jobs. The promises resolve after the signal is aborted, and never reject. */
+  /** Starts the tasks. The promises resolve after the signal is aborted, and never reject. */
   start(signal: AbortSignal): Promise<void>[] {
     if (this.options.readOnly !== undefined) return [this.expireMembers()]
     const { deps, options, settings, tiering } = this
@@ -140,7 +140,7 @@ export class Maintenance {
       this.retention.run(signal),
       this.cleaner.run(signal),
       this.merger.run(signal),
-      runPeriodicJobs(deps.jobs, {
+      runPeriodicTasks(deps.tasks, {
         ...deps,
         log: options.log,
         clock: options.clock,
@@ -153,12 +153,12 @@ export class Maintenance {
     ]
   }
 
-  /** The only job of a read-only broker: members and record locks time out, and nothing is deleted. */
+  /** The only task of a read-only broker: members and record locks time out, and nothing is deleted. */
   private expireMembers(): Promise<void> {
     const { deps, options, settings } = this
     const retentionMs = Number.MAX_SAFE_INTEGER
     const sweep = { ...deps, clock: options.clock, retentionMs, startedAt: deps.now() }
-    return deps.jobs.every('group-sweep', settings.groupSweepIntervalMs, async () => {
+    return deps.tasks.every('group-sweep', settings.groupSweepIntervalMs, async () => {
       await sweepGroupsOnce(sweep)
       await sweepShareGroupsOnce(sweep)
     })

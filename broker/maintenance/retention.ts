@@ -3,18 +3,18 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
-import type { JobReporter } from '../host/background-jobs.ts'
+import type { TaskReporter } from '../host/background-tasks.ts'
 import { integrityLevel, longRunLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
-import type { JobContext } from './job-context.ts'
+import type { TaskContext } from './task-context.ts'
 
-export interface RetentionOptions extends JobContext {
+export interface RetentionOptions extends TaskContext {
   readonly clock: Clock
   readonly defaults: RetentionDefaults
   readonly intervalMs: number
   /** Writing this many bytes triggers a check before the interval ends. */
   readonly growthBytes: number
-  readonly reporter: JobReporter
+  readonly reporter: TaskReporter
 }
 
 /** Batches deleted per command, so that applying it blocks the event loop for only a few milliseconds. */
@@ -45,13 +45,13 @@ export class Retention {
 
   /** Runs until the signal is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
-    const { isJobLeader, reporter } = this.options
+    const { isLeader, reporter } = this.options
     while (!signal.aborted) {
       await this.untilDue(signal, this.wake.signal)
       // A request during the pass triggers another one.
       this.wake = new AbortController()
       try {
-        if (!signal.aborted && isJobLeader()) await this.retainAll(signal)
+        if (!signal.aborted && isLeader()) await this.retainAll(signal)
         this.hasFailed = false
         reporter.succeeded()
       } catch (error) {

@@ -1,4 +1,4 @@
-// Keeps the chain short although maintenance jobs seal segments periodically.
+// Keeps the chain short although maintenance tasks seal segments periodically.
 
 import { segmentsMax } from '../../loglets/chain.ts'
 
@@ -8,7 +8,7 @@ import { segmentsMax } from '../../loglets/chain.ts'
  */
 const targetSegments = segmentsMax / 10
 
-/** The fraction of the log's size or age that the open segment must reach before a job may seal it. */
+/** The fraction of the log's size or age that the open segment must reach before a task may seal it. */
 export function segmentFractionMin(segments: number): number {
   return segments ** 2 / targetSegments ** 3
 }

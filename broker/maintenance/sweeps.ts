@@ -8,9 +8,9 @@ import { type Group, isExpired } from '../state/groups/group.ts'
 import { hasExpired, isRemovable } from '../state/security/security-machine.ts'
 import { dueOf } from '../state/share/share-group.ts'
 import { deadlineOf } from '../state/transactions/transaction.ts'
-import { downtimeMs, type JobContext } from './job-context.ts'
+import { downtimeMs, type TaskContext } from './task-context.ts'
 
-export interface GroupSweepOptions extends JobContext {
+export interface GroupSweepOptions extends TaskContext {
   readonly clock: Clock
   /** Unused groups are removed after this time (Kafka's offsets.retention.minutes). */
   readonly retentionMs: number
@@ -30,8 +30,8 @@ const idsPerCommandMax = 1000
 
 /** Finds members whose session has timed out, revoked partitions that were not released in time, and unused groups. */
 export async function sweepGroupsOnce(options: GroupSweepOptions): Promise<number> {
-  const { machine, now, isJobLeader, propose } = options
-  if (!isJobLeader()) return 0
+  const { machine, now, isLeader, propose } = options
+  if (!isLeader()) return 0
   const time = now()
   const retentionMs = effectiveRetention(options, time)
   const due = await findDueGroups(machine.groups.registry.byName.values(), {
@@ -46,8 +46,8 @@ export async function sweepGroupsOnce(options: GroupSweepOptions): Promise<numbe
 
 /** Finds expired locks and delays in share groups that no client is fetching from, and unused share groups. */
 export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<number> {
-  const { machine, now, isJobLeader, propose } = options
-  if (!isJobLeader()) return 0
+  const { machine, now, isLeader, propose } = options
+  if (!isLeader()) return 0
   const time = now()
   const retentionMs = effectiveRetention(options, time)
   const due = await findDueGroups(machine.shares.registry.byName.values(), {
@@ -63,9 +63,9 @@ export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<
 }
 
 /** Removes API keys some time after they expire, so that short-lived keys do not accumulate, and old revocations. */
-export async function sweepTokensOnce(context: JobContext): Promise<number> {
-  const { machine, now, isJobLeader, propose } = context
-  if (!isJobLeader()) return 0
+export async function sweepTokensOnce(context: TaskContext): Promise<number> {
+  const { machine, now, isLeader, propose } = context
+  if (!isLeader()) return 0
   const time = now() - downtimeMs(context)
   const ids: string[] = []
   for (const key of machine.security.registry.apiKeys()) {
@@ -85,7 +85,7 @@ export async function sweepTokensOnce(context: JobContext): Promise<number> {
 
 /** Removes producers that have been idle for `idleMs` (Kafka's producer.id.expiration.ms). */
 export async function sweepProducersOnce(
-  { machine, propose }: Pick<JobContext, 'machine' | 'propose'>,
+  { machine, propose }: Pick<TaskContext, 'machine' | 'propose'>,
   idleMs: number,
 ): Promise<number> {
   const idle: number[] = []
@@ -97,9 +97,9 @@ export async function sweepProducersOnce(
 }
 
 /** Aborts timed-out transactions, which hold back the last stable offset. @returns the number aborted */
-export async function abortOverdueOnce(context: JobContext): Promise<number> {
-  const { machine, now, isJobLeader, propose } = context
-  if (!isJobLeader()) return 0
+export async function abortOverdueOnce(context: TaskContext): Promise<number> {
+  const { machine, now, isLeader, propose } = context
+  if (!isLeader()) return 0
   const time = now()
   let aborted = 0
   const overdue = [...machine.transactions.registry.open()].filter(each => deadlineOf(each) <= time)

@@ -28,7 +28,7 @@ import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import { localStatePosition } from '../engine/checkpoints/load-state.ts'
 import type { Application } from '../gateway/application.ts'
-import type { Job } from '../host/background-jobs.ts'
+import type { Task } from '../host/background-tasks.ts'
 import { BootClock } from '../host/boot-clock.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { diskFindings, diskSpace } from '../host/disk-space.ts'
@@ -232,7 +232,7 @@ export function clusterOptionsOf(
 }
 
 /** A broker without access to the backend may still append through another one. A tail check then shows the stall. */
-function backendCheck(broker: Broker, backends: OpenBackends): Job {
+function backendCheck(broker: Broker, backends: OpenBackends): Task {
   return {
     name: 'backend-check',
     consequence: 'clients may stay on this broker although it cannot read the log',

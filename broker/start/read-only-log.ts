@@ -110,7 +110,7 @@ export async function openReadOnlyBroker(options: BrokerOptions): Promise<Broker
       },
     )
   })
-  // In a fork, the sessions of the writing brokers would keep their jobs and groups forever.
+  // In a fork, the sessions of the writing brokers would keep their tasks and groups forever.
   await broker.endSessions(() => true)
   return broker
 }

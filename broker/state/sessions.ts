@@ -75,7 +75,7 @@ export class Sessions {
   }
 
   /**
-   * Whether a session is the oldest live one. Its broker is the maintenance leader, which runs the cluster-wide jobs.
+   * Whether a session is the oldest live one. Its broker is the maintenance leader, which runs the cluster-wide tasks.
    */
   isOldest(id: number | undefined): boolean {
     return id !== undefined && id === Math.min(...this.live.keys())

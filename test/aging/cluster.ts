@@ -15,7 +15,9 @@ import { skipTime } from './process-clock.ts'
 
 export const adminToken = `lla_${randomBytes(32).toString('base64url')}`
 
-/** Sizes are scaled down to the workload, so that caches fill and the log is trimmed. All durations are the defaults. */
+/**
+ * Sizes are scaled down to the workload, so that caches fill and the log is trimmed. All durations are the defaults.
+ */
 const settings: StartBrokerOptions = {
   authentication: 'required',
   zookeeperPort: 0,

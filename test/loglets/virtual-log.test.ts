@@ -1,4 +1,5 @@
-// The VirtualLog over memory loglets: routing, reconfiguration and its races, trims, copies, losses (architecture.md 4.2, 9).
+// The VirtualLog over memory loglets: routing, reconfiguration and its races, trims, copies, losses (architecture.md
+// 4.2, 9).
 
 import { afterEach, describe, expect, it } from 'vitest'
 import { lastSegment } from '../../loglets/chain.ts'

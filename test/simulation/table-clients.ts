@@ -38,7 +38,7 @@ const coldKeys = ['cold/0', 'cold/1']
 const committers = 3
 /** Shorter than a client may request, to keep the runs short. */
 const leaseTtlMs = 150
-const jobIntervalMsMax = 100
+const taskIntervalMsMax = 100
 const settings = resolveSettings({ flags: {} })
 const caller = { output: { reserve: () => undefined, release: () => {} } } as unknown as Caller
 
@@ -66,14 +66,14 @@ export class TableClients {
     this.options = options
   }
 
-  /** Starts the applications' jobs, with the part of the gateway's context that they and `lookup` use. */
+  /** Starts the applications' tasks, with the part of the gateway's context that they and `lookup` use. */
   serve(broker: Broker): void {
     const stats = new GatewayStats(settings.metricsTopicsMax)
     const context = { broker, settings, stats } as ServiceContext
     this.contexts.set(broker, context)
     for (const application of applications)
-      for (const job of application.start(context).jobs ?? [])
-        broker.startJob({ ...job, intervalMs: Math.min(job.intervalMs, jobIntervalMsMax) })
+      for (const task of application.start(context).tasks ?? [])
+        broker.startJob({ ...task, intervalMs: Math.min(task.intervalMs, taskIntervalMsMax) })
   }
 
   async run(): Promise<void> {

@@ -12,7 +12,7 @@ import {
   sqlQueuedMax,
 } from '../../broker/applications/sql/engine-pool.ts'
 import { EngineProcess } from '../../broker/applications/sql/session/engine-process.ts'
-import type { Job, ParentCalls } from '../../broker/applications/sql/session/messages.ts'
+import type { Execution, ParentCalls } from '../../broker/applications/sql/session/messages.ts'
 import { packageRoot } from '../../broker/host/package-version.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
@@ -34,7 +34,7 @@ import {
 
 const busy = 'logloom_sql_engines{state="busy"}'
 const settings = { loglet: 'memory', port: 0, sql: true, sqlTimeoutMs: 600_000 }
-const jobOf = (text: string): Job => ({
+const jobOf = (text: string): Execution => ({
   type: 'execute',
   text,
   values: [],
@@ -307,7 +307,7 @@ describe('an engine process', () => {
     expect(stdout).toBe('1\n1\n')
   })
 
-  it('fails only its job if there are no file descriptors for its pipes', async () => {
+  it('fails only its execution if there are no file descriptors for its pipes', async () => {
     const script = `
       import { closeSync, openSync } from 'node:fs'
       const { EngineProcess } = await import('./dist/broker/applications/sql/session/engine-process.js')

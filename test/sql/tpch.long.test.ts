@@ -1,5 +1,5 @@
-// The 22 queries of TPC-H at scale factor 0.01, over topics of four partitions. Each must give the same column types and
-// rows as DuckDB on the generated Parquet files, and the answer that Trino's TPC-H package publishes.
+// The 22 queries of TPC-H at scale factor 0.01, over topics of four partitions. Each must give the same column types
+// and rows as DuckDB on the generated Parquet files, and the answer that Trino's TPC-H package publishes.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'

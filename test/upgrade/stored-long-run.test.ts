@@ -1,4 +1,5 @@
-// Filler markers, corrections of log time and a doubted period open intact. write-long-run-fixture.ts wrote the fixture.
+// Filler markers, corrections of log time and a doubted period open intact. write-long-run-fixture.ts wrote the
+// fixture.
 
 import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'

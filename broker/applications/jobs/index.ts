@@ -34,7 +34,7 @@ export const jobs: Application = {
       },
       rules: rulesOf(context.broker),
       restorePage: (_restore, page) => restorePage(context, page),
-      jobs: [
+      tasks: [
         {
           name: 'job-delivery',
           consequence: 'scheduled jobs are not added to their topics',

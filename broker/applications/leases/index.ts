@@ -3,7 +3,7 @@
 
 import type { Broker } from '../../broker.ts'
 import type { Application } from '../../gateway/application.ts'
-import type { Job } from '../../host/background-jobs.ts'
+import type { Task } from '../../host/background-tasks.ts'
 import { LeaseTimer, leaseCheckMs } from './lease-timer.ts'
 import { leaseOperations } from './operations.ts'
 import { proposeLeaseCommand } from './propose.ts'
@@ -13,7 +13,7 @@ export const leases: Application = {
   state: leaseState,
   start: ({ broker }) => ({
     operations: leaseOperations(broker),
-    jobs: [leaseExpiryJob(broker)],
+    tasks: [leaseExpiryTask(broker)],
     metrics: registry =>
       registry.scalarGauge('logloom_leases', 'Live leases, including ZooKeeper sessions', () =>
         broker.isOldest ? broker.machineOf(leaseState).size : undefined,
@@ -21,11 +21,11 @@ export const leases: Application = {
   }),
 }
 
-function leaseExpiryJob(broker: Broker): Job {
+function leaseExpiryTask(broker: Broker): Task {
   const timer = new LeaseTimer({
     machine: broker.machineOf(leaseState),
     clock: broker.clock,
-    isJobLeader: () => broker.isOldest,
+    isLeader: () => broker.isOldest,
     propose: command => proposeLeaseCommand(broker, command),
   })
   return {

@@ -18,7 +18,7 @@ import {
 export interface LeaseTimerOptions {
   readonly machine: LeaseMachine
   readonly clock: Clock
-  readonly isJobLeader: () => boolean
+  readonly isLeader: () => boolean
   readonly propose: (command: LeaseCommand) => Promise<unknown>
 }
 
@@ -56,9 +56,9 @@ export class LeaseTimer {
 
   /** Ends all overdue leases. It writes to the log only if there are any, or if its last write failed. */
   async check(signal: AbortSignal): Promise<void> {
-    const { isJobLeader } = this.options
+    const { isLeader } = this.options
     if (!this.isLoaded) await this.load()
-    if (!isJobLeader()) {
+    if (!isLeader()) {
       this.activeAt = Number.NEGATIVE_INFINITY
       return
     }
@@ -70,7 +70,7 @@ export class LeaseTimer {
       // Only an append reveals a stalled log, and it lets the renewals that were waiting for the log go first.
       await this.propose(probe)
       const leases = this.overdue()
-      if (leases.length === 0 || !isJobLeader()) return
+      if (leases.length === 0 || !isLeader()) return
       await this.propose({ type: 'expireLeases', leases })
     }
   }

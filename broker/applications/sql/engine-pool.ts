@@ -1,5 +1,5 @@
-// The broker's engine processes. Each runs one job at a time, and only ever for one principal, so that nothing left in
-// its memory reaches another. They start on demand and end when idle.
+// The broker's engine processes. Each runs one execution at a time, and only ever for one principal, so that nothing
+// left in its memory reaches another. They start on demand and end when idle.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { type CancelTimer, runAfter } from '../../../loglets/ports/timers.ts'
@@ -10,7 +10,7 @@ import { count } from '../../load/count.ts'
 import type { MetricRegistry } from '../../load/metric-registry.ts'
 import { EngineProcess } from './session/engine-process.ts'
 import { sqlError } from './session/errors.ts'
-import type { Job, JobResult, ParentCalls, ResultEvent } from './session/messages.ts'
+import type { Execution, ExecutionResult, ParentCalls, ResultEvent } from './session/messages.ts'
 
 export const sqlEnginesMax = 4
 export const sqlQueuedMax = 64
@@ -36,10 +36,10 @@ export class EnginePool {
   /** Like `Engine.run`. @throws THROTTLED if no engine becomes free, SQL_ERROR after `sqlTimeoutMs` */
   async *run(
     principal: string,
-    job: Job,
+    execution: Execution,
     calls: ParentCalls,
     signal?: AbortSignal,
-  ): AsyncGenerator<ResultEvent, JobResult> {
+  ): AsyncGenerator<ResultEvent, ExecutionResult> {
     const engine = await this.acquire(principal, signal)
     const timeout = new AbortController()
     const cancelTimer = runAfter(this.clock, this.settings.sqlTimeoutMs, () =>
@@ -61,7 +61,7 @@ export class EnginePool {
       release(timeout.signal.aborted ? 'timeout' : 'error')
     })
     try {
-      const result = yield* engine.run(job, calls, limited.signal)
+      const result = yield* engine.run(execution, calls, limited.signal)
       release('ok')
       return result
     } finally {

@@ -13,7 +13,7 @@ import { reportDenied } from '../../service/request-pipeline.ts'
 import { EnginePool } from './engine-pool.ts'
 import { requesterFor, type SqlCaller } from './requester.ts'
 import type { Engine } from './session/engine-process.ts'
-import type { Job, ParentCalls } from './session/messages.ts'
+import type { Execution, ParentCalls } from './session/messages.ts'
 import type { SqlSession } from './session/session.ts'
 
 export type { SqlCaller }
@@ -54,12 +54,12 @@ export class SqlService {
         throw error
       }
     }
-    const runJob = this.run.bind(this, caller, check)
+    const runExecution = this.run.bind(this, caller, check)
     const engine: Engine = {
       async *run(...args) {
         denials = new Set()
         try {
-          return yield* runJob(...args)
+          return yield* runExecution(...args)
         } finally {
           denials = undefined
         }
@@ -78,7 +78,7 @@ export class SqlService {
   private async *run(
     caller: SqlCaller,
     check: () => void,
-    job: Job,
+    execution: Execution,
     calls: ParentCalls,
     signal?: AbortSignal,
   ) {
@@ -102,7 +102,7 @@ export class SqlService {
     // A canceled generator may never be resumed.
     linked.signal.addEventListener('abort', stop)
     try {
-      return yield* this.pool.run(caller.principal.name, job, calls, linked.signal)
+      return yield* this.pool.run(caller.principal.name, execution, calls, linked.signal)
     } finally {
       stop()
     }

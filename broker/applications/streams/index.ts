@@ -24,7 +24,7 @@ export const streams: Application = {
         checkChange: command => checkRestoredStream(broker, command),
         streamRead: topic => expiry.touch(topic),
       },
-      jobs: [
+      tasks: [
         {
           name: 'stream-expiry',
           consequence: 'streams do not expire, or reads do not keep them from expiring',

@@ -6,7 +6,7 @@ import { readStoredHeader } from '../../batches/stored-batch.ts'
 import type { Broker } from '../../broker.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { afterCorrection } from '../../engine/time/after-correction.ts'
-import type { Job } from '../../host/background-jobs.ts'
+import type { Task } from '../../host/background-tasks.ts'
 import { clockLeadMsMax, isStep } from '../../state/time/corrections.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { tryPropose } from './repair.ts'
@@ -36,7 +36,7 @@ export async function postponeExpiry(
 }
 
 /** Finds the rows that would expire late, because log time was ahead when they were written. */
-export function expiryCorrectionJob(broker: Broker): Job {
+export function expiryCorrectionTask(broker: Broker): Task {
   const machine = broker.machineOf(tableState)
   return {
     name: 'row-expiry-correction',

@@ -6,7 +6,7 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import type { Broker } from '../../broker.ts'
-import type { Job } from '../../host/background-jobs.ts'
+import type { Task } from '../../host/background-tasks.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { postponeExpiry } from './corrected-expiry.ts'
@@ -24,7 +24,7 @@ const deletions = new WeakMap<Broker, Map<string, Promise<void>>>()
 /** For each broker, the number of rows that it has deleted. */
 export const expiredRows = new WeakMap<Broker, number>()
 
-export function rowExpiryJob(broker: Broker): Job {
+export function rowExpiryTask(broker: Broker): Task {
   return {
     name: 'row-expiry',
     consequence: 'expired rows are deleted only when they are read',

@@ -3,12 +3,12 @@
 import type { Application } from '../../gateway/application.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
 import { commitOperation } from './commit.ts'
-import { expiryCorrectionJob } from './corrected-expiry.ts'
-import { rowExpiryJob } from './expiry.ts'
+import { expiryCorrectionTask } from './corrected-expiry.ts'
+import { rowExpiryTask } from './expiry.ts'
 import { tableRoutes, tableSchemas } from './http/routes.ts'
 import { lookupOperation } from './lookup.ts'
 import { tableMetrics } from './metrics.ts'
-import { repairFindings, repairJob } from './repair.ts'
+import { repairFindings, repairTask } from './repair.ts'
 import { tableState } from './state/table-machine.ts'
 import { tableTopicHooks } from './topic-hooks.ts'
 import { streamRows } from './watch/event-stream.ts'
@@ -30,7 +30,7 @@ export const tables: Application = {
       routes: tableRoutes((http, table) => streamRows(http, table, watchers)),
       schemas: tableSchemas,
       topics: tableTopicHooks(context),
-      jobs: [rowExpiryJob, expiryCorrectionJob, repairJob].map(job => job(context.broker)),
+      tasks: [rowExpiryTask, expiryCorrectionTask, repairTask].map(task => task(context.broker)),
       metrics: registry => tableMetrics(registry, context, watchers),
       findings: () => repairFindings(context.broker),
     }

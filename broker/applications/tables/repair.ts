@@ -6,13 +6,13 @@
 //
 // A forced trim moves the start past rows that still exist. Unreadable batches must first be turned into the same case,
 // by trimming through the last of them: they may hold tombstones, so an earlier put could bring a deleted row back.
-// That deletes history, so this job does it only for batches that a volatile loglet has lost. Other storage may come
+// That deletes history, so this task does it only for batches that a volatile loglet has lost. Other storage may come
 // back or be restored, so the operator decides, with `topic trim`.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyAfter, tableLimits } from '../../../wire/tables.ts'
 import type { Broker } from '../../broker.ts'
-import type { Job } from '../../host/background-jobs.ts'
+import type { Task } from '../../host/background-tasks.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
@@ -28,7 +28,7 @@ const entriesPerSlice = 1000
 /** With its headers and one more row, a page fits in a batch. */
 const page = { limit: tableLimits.commitWritesMax, bytesMax: tableLimits.tableBatchBytesMax / 2 }
 
-export function repairJob(broker: Broker): Job {
+export function repairTask(broker: Broker): Task {
   let isFirstRun = true
   return {
     name: 'table-repair',

@@ -1,4 +1,4 @@
-// The job that extends the trees, on the maintenance leader. It follows each partition up to its last stable offset,
+// The task that extends the trees, on the maintenance leader. It follows each partition up to its last stable offset,
 // like a consumer, and appends the new entries and hashes in one atomic publish.
 //
 // Guarantees: the publish expects the tree's size, so two brokers that both act as leader cannot fork a tree. A
@@ -101,7 +101,7 @@ export class Hasher {
     return isIntact ? undefined : offset
   }
 
-  /** The job may still be running: the broker stops it later. */
+  /** The task may still be running: the broker stops it later. */
   close(): void {
     this.isClosed = true
     this.thread.stop()

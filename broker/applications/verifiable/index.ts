@@ -1,6 +1,6 @@
 // Verifiable topics: each partition is also a transparency log with signed checkpoints (docs/reference/verifiable.md).
 //
-// Produce and apply hash nothing. A job follows the partitions and stores their Merkle trees in internal topics, and
+// Produce and apply hash nothing. A task follows the partitions and stores their Merkle trees in internal topics, and
 // any broker signs the newest applied root on request.
 
 import { describeDurability } from '../../../loglets/durability.ts'
@@ -34,7 +34,7 @@ export const verifiableWith = (newExecutor: (broker: Broker) => HashExecutor): A
       operations: { ...operations },
       routes: verifiableRoutes(operations),
       rules: rulesOf(broker, signing),
-      jobs: [
+      tasks: [
         {
           name: 'verifiable-hashing',
           consequence: 'checkpoints do not cover new records, and retention keeps them',

@@ -5,7 +5,7 @@ import { backendOf } from '../../../loglets/durability.ts'
 import type { Broker } from '../../broker.ts'
 import { invalidConfig } from '../../config/setting-value.ts'
 import type { Application, ApplicationService } from '../../gateway/application.ts'
-import type { Job } from '../../host/background-jobs.ts'
+import type { Task } from '../../host/background-tasks.ts'
 import { degraded, type Finding, noted } from '../../host/health.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
@@ -60,7 +60,7 @@ export const zookeeper: Application = {
           },
         },
       ],
-      jobs: [containerJob(broker, settings.zookeeperContainerCheckMs)],
+      tasks: [containerTask(broker, settings.zookeeperContainerCheckMs)],
       metrics: registry => zookeeperMetrics(registry, context, stats),
       findings: () => findingsOf(context),
     }
@@ -68,7 +68,7 @@ export const zookeeper: Application = {
 }
 
 /** Runs on each broker with the port, because the maintenance leader may have none. */
-function containerJob(broker: Broker, intervalMs: number): Job {
+function containerTask(broker: Broker, intervalMs: number): Task {
   const machine = broker.machineOf(zookeeperState)
   return {
     name: 'zookeeper-containers',

@@ -11,7 +11,7 @@ import { backendOf, leafSpecOf } from '../../../loglets/durability.ts'
 import { abortable, withTimeout } from '../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { BackgroundJobs } from '../../host/background-jobs.ts'
+import type { BackgroundTasks } from '../../host/background-tasks.ts'
 import { defaultCheckpointSizes, uploadBytesMin } from '../../state/checkpoints/incremental.ts'
 import { sizeOf } from '../../state/checkpoints/manifest.ts'
 import { remoteStateLevel } from '../../state/feature-level.ts'
@@ -56,7 +56,7 @@ export class CheckpointUploader {
   private readonly stopping = new AbortController()
   private readonly uploads = new SerialQueue()
   private readonly collections = new SerialQueue()
-  /** The last upload failed. The job retries it, and reports the error. */
+  /** The last upload failed. The task retries it, and reports the error. */
   private isRetrying = false
   private isTrimPointKnown = false
   /** Uploads since the last collection. The maintenance leader may not have heard that they replaced a checkpoint. */
@@ -86,14 +86,14 @@ export class CheckpointUploader {
     return Math.max(0, this.options.machine.meter.total - this.newest.logBytes)
   }
 
-  /** Starts the jobs. The promises resolve once `jobs` is stopped, and never reject. */
-  start(jobs: BackgroundJobs): Promise<void>[] {
+  /** Starts the tasks. The promises resolve once `tasks` is stopped, and never reject. */
+  start(tasks: BackgroundTasks): Promise<void>[] {
     const retryMs = this.options.settings.retentionCheckIntervalMs
     const checkMs = Math.min(checkIntervalMsMax, retryMs)
     if (this.options.machine.level >= remoteStateLevel) this.enableChainNotes()
     return [
-      jobs.every('checkpoint-upload', checkMs, () => this.check(), 0, retryMs),
-      jobs.every('checkpoint-cleanup', checkMs, () => this.cleanUp(), 0, retryMs),
+      tasks.every('checkpoint-upload', checkMs, () => this.check(), 0, retryMs),
+      tasks.every('checkpoint-cleanup', checkMs, () => this.cleanUp(), 0, retryMs),
     ]
   }
 
@@ -160,7 +160,7 @@ export class CheckpointUploader {
     )
   }
 
-  /** Reads the checkpoints, unless the log is idle. The job replaces an unreadable one. */
+  /** Reads the checkpoints, unless the log is idle. The task replaces an unreadable one. */
   async scrub(): Promise<void> {
     const { log } = this.options
     const { version } = log.chain

@@ -69,7 +69,7 @@ export class BucketSpace {
   }
 
   /** Makes no request unless something is due. */
-  async check(isJobLeader: boolean): Promise<void> {
+  async check(isLeader: boolean): Promise<void> {
     const { clock, logBytes, store } = this.options
     if (this.needsRelease) {
       const released = await releaseBallast(store)
@@ -85,7 +85,7 @@ export class BucketSpace {
     const hasDeletions = target > 0 && live < this.liveBytesMax && elapsedMs >= listIntervalMs
     const isDue = this.isFull
       ? elapsedMs >= backoffMs(probeBackoff, this.probes)
-      : isJobLeader && (target > this.ballast || target < this.ballast / 4 || hasDeletions)
+      : isLeader && (target > this.ballast || target < this.ballast / 4 || hasDeletions)
     if (!isDue) return
     const wasFull = this.isFull
     // A log whose size varies must not rewrite its ballast each time.

@@ -1,12 +1,12 @@
-// Tracks whether the log's storage is full, starts the jobs that free space, and detects the recovery without a
+// Tracks whether the log's storage is full, starts the tasks that free space, and detects the recovery without a
 // client's write.
 
 import { isStoreFull } from '../../../loglets/block/ballast.ts'
 import { lastSegment } from '../../../loglets/chain.ts'
 import { leafSpecOf } from '../../../loglets/durability.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
-import type { BackgroundJobs } from '../../host/background-jobs.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
+import type { BackgroundTasks } from '../../host/background-tasks.ts'
 import { type Finding, storageFull } from '../../host/health.ts'
 import type { Command } from '../../state/commands.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
@@ -64,12 +64,12 @@ export class SpaceMonitor {
   }
 
   /** Runs until the signal is aborted. Never rejects. */
-  async run(jobs: BackgroundJobs, signal: AbortSignal): Promise<void> {
+  async run(tasks: BackgroundTasks, signal: AbortSignal): Promise<void> {
     if ((this.options.space ?? this.options.quotaStore) === undefined) return
     const check = (): Promise<void> => abortable(this.check(), signal)
     await Promise.all([
-      jobs.every('space-check', checkIntervalMs, check, 0, retryMsMax),
-      this.state?.run(jobs, signal),
+      tasks.every('space-check', checkIntervalMs, check, 0, retryMsMax),
+      this.state?.run(tasks, signal),
     ])
   }
 

@@ -5,7 +5,7 @@
 import type { LogDir } from '../../../loglets/file/log-dir.ts'
 import { gainBytesMin } from '../../../loglets/file/watermarks.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
-import type { BackgroundJobs } from '../../host/background-jobs.ts'
+import type { BackgroundTasks } from '../../host/background-tasks.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { type LogSpace, limitByState } from '../../host/log-space.ts'
 import { firstKey, pageAt } from '../../state/checkpoints/scan.ts'
@@ -85,8 +85,8 @@ export class StateSpace {
   }
 
   /** Runs until the signal is aborted. Never rejects. */
-  run(jobs: BackgroundJobs, signal: AbortSignal): Promise<void> {
-    return jobs.every('state-space', checkIntervalMs, () => this.check(signal), 0, retryMsMax)
+  run(tasks: BackgroundTasks, signal: AbortSignal): Promise<void> {
+    return tasks.every('state-space', checkIntervalMs, () => this.check(signal), 0, retryMsMax)
   }
 
   findings(): readonly Finding[] {

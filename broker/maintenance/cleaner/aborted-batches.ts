@@ -30,11 +30,11 @@ export class AbortedBatches {
 
   /** Checks every partition with aborted batches once. */
   async run(signal: AbortSignal): Promise<void> {
-    const { isJobLeader, machine } = this.options
+    const { isLeader, machine } = this.options
     const slicer = new TimeSlicer(this.options.clock)
     for (const partition of machine.transactions.history.withAborted())
       while (
-        isJobLeader() &&
+        isLeader() &&
         !this.isSnapshotRunning &&
         (await this.removeOldest(partition, slicer, signal))
       );

@@ -6,7 +6,7 @@ import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { LiveBatches } from '../../engine/read/live-batches.ts'
-import type { JobReporter } from '../../host/background-jobs.ts'
+import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
 import { AbortedBatches } from './aborted-batches.ts'
 import { Compaction, type CompactionOptions } from './compaction.ts'
@@ -25,7 +25,7 @@ export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'>, Erasu
   readonly targetPercent: number
   /** Trims the log up to the first live batch. @returns the size of the changes in the trim's checkpoint */
   readonly trimDeadPrefix: () => Promise<number>
-  readonly reporter: JobReporter
+  readonly reporter: TaskReporter
 }
 
 /** Totals since the process started. */
@@ -107,14 +107,14 @@ export class Cleaner {
 
   /** Runs until the signal is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, intervalMs, isJobLeader, reporter } = this.options
+    const { clock, intervalMs, isLeader, reporter } = this.options
     while (!signal.aborted) {
       const pauseMs = this.isFirstCheck ? intervalMs : Math.min(intervalMs, checkIntervalMsMax)
       await sleepUnless(clock, pauseMs, signal, this.wake.signal)
       // A request during the check triggers another one.
       this.wake = new AbortController()
       try {
-        if (!signal.aborted && isJobLeader()) await this.check(signal)
+        if (!signal.aborted && isLeader()) await this.check(signal)
         this.retriableErrors = 0
         reporter.succeeded()
       } catch (error) {
@@ -144,7 +144,7 @@ export class Cleaner {
     type Target = readonly [TopicState, PartitionState]
     let corruption: LogloomError | undefined
     const run = async ([topic, partition]: Target): Promise<void> => {
-      if (!this.options.isJobLeader()) return
+      if (!this.options.isLeader()) return
       await this.compaction.run(topic, partition, signal).catch((error: unknown) => {
         // A corrupt partition must not block the others.
         if (!(error instanceof LogloomError && error.code === 'LOG_LOST')) throw error

@@ -36,7 +36,7 @@ import {
   type PartitionState,
   type TopicState,
 } from '../../state/topics/topics.ts'
-import { downtimeMs } from '../job-context.ts'
+import { downtimeMs } from '../task-context.ts'
 import { BatchKeys } from './batch-keys.ts'
 import { hashWords, KeyHash } from './key-hash.ts'
 import { bytesForKeys, KeyMap, offsetsPerMap } from './key-map.ts'
@@ -155,7 +155,7 @@ export class Compaction {
   /** @returns whether the pass completed and was recorded */
   private async pass(run: Run): Promise<boolean> {
     const { batchKeys, partition, topic } = run
-    const { isJobLeader, machine, propose, onPass } = this.options
+    const { isLeader, machine, propose, onPass } = this.options
     const from = partition.compaction.to
     const swept = this.canSweep(topic, partition)
     const to = await this.buildKeyMap(run)
@@ -168,7 +168,7 @@ export class Compaction {
     let removed = 0
     let isAnnounced = false
     for await (const { entry, batch, isAborted } of this.batches(run, partition.start, to)) {
-      if (!isJobLeader() || !isCompacted(machine, topic)) return false
+      if (!isLeader() || !isCompacted(machine, topic)) return false
       if (isAborted === true) {
         removed += entry.count
         if (group.add(moveOf(partition, entry, new Uint8Array()), 0) && !(await flush()))

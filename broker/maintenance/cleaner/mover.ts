@@ -3,11 +3,11 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import type { Move } from '../../state/commands.ts'
-import type { JobContext } from '../job-context.ts'
+import type { TaskContext } from '../task-context.ts'
 import type { Headroom } from './headroom.ts'
 import type { IoThrottle } from './io-throttle.ts'
 
-export interface MoverOptions extends JobContext {
+export interface MoverOptions extends TaskContext {
   readonly log: VirtualLog
   readonly clock: Clock
   readonly throttle: IoThrottle

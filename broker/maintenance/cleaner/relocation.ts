@@ -78,7 +78,7 @@ export class Relocation {
 
   /** Relocates and trims until the log is well below its target size. */
   async run(signal: AbortSignal): Promise<void> {
-    const { isJobLeader, log, machine, liveBatches, slackBytes } = this.options
+    const { isLeader, log, machine, liveBatches, slackBytes } = this.options
     const { meter } = machine
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     const moved = { batches: 0, bytes: 0 }
@@ -92,7 +92,7 @@ export class Relocation {
     // The location index may be incomplete. The cleaner handles trims that need no relocation.
     if (lowest >= before && before < machine.applied) return
     for await (const location of liveBatches.below(before, signal)) {
-      if (!isJobLeader()) break
+      if (!isLeader()) break
       const free = meter.below(location.lsn) - meter.below(log.trimPoint)
       const logBytes = this.logBytes + chunk.bytes
       reachedTarget =
@@ -113,7 +113,7 @@ export class Relocation {
     }
     await this.move(chunk.take(), signal)
     await this.trim(signal)
-    if (reachedTarget || !isJobLeader()) return
+    if (reachedTarget || !isLeader()) return
     // Another run can free what was written or deleted during this one.
     const copiedBytes = moved.bytes + moved.batches * moveOverheadBytesMax
     const writtenBytes = Math.max(0, meter.total - totalBefore - copiedBytes)
@@ -126,11 +126,11 @@ export class Relocation {
 
   /** Relocates all live batches below `before`, and trims on the way. @returns whether none is left */
   async evacuate(before: number, signal: AbortSignal): Promise<boolean> {
-    const { isJobLeader, liveBatches, log, machine, slackBytes } = this.options
+    const { isLeader, liveBatches, log, machine, slackBytes } = this.options
     if (before > machine.locationsCompleteBelow) return false
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     for await (const location of liveBatches.below(before, signal)) {
-      if (!isJobLeader()) return false
+      if (!isLeader()) return false
       const isFull = chunk.add(location, location.entry.length)
       const isStep = this.isStepComplete(chunk)
       if (!isFull && !isStep) continue
@@ -146,10 +146,10 @@ export class Relocation {
 
   /** Relocates the live batches in `[from, to)`. */
   async relocateRange(from: number, to: number, signal: AbortSignal): Promise<void> {
-    const { isJobLeader, liveBatches } = this.options
+    const { isLeader, liveBatches } = this.options
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     for await (const location of liveBatches.from({ lsn: from, start: 0 }, to, signal)) {
-      if (!isJobLeader()) return
+      if (!isLeader()) return
       this.options.headroom?.requireSpare(chunk.bytes + location.entry.length)
       if (chunk.add(location, location.entry.length)) await this.move(chunk.take(), signal)
     }
@@ -190,7 +190,7 @@ export class Relocation {
 
   /** Reads the batches in log order, and appends them by partition. */
   private async move(locations: readonly LiveBatch[], signal: AbortSignal): Promise<void> {
-    const { isJobLeader, onRelocated, throttle } = this.options
+    const { isLeader, onRelocated, throttle } = this.options
     const byPartition = new Map<string, Move[]>()
     for (const group of inCommands(locations, ({ entry }) => entry.length)) {
       signal.throwIfAborted()
@@ -203,7 +203,7 @@ export class Relocation {
     // An entry is trimmed as a whole, so the next run needs the space to copy all of it.
     const bytesMax = (this.options.headroom?.stepBytes ?? Infinity) / 4
     for (const moves of inCommands(sorted, ({ batch }) => batch.length, bytesMax)) {
-      if (!isJobLeader()) return
+      if (!isLeader()) return
       const bytes = moves.reduce((sum, { batch }) => sum + batch.length, 0)
       await throttle.acquire(bytes, signal)
       await this.options.headroom?.awaitSpace(bytes, signal)

@@ -13,7 +13,7 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
-import type { JobReporter } from '../../host/background-jobs.ts'
+import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import type { IoThrottle } from '../cleaner/io-throttle.ts'
 import { segmentAgeMs } from '../segment-age.ts'
@@ -29,13 +29,13 @@ export interface BlockMergerOptions {
   readonly applied: () => number
   /** Size of the untrimmed entries in a segment. */
   readonly bytesOf: (segment: Segment) => number
-  readonly isJobLeader: () => boolean
+  readonly isLeader: () => boolean
   /** Whether tiering copied the segment, in which case its blocks are full. */
   readonly isTiered: (segment: Segment) => boolean
   /** Whether the segment has records that retention will keep for a while. They are at least `ageMs` old. */
   readonly isRetained: (segment: Segment, ageMs: number, signal: AbortSignal) => Promise<boolean>
   readonly throttle: IoThrottle
-  readonly reporter: JobReporter
+  readonly reporter: TaskReporter
   readonly logger: BrokerLogger | undefined
 }
 
@@ -67,8 +67,8 @@ export class BlockMerger {
 
   /** Seals or merges at most one segment, newest first. Never rejects. @returns whether the chain has changed */
   async step(signal: AbortSignal): Promise<boolean> {
-    const { clock, intervalMs, isJobLeader, log, reporter } = this.options
-    const isActive = isJobLeader() && log.ownershipProblem === undefined
+    const { clock, intervalMs, isLeader, log, reporter } = this.options
+    const isActive = isLeader() && log.ownershipProblem === undefined
     const candidates = isActive ? log.chain.segments.filter(s => this.isCandidate(s)) : []
     this.states = new Map(
       candidates.map(({ id }) => [id, this.states.get(id) ?? { failures: 0, retryAt: 0 }]),

@@ -11,7 +11,7 @@ import { leafKindOf } from '../../../loglets/spec.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
-import type { JobReporter } from '../../host/background-jobs.ts'
+import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import type { IoThrottle } from '../cleaner/io-throttle.ts'
 import type { SparseSegments } from '../cleaner/sparse-segments.ts'
@@ -34,8 +34,8 @@ export interface TieringOptions extends TierLimits {
   readonly tierTo: string
   /** The broker's jump-protected wall clock, ms since the epoch. */
   readonly time: () => number
-  /** True on the broker with the oldest session, which runs the cluster-wide jobs. */
-  readonly isJobLeader: () => boolean
+  /** True on the broker with the oldest session, which runs the cluster-wide tasks. */
+  readonly isLeader: () => boolean
   /** Whether producers are rejected for lack of space. */
   readonly isFull: () => boolean
   /** Whether any topic has records at or after the position. */
@@ -49,7 +49,7 @@ export interface TieringOptions extends TierLimits {
   readonly checkSpec: (spec: string) => Promise<void>
   readonly throttle: IoThrottle
   /** Failed moves are reported in {@link TieringState}. */
-  readonly reporters: Readonly<Record<'seal' | 'cleanup', JobReporter>>
+  readonly reporters: Readonly<Record<'seal' | 'cleanup', TaskReporter>>
   readonly logger: BrokerLogger | undefined
 }
 
@@ -149,14 +149,14 @@ export class Tiering {
 
   /** Runs until the signal is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, isJobLeader } = this.options
+    const { clock, isLeader } = this.options
     let leaderChecks = 0
     let hasMoved = false
     while (!signal.aborted) {
       // After a move, check again immediately: under load, the next segment is already due.
       if (!hasMoved) await sleepUnless(clock, checkIntervalMs, signal)
       hasMoved = false
-      leaderChecks = isJobLeader() ? leaderChecks + 1 : 0
+      leaderChecks = isLeader() ? leaderChecks + 1 : 0
       if (leaderChecks === 0) this.reset()
       if (leaderChecks < leaderChecksMin || signal.aborted) continue
       const { seal } = this.options.reporters

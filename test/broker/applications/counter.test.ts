@@ -25,7 +25,7 @@ async function start(options: StartBrokerOptions = { loglet: 'memory' }, added =
 }
 
 describe('an application', () => {
-  it('serves its operation, route, metric and health finding, and runs its job', async () => {
+  it('serves its operation, route, metric and health finding, and runs its task', async () => {
     const audit: object[] = []
     const ignore = (): void => {}
     const logger = {
@@ -79,8 +79,8 @@ describe('an application', () => {
 
   it('has its failing job reported in health and metrics', async () => {
     const run = (): Promise<never> => Promise.reject(new Error('broken'))
-    const jobs = [{ name: 'failing', consequence: 'nothing works', intervalMs: 1, run }]
-    const { running, stop } = await start(undefined, { ...counter, start: () => ({ jobs }) })
+    const tasks = [{ name: 'failing', consequence: 'nothing works', intervalMs: 1, run }]
+    const { running, stop } = await start(undefined, { ...counter, start: () => ({ tasks }) })
     await until(() =>
       running.broker.health().problems.some(text => /^nothing works.*broken/.test(text)),
     )

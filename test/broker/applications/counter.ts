@@ -1,4 +1,4 @@
-// A complete application in one file: named counters with a command, an operation, a route, a job and a metric.
+// A complete application in one file: named counters with a command, an operation, a route, a task and a metric.
 
 import type { Application } from '../../../broker/gateway/application.ts'
 import type { FrameOperation } from '../../../broker/gateway/operations.ts'
@@ -82,7 +82,7 @@ export const counter: Application = {
         },
       ],
       schemas: { Count: { type: 'object' } },
-      jobs: [
+      tasks: [
         {
           name: 'counter-tick',
           consequence: 'ticks are not counted',

@@ -68,7 +68,7 @@ class TestMachine {
       intervalMs: 1,
       retentionMs: 1_000_000,
       startedAt: this.startedAt,
-      isJobLeader: () => this.machine.sessions.isOldest(this.session),
+      isLeader: () => this.machine.sessions.isOldest(this.session),
       propose: async (command: Command) => this.run(command),
     }
     return (await sweepGroupsOnce(options)) + (await sweepShareGroupsOnce(options))

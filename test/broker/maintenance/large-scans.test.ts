@@ -27,7 +27,7 @@ function setUp() {
     clock,
     intervalMs: 1000,
     now: () => 0,
-    isJobLeader: () => true,
+    isLeader: () => true,
     retentionMs: 1e9,
     startedAt: 0,
     propose: () => Promise.reject(new Error('there is nothing to propose')),

@@ -50,7 +50,7 @@ async function dropsOf(
     defaults: { ms: 1, bytes: -1 },
     intervalMs: 1,
     growthBytes: 1,
-    isJobLeader: () => true,
+    isLeader: () => true,
     propose,
     reporter: {
       succeeded: () => stopping.abort(),
@@ -93,7 +93,7 @@ it('runs again at once if a check is requested during a pass', async () => {
     clock: nodeClock,
     now: () => log.stamp,
     defaults: { ms: 1, bytes: -1 },
-    isJobLeader: () => true,
+    isLeader: () => true,
     intervalMs: 3_600_000,
     growthBytes: Infinity,
     propose: async command => log.propose(command),

@@ -332,7 +332,7 @@ const sweep = (log: ManualMachine, at: number): Promise<number> =>
   sweepTokensOnce({
     machine: log.machine,
     now: () => at,
-    isJobLeader: () => true,
+    isLeader: () => true,
     propose: async command => {
       log.stamp = at
       return log.propose(command)

@@ -1,4 +1,5 @@
-// How the state machine and the engine run an application that owns topics: what reaches it, when, and in which entries.
+// How the state machine and the engine run an application that owns topics: what reaches it, when, and in which
+// entries.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Broker } from '../../../broker/broker.ts'

@@ -3,7 +3,7 @@
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlColumn } from '../../../../wire/sql.ts'
 import { sqlError } from '../session/errors.ts'
-import type { Job } from '../session/messages.ts'
+import type { Execution } from '../session/messages.ts'
 import { withPrepared } from './duckdb.ts'
 import { DuckDBTypeId, StatementType } from './duckdb-api.ts'
 import { literalOf, withoutGaps } from './parameters.ts'
@@ -24,8 +24,8 @@ import { expectedTypesOf } from './untyped.ts'
 const parametersMax = 65_535
 
 /** Sends the columns, if it has a result set. @returns the type of each parameter, or `UNKNOWN` */
-export async function describeStatement(job: Job): Promise<string[]> {
-  const { indexes, renumbered } = withoutGaps(job.text)
+export async function describeStatement(execution: Execution): Promise<string[]> {
+  const { indexes, renumbered } = withoutGaps(execution.text)
   const invalid = indexes.find(index => index < 0 || index >= parametersMax)
   if (invalid !== undefined)
     throw sqlError('undefinedParameter', `there is no parameter $${invalid + 1}`)
@@ -39,14 +39,14 @@ export async function describeStatement(job: Job): Promise<string[]> {
     return { isQuery: isQueryType(prepared), columns: isTyped ? columnsOf(prepared) : undefined }
   })
   const isUntyped = indexes.some(index => types[index] === 'UNKNOWN')
-  const isComplete = columns !== undefined && !isUntyped && job.values.length === 0
-  const tree = isComplete && isQuery ? undefined : await parse(job.text)
+  const isComplete = columns !== undefined && !isUntyped && execution.values.length === 0
+  const tree = isComplete && isQuery ? undefined : await parse(execution.text)
   if (tree !== undefined && isUntyped) await inferParameters(tree, types)
   if (tree !== undefined && isWrite(tree) && !(tree['returning_list'] as Node[])?.length)
     return types
   // Only an EXPLAIN has no tree.
   const explained = ['explain_key', 'explain_value'].map(name => ({ name, type: 'VARCHAR' }))
-  const guessed = tree && !isComplete ? await guessColumns(job, types) : undefined
+  const guessed = tree && !isComplete ? await guessColumns(execution, types) : undefined
   emit({ type: 'columns', columns: guessed ?? columns ?? explained })
   return types
 }
@@ -74,7 +74,7 @@ async function inferParameters(tree: Node, types: string[]): Promise<void> {
 }
 
 /** A parameter without a value or a type is taken for a string, or where that does not bind, for null. */
-function guessColumns({ text, values }: Job, types: readonly string[]): Promise<SqlColumn[]> {
+function guessColumns({ text, values }: Execution, types: readonly string[]): Promise<SqlColumn[]> {
   const columnsWith = async (unknown: string): Promise<SqlColumn[]> => {
     const tree = (await parse(text)) as Node
     const templates = new Map<string, () => Node>()

@@ -4,7 +4,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { formatBytes } from '../../../../wire/text/units.ts'
 import { sqlError, sqlStates } from '../session/errors.ts'
 import { quoteName, quoteString } from '../session/lexer.ts'
-import type { Job } from '../session/messages.ts'
+import type { Execution } from '../session/messages.ts'
 import { options } from './duckdb.ts'
 import { maskArrows, precedenceHint } from './postgres/arrows.ts'
 import { invalidDefinitions } from './relations.ts'
@@ -45,7 +45,7 @@ const clauseHints = [
 export const isBindError = (error: unknown): boolean =>
   /^(Failed to [a-z ]+: )?Binder Error/.test((error as Error).message)
 
-export function toSqlError(error: unknown, job: Job): LogloomError {
+export function toSqlError(error: unknown, execution: Execution): LogloomError {
   if (error instanceof LogloomError) return error
   const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
   const state = states.find(([pattern]) => pattern.test(text))?.[1] ?? 'internalError'
@@ -75,7 +75,7 @@ export function toSqlError(error: unknown, job: Job): LogloomError {
     const invalid = invalidDefinitions.get(relation.toLowerCase())
     if (invalid !== undefined) return invalid
     // DuckDB knows only the topics that the statement names, so it would suggest system tables.
-    const hint = unquotedNameHint(job.text) ?? 'SHOW TABLES lists the topics and tables'
+    const hint = unquotedNameHint(execution.text) ?? 'SHOW TABLES lists the topics and tables'
     const details = { sqlState: sqlStates.undefinedTable, relation }
     return new LogloomError(
       'SQL_ERROR',
@@ -84,12 +84,14 @@ export function toSqlError(error: unknown, job: Job): LogloomError {
       { hint },
     )
   }
-  const isOwn = job.text.includes(line) && !line.includes('logloom_scan')
-  const hints = [hintOf(state, summary, job.text), arrowHint(summary, job)].filter(Boolean)
+  const isOwn = execution.text.includes(line) && !line.includes('logloom_scan')
+  const hints = [hintOf(state, summary, execution.text), arrowHint(summary, execution)].filter(
+    Boolean,
+  )
   return sqlError(state, message + (isOwn ? excerpt : ''), hints.join('; ') || undefined)
 }
 
-function arrowHint(summary: string, { text, postgres, isPostgres }: Job): string | undefined {
+function arrowHint(summary: string, { text, postgres, isPostgres }: Execution): string | undefined {
   const mayBeMisparsed = /json|bool|syntax error|lambda|convert|cannot compare/i.test(summary)
   if (!mayBeMisparsed || postgres !== undefined || isPostgres || maskArrows(text) === text)
     return undefined

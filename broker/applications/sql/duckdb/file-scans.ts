@@ -26,7 +26,7 @@ export async function withoutFileScans(
     ? await parse(text)
     : undefined
   for (const node of [...nodesOf(tree)].filter(isFileScan)) {
-    // An error would abort the job's transaction on the main connection. The statement itself reports it.
+    // An error would abort the execution's transaction on the main connection. The statement itself reports it.
     const select = await render(selectOf([star()], node))
     const columns = await withPrepared(select, columnsOf, sideConnection).catch(() => undefined)
     if (columns === undefined) return { text, restore }

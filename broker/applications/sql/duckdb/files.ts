@@ -3,7 +3,7 @@
 import { basename } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { quoteString } from '../session/lexer.ts'
-import type { FileFailure, FileRequest, Job, Relation } from '../session/messages.ts'
+import type { Execution, FileFailure, FileRequest, Relation } from '../session/messages.ts'
 import { sideConnection, withPrepared } from './duckdb.ts'
 import { insertConversions, planRead } from './file-columns/column-reads.ts'
 import type { SourceColumn } from './file-columns/lineage.ts'
@@ -15,7 +15,7 @@ import { parse } from './syntax/tree.ts'
 
 /** Replaces each by a query, or by a relation. @returns those relations */
 export async function openFiles(
-  job: Job,
+  execution: Execution,
   statement: Node,
   relations: readonly TypedRelation[],
 ): Promise<Relation[]> {
@@ -37,7 +37,7 @@ export async function openFiles(
       // A whole INSERT copies the JSON of each field. `CREATE TABLE … AS` first describes its query.
       const includesJson = writes
         ? insert === undefined
-        : job.isExhaustive === true && job.type === 'describe'
+        : execution.isExhaustive === true && execution.type === 'describe'
       const described = unwrap(call('describeFile', { path, includesJson }))
       const columns = described?.map((column): SourceColumn => ({ ...column, uses: [] }))
       const alias = node.alias || (/[^.]+/.exec(basename(path))?.[0] ?? '')
@@ -47,7 +47,7 @@ export async function openFiles(
   const sources = new Map(
     references.flatMap(({ node, columns }) => (columns ? [[node, columns]] : [])),
   )
-  if (sources.size > 0) await recordUses(statement, sources, relations, job.values)
+  if (sources.size > 0) await recordUses(statement, sources, relations, execution.values)
   const files: Relation[] = []
   for (const { node, path, alias, insert, columns = [] } of references) {
     const reads = columns.map(column => {

@@ -1,11 +1,11 @@
-// The entry point of the engine process: runs jobs until its parent ends. The argument is a JSON `EngineOptions`.
+// The entry point of the engine process: runs executions until its parent ends. The argument is a JSON `EngineOptions`.
 
 import './keep-bom.ts'
-import type { EngineMessage, Job } from '../session/messages.ts'
+import type { EngineMessage, Execution } from '../session/messages.ts'
 import { query } from './duckdb.ts'
 import { toSqlError } from './duckdb-errors.ts'
-import { runJob } from './job.ts'
-import { nextJob, send, terminate } from './parent.ts'
+import { runExecution } from './execution.ts'
+import { nextExecution, send, terminate } from './parent.ts'
 import { topicsWithHeaders } from './record-cursor.ts'
 import { invalidDefinitions } from './relations.ts'
 import { endScans } from './scan.ts'
@@ -17,24 +17,29 @@ import { writeWarnings } from './write/warnings.ts'
 process.stdin.on('close', terminate).resume()
 
 for (;;) {
-  const job = nextJob()
+  const execution = nextExecution()
   // The transaction also gives the plan and the execution the same now().
   await query('begin')
   invalidDefinitions.clear()
   topicsWithHeaders.clear()
   writeWarnings.clear()
   resetSchemaVersions()
-  const message = await attempt(job)
+  const message = await attempt(execution)
   await query('rollback; reset disabled_optimizers')
   send(message)
 }
 
-async function attempt(job: Job): Promise<EngineMessage> {
+async function attempt(execution: Execution): Promise<EngineMessage> {
   try {
     const outcome =
-      job.type === 'parse'
-        ? { command: 'PARSE', rowCount: 0, warnings: [], statements: await parseStatements(job) }
-        : await runJob(job)
+      execution.type === 'parse'
+        ? {
+            command: 'PARSE',
+            rowCount: 0,
+            warnings: [],
+            statements: await parseStatements(execution),
+          }
+        : await runExecution(execution)
     const { recordsUnreadable, warnings: unreadable } = endScans()
     const warnings = [
       ...(outcome.warnings ?? []),
@@ -44,6 +49,6 @@ async function attempt(job: Job): Promise<EngineMessage> {
     ]
     return { type: 'done', result: { ...outcome, recordsUnreadable, warnings } }
   } catch (error) {
-    return { type: 'failed', error: toSqlError(endScans().failure ?? error, job).toWire() }
+    return { type: 'failed', error: toSqlError(endScans().failure ?? error, execution).toWire() }
   }
 }

@@ -4,8 +4,8 @@ import { readSync, writeSync } from 'node:fs'
 import { frameOf, messageOf } from '../session/frames.ts'
 import {
   type EngineMessage,
+  type Execution,
   engineFd,
-  type Job,
   type ParentCalls,
   type ResultEvent,
 } from '../session/messages.ts'
@@ -21,15 +21,15 @@ let pending: PendingCall | undefined
 
 let hasOutput = false
 
-/** Whether the current job has sent a part of its result, or changes. */
+/** Whether the current execution has sent a part of its result, or changes. */
 export const hasSentOutput = (): boolean => hasOutput
 
-export function nextJob(): Job {
+export function nextExecution(): Execution {
   hasOutput = false
-  return receive() as Job
+  return receive() as Execution
 }
 
-/** @throws after a conflict, which must fail the job. After any other error, the parent kills this process. */
+/** @throws after a conflict, which must fail the execution. After any other error, the parent kills this process. */
 export function call<Name extends keyof ParentCalls>(
   name: Name,
   request: Parameters<Required<ParentCalls>[Name]>[0],

@@ -2,7 +2,7 @@
 
 import { sqlError } from '../session/errors.ts'
 import { namesIn, quoteName } from '../session/lexer.ts'
-import type { Job } from '../session/messages.ts'
+import type { Execution } from '../session/messages.ts'
 import { query, withPrepared } from './duckdb.ts'
 import { hideEmptyNeedles } from './empty-needles.ts'
 import { isFileScan } from './file-scans.ts'
@@ -33,7 +33,7 @@ import { searchRecordsMax, type Widening } from './types/widening.ts'
 export interface Prepared {
   readonly text: string
   readonly relations: readonly TypedRelation[]
-  /** Undefined for a job that only describes. */
+  /** Undefined for an execution that only describes. */
   readonly plan: Plan | undefined
   readonly readsFile: boolean
   /** Whether a record may still widen a type. */
@@ -41,24 +41,24 @@ export interface Prepared {
   readonly warnings: readonly string[]
 }
 
-/** @returns undefined if it has widened a type, so that the job must start over */
+/** @returns undefined if it has widened a type, so that the execution must start over */
 export async function prepare(
-  job: Job,
+  execution: Execution,
   statement: string,
   widening: Widening,
 ): Promise<Prepared | undefined> {
-  const parseDialect = job.postgres === undefined ? parseAndCheckArrows : parseWithArrows
+  const parseDialect = execution.postgres === undefined ? parseAndCheckArrows : parseWithArrows
   const plain = await parseDialect(statement)
   const listed = plain === undefined ? withPivotLists(statement) : statement
   const tree = listed === statement ? plain : await parseDialect(listed)
   const isPivot = tree !== plain
   const writes = tree !== undefined && isWrite(tree)
-  const isStrict = writes || isExhaustive(job)
+  const isStrict = writes || isExhaustive(execution)
   forgetSpellings()
   surrogates.reset()
   const isAssignedFrom = (column: string): boolean => converter.assignedFrom.has(column)
   beginScans({ canWiden: () => widening.canWidenScan, isStrict, isAssignedFrom })
-  const rewritten = await rewriteForTypes({ ...job, text: listed }, tree, widening)
+  const rewritten = await rewriteForTypes({ ...execution, text: listed }, tree, widening)
   const { relations, converter } = rewritten
   const files = relations.flatMap(({ file, inference }) => (file && inference) ?? [])
   if (files.some(inference => widening.searchFirst(inference, {}))) return undefined
@@ -68,27 +68,27 @@ export async function prepare(
 
   let { text } = rewritten
   let plan: Plan | undefined
-  if (job.type === 'execute' || isExhaustive(job)) {
-    plan = await planOf(text, job.values, relations)
+  if (execution.type === 'execute' || isExhaustive(execution)) {
+    plan = await planOf(text, execution.values, relations)
     // Reports an invalid statement in terms of tables, not of the views that replace them.
     if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
     const exact = await withExactCasts(plan, tree)
-    if (exact !== undefined && job.type === 'execute') {
+    if (exact !== undefined && execution.type === 'execute') {
       text = exact
-      plan = await planOf(text, job.values, relations)
+      plan = await planOf(text, execution.values, relations)
     }
   }
   if (isPivot) {
     text = text === listed ? statement : await withoutPivotLists(text)
     // The values come from all rows, whatever the conditions on the result are.
-    plan &&= await planOf(text, job.values, relations)
+    plan &&= await planOf(text, execution.values, relations)
     if (plan !== undefined) await withPrepared(text, () => {})
   }
   const recordsMax = tree !== undefined && readsOnlyStart(tree) ? searchRecordsMax : undefined
   const widened = relations.filter(({ name, inference }) => {
     const filter = isStrict ? plan?.scans.get(name) : undefined
     // Without bulk mode, the changes to a target are few.
-    const isChecked = inference && filter && (job.isBulk || !plan?.targets.includes(name))
+    const isChecked = inference && filter && (execution.isBulk || !plan?.targets.includes(name))
     return isChecked && widening.searchFirst(inference, filter, recordsMax)
   })
   if (widened.length > 0) return undefined
@@ -104,20 +104,21 @@ export async function prepare(
   }
 }
 
-const isExhaustive = (job: Job): boolean => job.isExhaustive === true || job.output !== undefined
+const isExhaustive = (execution: Execution): boolean =>
+  execution.isExhaustive === true || execution.output !== undefined
 
-/** Declares the relations and files. `tree` is that of the job's text. */
-async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widening) {
-  const { text, values } = job
-  const createsTable = isExhaustive(job) && job.type === 'describe'
+/** Declares the relations and files. `tree` is that of the execution's text. */
+async function rewriteForTypes(execution: Execution, tree: Node | undefined, widening: Widening) {
+  const { text, values } = execution
+  const createsTable = isExhaustive(execution) && execution.type === 'describe'
   const asJson =
     tree !== undefined && isWrite(tree)
       ? ['null', 'mixed']
-      : createsTable || job.textFormat === 'json'
+      : createsTable || execution.textFormat === 'json'
         ? ['mixed']
         : []
   const declaration = { names: namesIn(text), widening, asJson }
-  const relations = await declareRelations(job.relations, declaration)
+  const relations = await declareRelations(execution.relations, declaration)
   let converter = new FieldConverter()
   if (tree === undefined) {
     if ((await errorTypeOf(text)) === 'not implemented') {
@@ -127,22 +128,23 @@ async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widen
     return { text, relations, converter }
   }
   const changes = [
-    await translateSyntax(job, tree, relations),
+    await translateSyntax(execution, tree, relations),
     await rewrite(tree, async () => {
-      if (job.hasFiles) {
+      if (execution.hasFiles) {
         relations.push(
-          ...(await declareRelations(await openFiles(job, tree, relations), declaration)),
+          ...(await declareRelations(await openFiles(execution, tree, relations), declaration)),
         )
       }
-      const keepsTypes = (createsTable && job.keepsJson !== true) || job.output !== undefined
-      const fileColumns = job.hasFiles ? await describeFiles(tree) : new Map()
-      const isTextOutput = job.textFormat === 'csv' && !createsTable
+      const keepsTypes =
+        (createsTable && execution.keepsJson !== true) || execution.output !== undefined
+      const fileColumns = execution.hasFiles ? await describeFiles(tree) : new Map()
+      const isTextOutput = execution.textFormat === 'csv' && !createsTable
       const options = { relations, values, keepsTypes, isTextOutput, fileColumns }
-      converter = convertFields(tree, { ...options, keepsJson: job.keepsJson === true })
+      converter = convertFields(tree, { ...options, keepsJson: execution.keepsJson === true })
       hideEmptyNeedles(tree, values)
-      await unquoteOperands(tree, job)
+      await unquoteOperands(tree, execution)
     }),
-    await translateStrings(job, tree, relations),
+    await translateStrings(execution, tree, relations),
   ]
   return { text: changes.includes(true) ? await render(tree) : text, relations, converter }
 }
@@ -178,7 +180,7 @@ function* omissionsOf(
 }
 
 /** PostgreSQL's drivers send numbers as strings. If DuckDB cannot choose an operator for one, it becomes a number. */
-async function unquoteOperands(tree: Node, { values }: Job): Promise<void> {
+async function unquoteOperands(tree: Node, { values }: Execution): Promise<void> {
   const operands = numericOperands(tree, values)
   if (operands.length === 0) return
   const rows = await query("select json_serialize_plan($1::varchar) ->> 'error_message'", [

@@ -46,7 +46,7 @@ export interface CursorOptions {
 /** A scan that `LIMIT` ends early should not request a chunk that it does not need. */
 const chunksBeforePrefetch = 4
 
-/** The topics in which the job has met a record with headers. */
+/** The topics in which the execution has met a record with headers. */
 export const topicsWithHeaders = new Set<string>()
 
 export class RecordCursor {

@@ -1,4 +1,4 @@
-// Declares the topics and tables of a job to DuckDB, as empty tables with their columns and constraints.
+// Declares the topics and tables of an execution to DuckDB, as empty tables with their columns and constraints.
 
 import type { DuckDBType } from '@duckdb/node-api'
 import type { LogloomError } from '../../../../wire/errors.ts'
@@ -51,12 +51,12 @@ const tableMetadata: readonly Column[] = [
   { name: '_revision', type: 'BIGINT' },
 ]
 
-/** The errors of the current job's invalid definitions, by lower-case relation name. */
+/** The errors of the current execution's invalid definitions, by lower-case relation name. */
 export const invalidDefinitions = new Map<string, LogloomError>()
 
 /**
- * Creates the tables in the schema `public`. Any word of a statement may have brought a relation into the job, so an
- * invalid definition only leaves that one out.
+ * Creates the tables in the schema `public`. Any word of a statement may have brought a relation into the execution, so
+ * an invalid definition only leaves that one out.
  */
 export async function declareRelations(
   all: readonly Relation[],

@@ -36,7 +36,7 @@ type Writer = (row: number) => void
 
 /** What to do about a record that does not fit an inferred type. */
 export interface ScanPolicy {
-  /** Whether the job can start over with wider types. */
+  /** Whether the execution can start over with wider types. */
   canWiden(): boolean
   /** Whether it is otherwise an error even if the value can be read as text, or the field be left out. */
   readonly isStrict: boolean
@@ -283,7 +283,7 @@ export class Scan {
       )
   }
 
-  /** @throws unless the job can do with a warning */
+  /** @throws unless the execution can do with a warning */
   private report(misfit: Misfit): void {
     const { shape, member } = misfit
     const inference = this.relation.inference as Inference

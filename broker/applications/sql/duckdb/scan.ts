@@ -5,7 +5,7 @@
 
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { quoteName } from '../session/lexer.ts'
-import type { JobResult, ScanFilter } from '../session/messages.ts'
+import type { ExecutionResult, ScanFilter } from '../session/messages.ts'
 import { castText } from './conversions.ts'
 import { connection } from './duckdb.ts'
 import { DuckDBTableFunction, INTEGER } from './duckdb-api.ts'
@@ -40,8 +40,10 @@ export function beginScans(next: ScanPolicy): void {
 /** The error that has ended a scan, or will once DuckDB asks for more rows. */
 export const scanFailure = (): unknown => failure ?? scans.find(scan => scan.error)?.error
 
-/** Forgets the scans of a job. `failure` is the error that ended one, of which DuckDB passes on only the message. */
-export function endScans(): Pick<JobResult, 'recordsUnreadable' | 'warnings'> & {
+/**
+ * Forgets the scans of an execution. `failure` is the error that ended one, of which DuckDB passes on only the message.
+ */
+export function endScans(): Pick<ExecutionResult, 'recordsUnreadable' | 'warnings'> & {
   failure: unknown
 } {
   for (const scan of scans) scan.stop()

@@ -1,6 +1,6 @@
 // Reads a relation's values as a consumer with the newest version of their schema does (docs/reference/sql.md, "Schema
 // registry"). The broker orders and resolves the schemas; this file finds those that the relation uses, in its last
-// records and in whatever the job reads.
+// records and in whatever the execution reads.
 
 import {
   parseSchemaId,
@@ -22,14 +22,16 @@ interface Versions {
   warning?: string | undefined
 }
 
-/** Records were read before a newer version of their schema was found. The job can start over, and then uses it. */
+/**
+ * Records were read before a newer version of their schema was found. The execution can start over, and then uses it.
+ */
 export class NewerSchemaError extends Error {}
 
 const sampleRecords = 500
 const partitionRecordsMin = 25
 const relations = new Map<string, Versions>()
 
-/** Call it before each job. */
+/** Call it before each execution. */
 export const resetSchemaVersions = (): void => relations.clear()
 
 /** @returns at most one warning per relation */

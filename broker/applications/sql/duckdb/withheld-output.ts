@@ -1,4 +1,4 @@
-// Withholds the start of a result, so that the job can still start over if a record widens an inferred type.
+// Withholds the start of a result, so that the execution can still start over if a record widens an inferred type.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { SqlColumn } from '../../../../wire/sql.ts'

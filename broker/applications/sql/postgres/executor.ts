@@ -13,7 +13,7 @@ import { commandOf } from './catalog/commands.ts'
 import { parameterNames } from './catalog/settings.ts'
 import { translateClauses } from './clauses.ts'
 import { inferredOid, type Parameter, withCasts } from './parameters.ts'
-import type { Execution, Statement } from './portal.ts'
+import type { RunningStatement, Statement } from './portal.ts'
 
 export class Executor {
   private readonly state: ClientState
@@ -95,7 +95,7 @@ export class Executor {
     parameters: readonly Parameter[],
     isPipelined: boolean,
     described?: readonly SqlColumn[],
-  ): Execution {
+  ): RunningStatement {
     const command = await this.commandOf(text)
     if (command !== undefined) {
       const { columns, tag, warning } = command

@@ -21,7 +21,7 @@ export interface Statement {
 }
 
 /** Yields the result, and returns the command tag. */
-export type Execution = AsyncGenerator<ResultEvent, string>
+export type RunningStatement = AsyncGenerator<ResultEvent, string>
 
 /** What a connection may hold in statements, parameters and the rows of suspended portals. */
 export const sessionBytesMax = 16 << 20
@@ -32,7 +32,7 @@ export class Portal {
   /** The result format codes: none, one for all columns, or one for each. */
   readonly formats: readonly number[]
   /** Set once it has started. */
-  execution: Execution | undefined
+  execution: RunningStatement | undefined
   columns: readonly SqlColumn[] | undefined
   /** Set once the statement has ended. Rows may still be buffered. */
   tag: string | undefined
@@ -93,7 +93,7 @@ export class Portal {
   }
 
   private async pull(): Promise<void> {
-    const { done, value } = await (this.execution as Execution).next()
+    const { done, value } = await (this.execution as RunningStatement).next()
     if (done) this.tag = value
     else if (value.type === 'columns') this.columns = value.columns
     else if (value.rows.length > 0) {

@@ -1,8 +1,8 @@
 // The simple and the extended query protocol ("Message Flow" in PostgreSQL's manual).
 //
 // The messages up to ReadyForQuery are one implicit transaction. A client expects no response before it sends Sync or
-// Flush, so the next message can be read first. That saves most describe jobs, since a result describes itself, and
-// lets a lone statement run in autocommit mode, where the session retries it after a conflict.
+// Flush, so the next message can be read first. That saves most describe executions, since a result describes itself,
+// and lets a lone statement run in autocommit mode, where the session retries it after a conflict.
 
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../../wire/errors.ts'

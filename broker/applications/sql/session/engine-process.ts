@@ -1,7 +1,7 @@
 // Runs DuckDB in a child process (duckdb/main.ts), so that a statement that crashes or hangs costs only itself.
 //
-// The process stores nothing. A job that does not run to its end, for whatever reason, therefore kills it, and the next
-// job starts another.
+// The process stores nothing. An execution that does not run to its end, for whatever reason, therefore kills it, and
+// the next execution starts another.
 
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
@@ -17,16 +17,20 @@ import { frameOf, messageOf } from './frames.ts'
 import { requireDuckDb } from './installation.ts'
 import {
   type EngineMessage,
+  type Execution,
+  type ExecutionResult,
   engineFd,
-  type Job,
-  type JobResult,
   type ParentCalls,
   type ResultEvent,
 } from './messages.ts'
 
 export interface Engine {
-  /** Runs one job. Returning early cancels it. @throws the reason of `signal`, or the error of a call */
-  run(job: Job, calls: ParentCalls, signal?: AbortSignal): AsyncGenerator<ResultEvent, JobResult>
+  /** Runs one execution. Returning early cancels it. @throws the reason of `signal`, or the error of a call */
+  run(
+    execution: Execution,
+    calls: ParentCalls,
+    signal?: AbortSignal,
+  ): AsyncGenerator<ResultEvent, ExecutionResult>
 }
 
 export interface EngineOptions {
@@ -49,7 +53,7 @@ const stderrLengthMax = 1000
 /** Batches count as external memory, which would trigger frequent major GCs of a small heap. */
 const nodeFlags = ['--initial-old-space-size=128', '--no-parallel-scavenge']
 
-/** Runs one job at a time, or throws SQL_UNAVAILABLE. While idle, it does not keep the parent alive. */
+/** Runs one execution at a time, or throws SQL_UNAVAILABLE. While idle, it does not keep the parent alive. */
 export class EngineProcess implements Engine {
   private readonly options: EngineOptions
   private running: Running | undefined
@@ -59,10 +63,10 @@ export class EngineProcess implements Engine {
   }
 
   async *run(
-    job: Job,
+    execution: Execution,
     calls: ParentCalls,
     signal?: AbortSignal,
-  ): AsyncGenerator<ResultEvent, JobResult> {
+  ): AsyncGenerator<ResultEvent, ExecutionResult> {
     signal?.throwIfAborted()
     const running = this.running ?? this.start()
     const send = (message: unknown): void => {
@@ -76,7 +80,8 @@ export class EngineProcess implements Engine {
     const { isConfined, memoryBytes } = this.options
     let isIdle = false
     let conflict: LogloomError | undefined
-    // The job fails and the process stays. Otherwise its start would delay each retry, which might conflict forever.
+    // The execution fails and the process stays. Otherwise its start would delay each retry, which might conflict
+    // forever.
     const passConflict = (error: unknown): Error => {
       if (!(error instanceof LogloomError) || error.code !== 'CONFLICT') throw error
       conflict = error
@@ -84,7 +89,7 @@ export class EngineProcess implements Engine {
     }
     try {
       keepAlive(running.child, true)
-      send(job)
+      send(execution)
       for (;;) {
         const { value: message } = await abortable(running.messages.next(), signal)
         isIdle = message.type === 'done' || message.type === 'failed'
@@ -113,7 +118,7 @@ export class EngineProcess implements Engine {
     }
   }
 
-  /** Starts the process ahead of the first job. @throws SQL_UNAVAILABLE */
+  /** Starts the process ahead of the first execution. @throws SQL_UNAVAILABLE */
   prestart(): void {
     if (this.running === undefined) keepAlive(this.start().child, false)
   }

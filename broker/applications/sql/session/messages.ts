@@ -1,7 +1,8 @@
 // What the engine process and its parent send each other, in the frames of frames.ts.
 //
-// The parent sends a job. The engine then makes calls, one at a time, and blocks until each has its response, because a
-// DuckDB table function cannot await. It holds no credential, and keeps nothing from one job to the next.
+// The parent sends an execution. The engine then makes calls, one at a time, and blocks until each has its response,
+// because a DuckDB table function cannot await. It holds no credential, and keeps nothing from one execution to the
+// next.
 
 import type { WireError } from '../../../../wire/errors.ts'
 import type { DecodeOutput, RecordField, Resolution, SchemaId } from '../../../../wire/schemas.ts'
@@ -28,7 +29,7 @@ export interface Relation {
   readonly file?: { readonly copy: string; readonly isCopied: boolean }
 }
 
-export interface Job {
+export interface Execution {
   /** `describe` only reports the parameters and columns. `parse` ignores all but `statements` and `isPostgres`. */
   readonly type: 'execute' | 'describe' | 'parse'
   readonly statements?: readonly { readonly text: string; readonly kind: string }[]
@@ -76,7 +77,7 @@ export interface CatalogRows {
     readonly sqlName: string
   }[]
   readonly columns: readonly object[]
-  /** A catalog query. The job then returns the OIDs of the relations whose columns that query may need. */
+  /** A catalog query. The execution then returns the OIDs of the relations whose columns that query may need. */
   readonly scopeOf?: string
 }
 
@@ -103,7 +104,7 @@ export interface ExportTarget {
   readonly format: 'parquet'
 }
 
-export interface JobResult {
+export interface ExecutionResult {
   readonly command: string
   readonly rowCount: number
   readonly recordsUnreadable: number
@@ -302,5 +303,5 @@ export type ResultEvent =
 export type EngineMessage =
   | { readonly type: 'call'; readonly name: keyof ParentCalls; readonly request: unknown }
   | ResultEvent
-  | { readonly type: 'done'; readonly result: JobResult }
+  | { readonly type: 'done'; readonly result: ExecutionResult }
   | { readonly type: 'failed'; readonly error: WireError }

@@ -11,12 +11,12 @@ import { LogView } from './read/log-view.ts'
 import type { Requester } from './read/requester.ts'
 import {
   type Description,
-  describeJob,
-  type JobOptions,
-  runJob,
+  describeExecution,
+  type ExecutionOptions,
+  runExecution,
   type StatementContext,
   summaryOf,
-} from './run-job.ts'
+} from './run-execution.ts'
 import {
   classifyAll,
   endsTransaction,
@@ -30,7 +30,7 @@ import { Transaction } from './write/transaction.ts'
 
 export type { Description }
 
-export interface ExecuteOptions extends JobOptions {
+export interface ExecuteOptions extends ExecutionOptions {
   /** Reads at this log position, also inside a transaction, and rejects writes. */
   readonly asOf?: number | undefined
   /** Rejects writes, unless the transaction was begun with `READ WRITE`. */
@@ -132,7 +132,7 @@ export class SqlSession {
     if (kind === 'control' || kind === 'drop' || query === undefined)
       return { parameters: [], columns: undefined }
     const transaction = this.transaction ?? new Transaction(this.request)
-    const description = await describeJob(await this.contextOf(transaction, options), query)
+    const description = await describeExecution(await this.contextOf(transaction, options), query)
     return kind === 'create' ? { ...description, columns: undefined } : description
   }
 
@@ -248,7 +248,7 @@ export class SqlSession {
     if (statement.kind === 'create') summary = yield* createTable(context, statement)
     else if (statement.kind === 'drop') summary = await dropTable(context, statement)
     else {
-      summary = (yield* runJob(context, text)).summary
+      summary = (yield* runExecution(context, text)).summary
       transaction.endStatement()
     }
     if (options.isBulk === true) await this.end()?.applyDdl(this.committer, options.signal)

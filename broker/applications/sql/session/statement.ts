@@ -5,7 +5,7 @@ import { mapSliced, runSliced, runUnsliced } from '../../../../wire/async/time-s
 import { type Control, parseControl } from './control.ts'
 import type { Engine } from './engine-process.ts'
 import { chunkCounter, leadingWords, splitSteps, tokenize } from './lexer.ts'
-import type { JobResult, ParentCalls, ParsedStatement } from './messages.ts'
+import type { ExecutionResult, ParentCalls, ParsedStatement } from './messages.ts'
 
 type Kind = 'control' | ParsedStatement['kind']
 
@@ -84,12 +84,12 @@ export async function parseInEngine(
   isPostgres: boolean,
 ): Promise<readonly ParsedStatement[]> {
   if (statements.length === 0) return []
-  const job = { type: 'parse', text: '', values: [], relations: [], isBulk: false } as const
+  const execution = { type: 'parse', text: '', values: [], relations: [], isBulk: false } as const
   // It makes no calls and has no rows.
   const { value } = await engine
-    .run({ ...job, statements, isPostgres }, {} as ParentCalls, signal)
+    .run({ ...execution, statements, isPostgres }, {} as ParentCalls, signal)
     .next()
-  return (value as JobResult).statements ?? []
+  return (value as ExecutionResult).statements ?? []
 }
 
 export function endsTransaction(statement: ClassifiedStatement | undefined): boolean {

@@ -11,11 +11,11 @@ import type { Engine } from '../../../applications/sql/session/engine-process.ts
 import { quoteString } from '../../../applications/sql/session/lexer.ts'
 import type {
   ColumnParser,
+  Execution,
+  ExecutionResult,
   FileColumn,
   FileFailure,
   FileRequest,
-  Job,
-  JobResult,
   OpenedFile,
   ParentCalls,
   ParserRequest,
@@ -68,22 +68,22 @@ export class FileEngine implements Engine {
   }
 
   async *run(
-    job: Job,
+    execution: Execution,
     calls: ParentCalls,
     signal?: AbortSignal,
-  ): AsyncGenerator<ResultEvent, JobResult> {
+  ): AsyncGenerator<ResultEvent, ExecutionResult> {
     const opened = new Map<FileCopy, FileRequest>()
     const fileCalls: ParentCalls = {
       ...calls,
       describeFile: request =>
         this.describe(request.path, request.includesJson, signal).catch(toFailure),
-      openFile: request => this.open(request, job, opened, signal).catch(toFailure),
+      openFile: request => this.open(request, execution, opened, signal).catch(toFailure),
       openParser: request => this.openParser(request, signal).catch(toFailure),
       parseCells: async ({ id, texts }) =>
         texts.map(text => (text === null ? null : (this.parsers[id]?.parse?.(text) ?? null))),
     }
     try {
-      return yield* this.engine.run({ ...job, hasFiles: true }, fileCalls, signal)
+      return yield* this.engine.run({ ...execution, hasFiles: true }, fileCalls, signal)
     } catch (error) {
       if (!(error instanceof LogloomError) || this.paths.size === 0) throw error
       error.message = error.message.replace(copyDetails, '')
@@ -98,7 +98,7 @@ export class FileEngine implements Engine {
     }
   }
 
-  /** Deletes the copies. Until then, a job that is repeated sees a file as it was at first. */
+  /** Deletes the copies. Until then, an execution that is repeated sees a file as it was at first. */
   async reset(): Promise<void> {
     if (this.directory !== undefined) await rm(this.directory, { recursive: true, force: true })
     this.directory = undefined
@@ -155,7 +155,7 @@ export class FileEngine implements Engine {
 
   private async open(
     request: FileRequest,
-    job: Job,
+    execution: Execution,
     opened: Map<FileCopy, FileRequest>,
     signal: AbortSignal | undefined,
   ): Promise<OpenedFile | undefined> {
@@ -181,7 +181,7 @@ export class FileEngine implements Engine {
       suspicions.push(
         missingHeader(path, `${JSON.stringify(file.names.join().slice(0, 100))} may be a row`),
       )
-    for (const { message, hint, isCertain } of job.type === 'execute' ? suspicions : []) {
+    for (const { message, hint, isCertain } of execution.type === 'execute' ? suspicions : []) {
       if (isCertain && isUnfilteredWrite) throw fileError(message, hint)
       this.warn(`${message}; ${hint}`)
     }

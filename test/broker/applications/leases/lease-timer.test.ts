@@ -64,10 +64,10 @@ describe('timing starts again', () => {
 
   it('when another broker becomes the maintenance leader', async () => {
     const world = await withLease()
-    world.isJobLeader = false
+    world.isLeader = false
     await world.runUntil(30_000)
     expect(world.proposed).toEqual([])
-    world.isJobLeader = true
+    world.isLeader = true
     expect(await world.endOf('a')).toBe(40_200)
   })
 

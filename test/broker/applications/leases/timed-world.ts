@@ -15,7 +15,7 @@ export class TimedWorld {
   /** The timer's commands. */
   readonly proposed: LeaseCommand[] = []
   now = 0
-  isJobLeader = true
+  isLeader = true
   /** Runs between the timer's proposal and its apply. */
   inFlight: (command: LeaseCommand) => void = () => {}
   private timer = this.newTimer()
@@ -56,7 +56,7 @@ export class TimedWorld {
     return new LeaseTimer({
       machine: this.leases,
       clock: { now: () => this.now, wall: () => Number.NaN, sleep: () => Promise.resolve() },
-      isJobLeader: () => this.isJobLeader,
+      isLeader: () => this.isLeader,
       propose: async command => {
         this.proposed.push(command)
         await Promise.resolve()

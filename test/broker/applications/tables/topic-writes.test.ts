@@ -1,4 +1,5 @@
-// A table as a topic: records from `produce`, `publish` and HTTP become rows, and topic administration keeps it a table.
+// A table as a topic: records from `produce`, `publish` and HTTP become rows, and topic administration keeps it a
+// table.
 
 import { describe, expect, it } from 'vitest'
 import { tableConfig } from '../../../../broker/applications/tables/state/topic-rules.ts'

@@ -1,4 +1,4 @@
-// A broker with the verifiable topic `audit`. Its hashing job runs only when the test calls it.
+// A broker with the verifiable topic `audit`. Its hashing task runs only when the test calls it.
 
 import { expect, onTestFinished } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
@@ -8,7 +8,7 @@ import { readStoredHeader } from '../../../../broker/batches/stored-batch.ts'
 import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree, type SignedTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import type { Application } from '../../../../broker/gateway/application.ts'
-import type { Job } from '../../../../broker/host/background-jobs.ts'
+import type { Task } from '../../../../broker/host/background-tasks.ts'
 import { type StartBrokerOptions, startBrokerWith } from '../../../../broker/start/start-broker.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { connect } from '../../../../client/index.ts'
@@ -32,13 +32,13 @@ export async function startLedger({
   token,
   ...options
 }: StartBrokerOptions & { readonly token?: string } = {}) {
-  let job: Job | undefined
+  let task: Task | undefined
   const manual: Application = {
     ...verifiable,
     start: context => {
       const service = verifiable.start(context)
-      job = service.jobs?.[0]
-      return { ...service, jobs: [] }
+      task = service.tasks?.[0]
+      return { ...service, tasks: [] }
     },
   }
   const data = options.data ?? temporaryDirectory()
@@ -54,7 +54,7 @@ export async function startLedger({
     await running.close()
   }
   onTestFinished(close)
-  const hash = async (): Promise<void> => void (await job?.run(new AbortController().signal))
+  const hash = async (): Promise<void> => void (await task?.run(new AbortController().signal))
   const tree = (topic = 'audit', partition = 0): Promise<RemoteTree> =>
     RemoteTree.open(connection, { topic, partition })
   const signed = async (topic?: string, partition?: number): Promise<SignedTree> =>

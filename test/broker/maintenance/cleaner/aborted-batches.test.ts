@@ -30,7 +30,7 @@ class World {
     clock: { ...nodeClock, sleep: async () => {} },
     throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e12, backlogBytes: () => 0 }),
     now: () => this.fed.stamp,
-    isJobLeader: () => true,
+    isLeader: () => true,
     whileDurable: <T>(work: () => Promise<T>) => work(),
     propose: async (command: Command) => this.fed.propose(command),
   }
@@ -88,8 +88,8 @@ class World {
       await compaction.run(topic, partition, signal)
   }
 
-  clean(isJobLeader = (): boolean => true): Promise<void> {
-    return new AbortedBatches({ ...this.options, isJobLeader }).run(signal)
+  clean(isLeader = (): boolean => true): Promise<void> {
+    return new AbortedBatches({ ...this.options, isLeader }).run(signal)
   }
 
   /** Returns values and gap kinds, preceded by `incomplete` if compaction has passed the position. */

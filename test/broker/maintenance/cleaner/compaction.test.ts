@@ -44,7 +44,7 @@ function compactionOf(
     now: () => fed.stamp,
     keyBytesMax: keyBytes,
     tailBytes,
-    isJobLeader: () => true,
+    isLeader: () => true,
     isTiered: () => isTiered,
     onPass: () => {},
     whileDurable: work => work(),

@@ -52,7 +52,7 @@ function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = 
     targetPercent: 200,
     isTiered: () => false,
     slackBytes: 65_536,
-    isJobLeader: () => true,
+    isLeader: () => true,
     propose: async command => fed.propose(command),
     sync: async () => {},
     whileDurable: work => work(),

@@ -78,7 +78,7 @@ class Process {
       time: () => Date.now() + storage.elapsedMs,
       applied: () => storage.written,
       bytesOf: ({ start, end = storage.written }) => 4 * (end - start),
-      isJobLeader: () => true,
+      isLeader: () => true,
       isTiered: () => false,
       isRetained: async () => true,
       throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e9, backlogBytes: () => 0 }),
@@ -214,7 +214,7 @@ describe('a sealed segment of small blocks', () => {
   })
 
   it.each<[string, Partial<BlockMergerOptions>]>([
-    ['on a broker that is not the maintenance leader', { isJobLeader: () => false }],
+    ['on a broker that is not the maintenance leader', { isLeader: () => false }],
     ['if its records are about to expire', { isRetained: async () => false }],
     ['if tiering has copied it', { isTiered: () => true }],
     ['if its entries are large', { bytesOf: () => entries * 1e6 }],

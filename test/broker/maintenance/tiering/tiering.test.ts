@@ -86,7 +86,7 @@ async function world(options: Partial<TieringOptions> = {}) {
     afterMs: hour,
     afterBytes: -1,
     time: clock.wall,
-    isJobLeader: () => true,
+    isLeader: () => true,
     isFull: () => false,
     holdsRecords: async from => from < written,
     firstLive: async () => 0,

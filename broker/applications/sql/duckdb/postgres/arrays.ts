@@ -85,7 +85,7 @@ function elementsOf(array: Node, translation: Translation): Node[] | undefined {
     if (/^(varchar|text)$/i.test(String(type['type_name']))) return elements
     return elements?.map(child => ({ ...array, child, type_expr: type }))
   }
-  const { type, values } = translation.job
+  const { type, values } = translation.execution
   if (array.class === 'PARAMETER' && translation.isUnbound(array))
     return type === 'execute' || values.length > 0 ? [nullLiteral()] : undefined
   const text = translation.textOf(array)

@@ -29,9 +29,9 @@ import {
 const aggregates = /^(count|count_star|min|max|sum|avg|\w+_agg|bool_\w+|list)$/
 
 /** An unqualified name is a catalog only if no topic or CTE has it. @throws SQL_ERROR */
-export function resolveCatalogs({ tree, job, client }: Translation): void {
+export function resolveCatalogs({ tree, execution, client }: Translation): void {
   const nodes = [...nodesOf(tree)]
-  const relations = [...job.relations, ...(client.catalog?.relations ?? [])]
+  const relations = [...execution.relations, ...(client.catalog?.relations ?? [])]
   const taken = new Set(
     [...nodes.flatMap(ctesOf), ...relations].map(each => each.name.toLowerCase()),
   )

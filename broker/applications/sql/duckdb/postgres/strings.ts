@@ -2,7 +2,7 @@
 // type that the statement expects of it: `'\x6869'` is two bytes in a `bytea`, and six characters in a `text`.
 
 import { sqlError } from '../../session/errors.ts'
-import type { Job } from '../../session/messages.ts'
+import type { Execution } from '../../session/messages.ts'
 import { isTypeDependent, toDuckDbInput } from '../../session/postgres-input.ts'
 import { argumentsOf, cast, constant, type Node, nodesOf, replace } from '../syntax/nodes.ts'
 import { rewrite } from '../syntax/tree.ts'
@@ -38,12 +38,12 @@ const hexFormat = String.raw`^\\x([0-9a-fA-F]{2})*$`
  * @throws SQL_ERROR
  */
 export async function translateStrings(
-  job: Job,
+  execution: Execution,
   tree: Node,
   relations: readonly Declared[],
 ): Promise<boolean> {
-  if (job.postgres === undefined) return false
-  const translation = new Translation(job, job.postgres, tree, relations)
+  if (execution.postgres === undefined) return false
+  const translation = new Translation(execution, execution.postgres, tree, relations)
   const nodes = [...new Set(nodesOf(tree))]
   const hasBytes =
     translation.columns.some(({ type }) => type.includes('BLOB')) ||
@@ -77,7 +77,7 @@ export async function translateStrings(
 
 async function convert(translation: Translation, candidates: Candidates): Promise<void> {
   const { strings, operands, computed, hasBytes } = candidates
-  const { job, tree } = translation
+  const { execution, tree } = translation
   const casts = new Map<unknown, Node>()
   for (const node of nodesOf(tree))
     if (node.class === 'CAST') casts.set(node['child'], node['type_expr'] as Node)
@@ -91,7 +91,9 @@ async function convert(translation: Translation, candidates: Candidates): Promis
   // That tells them from implicit casts in the plan.
   for (const node of computed) node['try_cast'] = true
   const expected =
-    untyped.size > 0 ? await expectedTypesOf(tree, [...untyped.keys()], job.values) : undefined
+    untyped.size > 0
+      ? await expectedTypesOf(tree, [...untyped.keys()], execution.values)
+      : undefined
   for (const [node, text] of untyped) {
     const type = expected?.types.get(node)
     if (type !== undefined) await convertString(node, text, type)

@@ -4,7 +4,7 @@
 // No query is recognized by its text. Other versions of a client, and users' own catalog queries, therefore get right
 // answers or an error.
 
-import type { Job } from '../../session/messages.ts'
+import type { Execution } from '../../session/messages.ts'
 import { type Node, nodesOf } from '../syntax/nodes.ts'
 import { parse, render, rewrite } from '../syntax/tree.ts'
 import { maskArrows } from './arrows.ts'
@@ -16,48 +16,48 @@ import { type Declared, Translation } from './translation.ts'
 
 /**
  * Call it before the relations are declared.
- * @returns the job without the relations that only happen to be named like a word of a catalog query, so that none is
- * sampled; or if it asks for the scope of a catalog query, a job for that
+ * @returns the execution without the relations that only happen to be named like a word of a catalog query, so that
+ * none is sampled; or if it asks for the scope of a catalog query, an execution for that
  */
-export async function narrowCatalogJob(job: Job): Promise<Job> {
-  const { postgres: client } = job
-  if (client?.catalog === undefined) return job
+export async function narrowCatalogExecution(execution: Execution): Promise<Execution> {
+  const { postgres: client } = execution
+  if (client?.catalog === undefined) return execution
   const { scopeOf } = client.catalog
   if (scopeOf !== undefined) {
     const tree = (await parse(scopeOf)) ?? {}
-    await translateNodes(new Translation({ ...job, text: scopeOf }, client, tree, []))
+    await translateNodes(new Translation({ ...execution, text: scopeOf }, client, tree, []))
     const scope = await scopeQueryOf(tree)
     await defineCatalogs(scope, client)
-    return { ...job, text: await render(scope), relations: [], postgres: undefined }
+    return { ...execution, text: await render(scope), relations: [], postgres: undefined }
   }
-  const tree = job.relations.length > 0 ? await parse(job.text) : undefined
+  const tree = execution.relations.length > 0 ? await parse(execution.text) : undefined
   const tables = [...nodesOf(tree)].filter(({ type }) => type === 'BASE_TABLE')
   const isCatalogOnly =
     tree?.type === 'SELECT_NODE' &&
     tables.length > 0 &&
     tables.every(each => /^(pg_catalog|information_schema)$/i.test(String(each['schema_name'])))
-  return isCatalogOnly ? { ...job, relations: [] } : job
+  return isCatalogOnly ? { ...execution, relations: [] } : execution
 }
 
 /**
  * Translates all but strings, which need a statement that binds. Does nothing for other clients.
- * @param tree that of `job.text` from `parseWithArrows`, unchanged so far
+ * @param tree that of `execution.text` from `parseWithArrows`, unchanged so far
  * @returns whether DuckDB would parse the text to another tree
  * @throws SQL_ERROR
  */
 export async function translateSyntax(
-  job: Job,
+  execution: Execution,
   tree: Node,
   relations: readonly Declared[],
 ): Promise<boolean> {
-  const { postgres: client } = job
+  const { postgres: client } = execution
   if (client === undefined) return false
-  const translation = new Translation(job, client, tree, relations)
+  const translation = new Translation(execution, client, tree, relations)
   const isChanged = await rewrite(tree, () => translateNodes(translation))
   for (const [item, name] of translation.itemNames) if (name !== '') item.alias = name
   if (isChanged) unshare(tree)
   if (client.catalog !== undefined) await defineCatalogs(tree, client)
-  return isChanged || maskArrows(job.text) !== job.text
+  return isChanged || maskArrows(execution.text) !== execution.text
 }
 
 /** Copies the operands that a translation uses several times, since later steps change each node that they meet. */

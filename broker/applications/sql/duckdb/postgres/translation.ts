@@ -1,6 +1,6 @@
 // What the steps of a translation share.
 
-import type { Job, PostgresClient } from '../../session/messages.ts'
+import type { Execution, PostgresClient } from '../../session/messages.ts'
 import { type Node, nodesOf, parameterIndexOf, replace, stringOf } from '../syntax/nodes.ts'
 import { template } from '../syntax/tree.ts'
 
@@ -12,7 +12,7 @@ export interface Declared {
 }
 
 export class Translation {
-  readonly job: Job
+  readonly execution: Execution
   readonly client: PostgresClient
   readonly tree: Node
   /** Those of all relations of the statement. */
@@ -21,12 +21,17 @@ export class Translation {
   readonly itemNames = new Map<Node, string>()
   private readonly source: Buffer
 
-  constructor(job: Job, client: PostgresClient, tree: Node, relations: readonly Declared[]) {
-    this.job = job
+  constructor(
+    execution: Execution,
+    client: PostgresClient,
+    tree: Node,
+    relations: readonly Declared[],
+  ) {
+    this.execution = execution
     this.client = client
     this.tree = tree
     this.columns = relations.flatMap(({ columns }) => columns)
-    this.source = Buffer.from(job.text)
+    this.source = Buffer.from(execution.text)
     for (const { select_list, returning_list = [] } of nodesOf(tree))
       for (const item of (select_list ?? returning_list) as Node[])
         if (!item.alias) this.itemNames.set(item, '')
@@ -46,14 +51,16 @@ export class Translation {
   textOf(node: Node | undefined): string | undefined {
     if (node === undefined) return undefined
     if (/^(varchar|text)$/.test(castTypeOf(node))) return this.textOf(node['child'] as Node)
-    const value = stringOf(node) ?? this.job.values[parameterIndexOf(node) ?? -1]
+    const value = stringOf(node) ?? this.execution.values[parameterIndexOf(node) ?? -1]
     return typeof value === 'string' ? value : undefined
   }
 
   /** Whether it is a parameter without a value, as when the statement is only described. */
   isUnbound(node: Node | undefined): boolean {
     if (node?.class === 'CAST') return this.isUnbound(node['child'] as Node)
-    return node?.class === 'PARAMETER' && this.job.values[parameterIndexOf(node) ?? -1] == null
+    return (
+      node?.class === 'PARAMETER' && this.execution.values[parameterIndexOf(node) ?? -1] == null
+    )
   }
 }
 

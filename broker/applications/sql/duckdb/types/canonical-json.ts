@@ -7,7 +7,7 @@ import { defineTextFunction } from './text-function.ts'
 
 const depthMax = 64
 const digitsMax = 400
-/** By canonical text, the first spelling that the job has read of each object and array. */
+/** By canonical text, the first spelling that the execution has read of each object and array. */
 const spellings = new Map<string, string>()
 const spellingsLengthMax = 16 << 20
 let spellingsLength = 0

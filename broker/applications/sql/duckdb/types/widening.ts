@@ -1,5 +1,5 @@
-// Decides when a job starts over with wider types. It can until it has sent rows or changes. A write or an export,
-// which must not fail halfway, reads its records once before it starts.
+// Decides when an execution starts over with wider types. It can until it has sent rows or changes. A write or an
+// export, which must not fail halfway, reads its records once before it starts.
 
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import { sqlColumnsKey } from '../../../../../wire/sql.ts'
@@ -13,7 +13,7 @@ import { Inference } from './inference.ts'
 import { typeOf } from './shape.ts'
 import { nameOf } from './typed-fields.ts'
 
-/** A record that does not fit. The message is for the case that the job cannot start over. */
+/** A record that does not fit. The message is for the case that the execution cannot start over. */
 export class MisfitError extends Error {
   readonly inference: Inference
   /** It is at that record. */
@@ -108,7 +108,7 @@ export class Widening {
     return inference
   }
 
-  /** Checks these records, unless it has done so. @returns whether the job must start over */
+  /** Checks these records, unless it has done so. @returns whether the execution must start over */
   searchFirst(inference: Inference, filter: ScanFilter, recordsMax?: number): boolean {
     if (!inference.isSampled || inference.isSearchFinished) return false
     const { version } = inference
@@ -116,7 +116,7 @@ export class Widening {
     return inference.version !== version
   }
 
-  /** @returns whether the job can start over */
+  /** @returns whether the execution can start over */
   afterMisfit({ inference, cursor }: MisfitError): boolean {
     if (!this.canRestart) return false
     const { version } = inference

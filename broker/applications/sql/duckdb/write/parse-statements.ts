@@ -5,7 +5,7 @@
 import { sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
 import { leadingWords, quoteName, tokenize } from '../../session/lexer.ts'
-import type { CreateTable, DropTable, Job, ParsedStatement } from '../../session/messages.ts'
+import type { CreateTable, DropTable, Execution, ParsedStatement } from '../../session/messages.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { toSqlError } from '../duckdb-errors.ts'
 import { maskArrows, parenthesizeChecks } from '../postgres/arrows.ts'
@@ -16,16 +16,16 @@ const createSyntax = 'CREATE TABLE [IF NOT EXISTS] name (columns) | AS query'
 const dropSyntax = 'DROP TABLE [IF EXISTS] name, …'
 
 /** @throws SQL_ERROR */
-export async function parseStatements(job: Job): Promise<ParsedStatement[]> {
+export async function parseStatements(execution: Execution): Promise<ParsedStatement[]> {
   const parsed: ParsedStatement[] = []
-  for (const { kind, text } of job.statements ?? []) {
-    if (kind === 'create') parsed.push(await parseCreateTable(job, text))
+  for (const { kind, text } of execution.statements ?? []) {
+    if (kind === 'create') parsed.push(await parseCreateTable(execution, text))
     else if (kind === 'drop') parsed.push(await parseDropTable(text))
     else {
-      await checkSyntax(job, text)
+      await checkSyntax(execution, text)
       const tree =
         kind === 'write' && /^with\b/i.test(text)
-          ? await parse(job.isPostgres ? maskArrows(text) : text)
+          ? await parse(execution.isPostgres ? maskArrows(text) : text)
           : undefined
       parsed.push({ kind: kind === 'write' && (!tree || isWrite(tree)) ? 'write' : 'read' })
     }
@@ -33,11 +33,11 @@ export async function parseStatements(job: Job): Promise<ParsedStatement[]> {
   return parsed
 }
 
-async function checkSyntax(job: Job, text: string): Promise<void> {
+async function checkSyntax(execution: Execution, text: string): Promise<void> {
   const call = 'select json_serialize_sql($1::varchar, skip_null := true, skip_empty := true) j'
   const [[message] = []] = await query(
     `select j->>'error_message' from (${call}) where starts_with(j, '{"error":true,"error_type":"parser"')`,
-    [job.isPostgres ? maskArrows(text) : text],
+    [execution.isPostgres ? maskArrows(text) : text],
     sideConnection,
   )
   if (message === undefined) return
@@ -46,10 +46,10 @@ async function checkSyntax(job: Job, text: string): Promise<void> {
     prepared => prepared.destroySync(),
     (cause: unknown) => cause,
   )
-  throw toSqlError(error ?? new Error(`Parser Error: ${String(message)}`), { ...job, text })
+  throw toSqlError(error ?? new Error(`Parser Error: ${String(message)}`), { ...execution, text })
 }
 
-async function parseCreateTable(job: Job, text: string): Promise<CreateTable> {
+async function parseCreateTable(execution: Execution, text: string): Promise<CreateTable> {
   const { rest, hasCondition: ifNotExists } = afterKeywords(text, 'if not exists')
   let bodyAt = rest.length
   for (const token of tokenize(rest))
@@ -62,7 +62,7 @@ async function parseCreateTable(job: Job, text: string): Promise<CreateTable> {
   if (other !== undefined || /^\(\s*\)/.test(body)) invalid(createSyntax)
   // DuckDB's grammar has no identity columns.
   const quoted = text.slice(0, -rest.length) + `${quoteName(name)} ${body}`
-  await checkSyntax(job, quoted).catch((error: unknown) => {
+  await checkSyntax(execution, quoted).catch((error: unknown) => {
     if (/\bas\s+identity\b/i.test(body)) rejectGenerated()
     throw error
   })
@@ -81,7 +81,7 @@ async function parseCreateTable(job: Job, text: string): Promise<CreateTable> {
   if (first === undefined || last === undefined || !body.endsWith(')') || others.length === 0)
     invalid(createSyntax)
   const list = body.slice(first.start, last.start + last.text.length)
-  const definition = job.isPostgres ? await parenthesizeChecks(list) : list
+  const definition = execution.isPostgres ? await parenthesizeChecks(list) : list
   return { kind: 'create', name, ifNotExists, definition, key: await primaryKeyOf(definition) }
 }
 

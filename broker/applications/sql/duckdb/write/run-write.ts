@@ -4,7 +4,7 @@
 import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
 import { sqlError } from '../../session/errors.ts'
 import { quoteName } from '../../session/lexer.ts'
-import type { Job, ScanFilter } from '../../session/messages.ts'
+import type { Execution, ScanFilter } from '../../session/messages.ts'
 import { connection, query, sideConnection } from '../duckdb.ts'
 import { withBound } from '../parameters.ts'
 import type { Plan } from '../plan.ts'
@@ -41,7 +41,7 @@ interface Outcome {
 
 /** @returns the row count */
 export async function runWrite(
-  job: Job,
+  execution: Execution,
   write: Write,
   target: TypedRelation,
   plan: Plan,
@@ -53,26 +53,28 @@ export async function runWrite(
       `${target.name} is a topic, so it takes only a plain INSERT`,
       'CREATE TABLE with a primary key makes a table, whose rows can change',
     )
-  // The job may have started over with wider types.
+  // The execution may have started over with wider types.
   writeWarnings.clear()
-  const assignments = new Assignments(target, job.values, job.readsFile === true)
+  const assignments = new Assignments(target, execution.values, execution.readsFile === true)
   const source = structuredClone(write.query ?? write.tree['source'])
   const run = write.query === undefined ? runOnRows : insertQuery
   const { rowCount, table } = await assignments.during(() =>
-    run({ job, write, target, assignments }, plan),
+    run({ execution, write, target, assignments }, plan),
   )
-  const topics = job.relations.filter(({ name, isTable }) => !isTable && plan.scans.has(name))
+  const topics = execution.relations.filter(({ name, isTable }) => !isTable && plan.scans.has(name))
   if (source !== undefined)
     warnOfLostParts([source, write.tree['cte_map']], topics, target, table.emptyRows)
   return rowCount
 }
 
 async function runOnRows(context: WriteContext, plan: Plan): Promise<Outcome> {
-  const { job, write, target, assignments } = context
+  const { execution, write, target, assignments } = context
   const { tree, rows = [] } = write
   await nameMergeColumns(tree, actionsOf(write), namesIn(target), async select => {
     const text = await write.render(withCtes(select, tree))
-    return (await readAll(`from (${text}) limit 0`, job.values)).columns.map(({ name }) => name)
+    return (await readAll(`from (${text}) limit 0`, execution.values)).columns.map(
+      ({ name }) => name,
+    )
   })
   const columns = insertedColumns(context)
   const inserts = actionsOf(write)
@@ -170,7 +172,7 @@ function* partsOf(
 
 /** A streamed result occupies its connection, so the side connection inserts its parts. */
 async function insertQuery(context: WriteContext): Promise<Outcome> {
-  const { job, write, assignments } = context
+  const { execution, write, assignments } = context
   const { tree } = write
   const source = `${workSchema}."${sourceTable}"`
   const text = await write.render(withCtes(write.query as Node, tree))
@@ -180,8 +182,8 @@ async function insertQuery(context: WriteContext): Promise<Outcome> {
     return names.map((name, i) => assignments.ofColumn(name, result.columnType(i), columns[i]))
   }
   // A bulk import checks the whole file before it commits any of it.
-  if (job.isBulk && job.readsFile === true) {
-    const checks = await withBound(`from (${text}) limit 0`, job.values, async prepared => {
+  if (execution.isBulk && execution.readsFile === true) {
+    const checks = await withBound(`from (${text}) limit 0`, execution.values, async prepared => {
       const result = await prepared.run()
       try {
         return converted(result).filter(each => !each.startsWith('"'))
@@ -192,10 +194,10 @@ async function insertQuery(context: WriteContext): Promise<Outcome> {
     if (checks.length > 0)
       await readAll(
         `select ${checks.map(each => `count(${each})`).join()} from (${text})`,
-        job.values,
+        execution.values,
       )
   }
-  return withBound(text, job.values, async prepared => {
+  return withBound(text, execution.values, async prepared => {
     const result = await prepared.stream()
     const columns = columnsOf(result)
     const list = columns.map(({ name, type }) => `${quoteName(name)} ${type}`)

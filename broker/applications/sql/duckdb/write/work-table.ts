@@ -7,7 +7,7 @@ import type { DuckDBConnection } from '@duckdb/node-api'
 import type { SqlCell } from '../../../../../wire/sql.ts'
 import { duplicateKey, sqlError } from '../../session/errors.ts'
 import { quoteName, quoteString } from '../../session/lexer.ts'
-import type { Change, Job, ResultEvent } from '../../session/messages.ts'
+import type { Change, Execution, ResultEvent } from '../../session/messages.ts'
 import { spellingsOf } from '../../session/read/key-spellings.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { ResultReturnType } from '../duckdb-api.ts'
@@ -33,7 +33,7 @@ const storedKey = 'logloom key'
 const callLengthMax = 1 << 19
 
 export interface WriteContext {
-  readonly job: Job
+  readonly execution: Execution
   readonly write: Write
   readonly target: TypedRelation
   readonly assignments: Assignments
@@ -42,7 +42,7 @@ export interface WriteContext {
 export class WorkTable {
   /** Roughly the bytes of all changes so far. */
   lengthWritten = 0
-  private readonly job: Job
+  private readonly execution: Execution
   private readonly write: Write
   private readonly relation: TypedRelation
   private readonly assignments: Assignments
@@ -63,14 +63,14 @@ export class WorkTable {
 
   /** Call it before the expressions in `updates` are changed. */
   constructor(
-    { job, write, target: relation, assignments }: WriteContext,
+    { execution, write, target: relation, assignments }: WriteContext,
     updates: readonly SetList[],
     connection: DuckDBConnection,
   ) {
     this.assignments = assignments
     this.hasStoredKey = write.command !== 'INSERT'
     this.returned = [...nodesOf(write.tree['returning_list'])].flatMap(namesOf)
-    this.job = job
+    this.execution = execution
     this.write = write
     this.relation = relation
     this.connection = connection
@@ -92,7 +92,7 @@ export class WorkTable {
 
   /**
    * Surrounds the work on one part. On the side connection that is a transaction of its own, whose rollback frees the
-   * memory. The job's connection, which has the views, can take only one part.
+   * memory. The execution's connection, which has the views, can take only one part.
    */
   async withSchemas(work: () => Promise<number>): Promise<number> {
     const isSide = this.connection === sideConnection
@@ -113,10 +113,15 @@ export class WorkTable {
    * @returns its row count
    */
   async run(text: string, rows: readonly ScannedRecord[], sourceCount = 0): Promise<number> {
-    const { job, relation, write } = this
+    const { execution, relation, write } = this
     const stored = new Map(rows.map(row => [this.keyOf(row), row]))
     await this.load(rows)
-    const result = await withBound(text, job.values, prepared => prepared.run(), this.connection)
+    const result = await withBound(
+      text,
+      execution.values,
+      prepared => prepared.run(),
+      this.connection,
+    )
     try {
       const { hasRows } = write
       const isCounted = result.returnType !== ResultReturnType.QUERY_RESULT
@@ -176,7 +181,7 @@ export class WorkTable {
     await this.query(
       `insert into ${table} select ${this.hasStoredKey ? '*' : names} from ${before}`,
     )
-    // The scan keeps its iterator until the job ends.
+    // The scan keeps its iterator until the execution ends.
     chunks.length = 0
   }
 
@@ -200,7 +205,7 @@ export class WorkTable {
   private async findAdded(stored: ReadonlyMap<string, ScannedRecord>): Promise<ScannedRecord[]> {
     const { key, relation, table } = this
     // In bulk mode the commit finds duplicates, without a lookup for each key.
-    const isChecked = this.job.isBulk && !this.write.isUpsert
+    const isChecked = this.execution.isBulk && !this.write.isUpsert
     if (isChecked && spellingsOf(relation.key?.type ?? '') === undefined) return []
     const added = await this.query(
       `select ${key}::varchar from ${table} anti join ${before} using (${key})`,

@@ -6,7 +6,12 @@ import { checkNewTopicName } from '../../../../../wire/topic-name.ts'
 import { sqlError } from '../errors.ts'
 import { quoteName } from '../lexer.ts'
 import type { CreateTable, DropTable, ResultEvent } from '../messages.ts'
-import { describeJob, runJob, type StatementContext, summaryOf } from '../run-job.ts'
+import {
+  describeExecution,
+  runExecution,
+  type StatementContext,
+  summaryOf,
+} from '../run-execution.ts'
 import { alreadyExists, sendDrop } from './pending-ddl.ts'
 
 const metadataName = /^_(key|value|headers|timestamp|partition|offset|revision)$/i
@@ -41,7 +46,7 @@ export async function* createTable(
       `the column list is longer than ${sqlColumnsBytesMax} bytes (sqlColumnsBytesMax)`,
       'declare fewer columns',
     )
-  const { columns = [] } = await describeJob(context, `from ${quoteName(name)}`, { relation })
+  const { columns = [] } = await describeExecution(context, `from ${quoteName(name)}`, { relation })
   if (copy === undefined) checkColumns(columns, key)
   let creation: Promise<void> | undefined
   if (copy !== undefined) {
@@ -50,7 +55,8 @@ export async function* createTable(
       return (creation ??= transaction.applyDdl(committer, signal))
     }
     const target = { ...relation, definition: copy.writtenDefinition, isTypedByQuery: true }
-    const inserted = (yield* runJob(context, copy.insert, { relation: target, create })).summary
+    const inserted = (yield* runExecution(context, copy.insert, { relation: target, create }))
+      .summary
     const warnings = [...inserted.warnings, ...copy.warnings]
     summary = { ...inserted, command: summary.command, warnings }
   }
@@ -102,8 +108,8 @@ function checkColumns(columns: readonly SqlColumn[], key: string | undefined): v
 /** The query's metadata columns become the metadata of the new records, as far as they can. */
 async function planCopy(context: StatementContext, name: string, query: string) {
   const describe = async (keepsJson: boolean): Promise<readonly SqlColumn[]> =>
-    (await describeJob({ ...context, isExhaustive: true, keepsJson }, `from (${query})`)).columns ??
-    []
+    (await describeExecution({ ...context, isExhaustive: true, keepsJson }, `from (${query})`))
+      .columns ?? []
   const columns = await describe(false)
   const fields = columns.filter(column => !metadataName.test(column.name))
   const lost =

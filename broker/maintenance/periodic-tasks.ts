@@ -1,8 +1,7 @@
-// The jobs that run at a fixed interval on every broker.
+// The tasks that run at a fixed interval on every broker.
 
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import type { BackgroundJobs } from '../host/background-jobs.ts'
-import { downtimeMs } from './job-context.ts'
+import type { BackgroundTasks } from '../host/background-tasks.ts'
 import {
   abortOverdueOnce,
   type GroupSweepOptions,
@@ -11,8 +10,9 @@ import {
   sweepShareGroupsOnce,
   sweepTokensOnce,
 } from './sweeps.ts'
+import { downtimeMs } from './task-context.ts'
 
-export interface PeriodicJobsOptions extends GroupSweepOptions {
+export interface PeriodicTasksOptions extends GroupSweepOptions {
   readonly log: VirtualLog
   /** Interval between group sweeps. */
   readonly intervalMs: number
@@ -23,24 +23,24 @@ export interface PeriodicJobsOptions extends GroupSweepOptions {
 const sweepMs = 10 * 60_000
 const transactionCheckMs = 1000
 
-/** Resolves when `jobs` is stopped. Never rejects. */
-export async function runPeriodicJobs(
-  jobs: BackgroundJobs,
-  options: PeriodicJobsOptions,
+/** Resolves when `tasks` is stopped. Never rejects. */
+export async function runPeriodicTasks(
+  tasks: BackgroundTasks,
+  options: PeriodicTasksOptions,
 ): Promise<void> {
   const { log, idleMs, intervalMs } = options
   await Promise.all([
-    jobs.every('producer-expiry', sweepMs, () =>
+    tasks.every('producer-expiry', sweepMs, () =>
       sweepProducersOnce(options, idleMs + downtimeMs(options)),
     ),
-    jobs.every('group-sweep', intervalMs, async () => {
+    tasks.every('group-sweep', intervalMs, async () => {
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)
     }),
-    jobs.every('token-sweep', sweepMs, () => sweepTokensOnce(options)),
-    jobs.every('transaction-timeouts', transactionCheckMs, () => abortOverdueOnce(options)),
+    tasks.every('token-sweep', sweepMs, () => sweepTokensOnce(options)),
+    tasks.every('transaction-timeouts', transactionCheckMs, () => abortOverdueOnce(options)),
     // Deletes replaced or trimmed loglets that were left behind because their storage backend was down.
-    jobs.every('orphan-cleanup', sweepMs, () => log.collectOrphans()),
-    jobs.every('ownership-check', sweepMs, () => log.checkOwnership(), 0),
+    tasks.every('orphan-cleanup', sweepMs, () => log.collectOrphans()),
+    tasks.every('ownership-check', sweepMs, () => log.checkOwnership(), 0),
   ])
 }

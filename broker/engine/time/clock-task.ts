@@ -19,7 +19,7 @@ export function loadClockState(
 }
 
 /** Calls of the result run one after the other. */
-export function clockJob(
+export function clockTask(
   guard: ClockGuard,
   { clock, clockStore, logger }: BrokerOptions,
 ): () => Promise<void> {

@@ -3,7 +3,7 @@
 import type { SqlColumn, SqlParameter, SqlSummary } from '../../../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
 import { spellingsIn } from './lexer.ts'
-import type { ExportTarget, Job, ParentCalls, Relation, ResultEvent } from './messages.ts'
+import type { Execution, ExportTarget, ParentCalls, Relation, ResultEvent } from './messages.ts'
 import { LogView, type ScanProgress } from './read/log-view.ts'
 import { OpenScans } from './read/open-scans.ts'
 import type { Requester } from './read/requester.ts'
@@ -11,24 +11,24 @@ import { BulkWriter } from './write/bulk-writer.ts'
 import type { Committer } from './write/committer.ts'
 import type { Transaction } from './write/transaction.ts'
 
-export interface JobOptions {
+export interface ExecutionOptions {
   /** `$1`, `$2` and so on. Each statement of the text takes those that it names. */
   readonly values?: readonly SqlParameter[] | undefined
   /** Outside `BEGIN`, lets each statement commit by itself, in as many transactions as it needs. */
   readonly isBulk?: boolean | undefined
   /** Infers types from all records that a query reads, so that it cannot fail halfway for lack of that. */
   readonly isExhaustive?: boolean | undefined
-  readonly textFormat?: Job['textFormat']
-  readonly described?: Job['described']
+  readonly textFormat?: Execution['textFormat']
+  readonly described?: Execution['described']
   /** For the last statement. */
   readonly output?: ExportTarget | undefined
-  readonly postgres?: Job['postgres']
+  readonly postgres?: Execution['postgres']
   /** Called after each chunk that a scan has read. */
   readonly onProgress?: ((progress: Readonly<ScanProgress>) => void) | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-export interface StatementContext extends JobOptions {
+export interface StatementContext extends ExecutionOptions {
   readonly request: Requester
   readonly engine: Engine
   readonly committer: Committer
@@ -55,12 +55,12 @@ const catalogWord =
   /^(information_schema|pg_(catalog|class|tables|attribute)|duckdb_(tables|columns|constraints)|sqlite_master)$/
 const listing = /^(show|desc|describe)(\s+all)?(\s+tables\b|$)|\bquery(_table)?\s*\(/i
 
-export async function describeJob(
+export async function describeExecution(
   context: StatementContext,
   text: string,
   planned?: PlannedRelation,
 ): Promise<Description> {
-  const events = runJob({ ...context, isBulk: false }, text, planned, 'describe')
+  const events = runExecution({ ...context, isBulk: false }, text, planned, 'describe')
   let columns: readonly SqlColumn[] | undefined
   for (;;) {
     const { done, value } = await events.next()
@@ -69,11 +69,11 @@ export async function describeJob(
   }
 }
 
-export async function* runJob(
+export async function* runExecution(
   context: StatementContext,
   text: string,
   planned?: PlannedRelation,
-  type: Job['type'] = 'execute',
+  type: Execution['type'] = 'execute',
 ): AsyncGenerator<ResultEvent, { summary: SqlSummary; parameters: readonly string[] }> {
   const { transaction, view, values = [], isBulk = false, output, postgres, signal } = context
   // PostgreSQL's catalogs come with their rows.
@@ -116,7 +116,7 @@ export async function* runJob(
     decode: request => view.decode(request, signal),
   }
   try {
-    const job = {
+    const execution = {
       type,
       text,
       values,
@@ -129,7 +129,7 @@ export async function* runJob(
       keepsJson: context.keepsJson,
       described: context.described,
     }
-    const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)
+    const { parameters = [], ...result } = yield* context.engine.run(execution, calls, signal)
     await bulk?.flush()
     const { recordsRead } = progress
     const warnings = [...result.warnings, ...scanWarnings]

@@ -1,5 +1,5 @@
-// Runs the broker's periodic jobs and makes their failures visible: each one is counted, logged at growing intervals,
-// and reported in `health` until the job succeeds again.
+// Runs the broker's periodic tasks and makes their failures visible: each one is counted, logged at growing intervals,
+// and reported in `health` until the task succeeds again.
 
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
@@ -9,7 +9,7 @@ import { degraded, type Finding } from './health.ts'
 import { LogThrottle } from './log-throttle.ts'
 import type { BrokerLogger } from './logger.ts'
 
-/** Each job, with the impact of its failure. The names are metric label values. */
+/** Each task, with the impact of its failure. The names are metric label values. */
 const consequences = {
   retention: 'expired records are not deleted',
   cleaning: 'disk space is not reclaimed and topics are not compacted',
@@ -34,10 +34,10 @@ const consequences = {
   'feature-level': 'the features of this release stay disabled',
 } as const
 
-export type JobName = keyof typeof consequences
+export type TaskName = keyof typeof consequences
 
-/** A periodic job of an application. */
-export interface Job {
+/** A periodic task of an application. */
+export interface Task {
   /** A metric label value. */
   readonly name: string
   /** The impact of its failure, for `health`. */
@@ -50,11 +50,11 @@ export interface Job {
   run(signal: AbortSignal): Promise<unknown>
 }
 
-/** The result of a job that need not run again. */
-export const jobDone: unique symbol = Symbol('job done')
+/** The result of a task that need not run again. */
+export const taskDone: unique symbol = Symbol('task done')
 
-/** For a job that runs its own loop. */
-export interface JobReporter {
+/** For a task that runs its own loop. */
+export interface TaskReporter {
   readonly succeeded: () => void
   readonly failed: (error: Error) => void
 }
@@ -67,33 +67,33 @@ interface FailureState {
 }
 
 /** Delay before the first retry. */
-const jobRetryMs = 1000
+const taskRetryMs = 1000
 
-export class BackgroundJobs {
-  /** Failures of each job since the process started. */
-  readonly failures = new Map(Object.keys(consequences).map(job => [job, 0]))
+export class BackgroundTasks {
+  /** Failures of each task since the process started. */
+  readonly failures = new Map(Object.keys(consequences).map(task => [task, 0]))
   private readonly consequences = new Map<string, string>(Object.entries(consequences))
   private readonly clock: Clock
   private readonly logger: BrokerLogger | undefined
   private readonly signal: AbortSignal
   private readonly failing = new Map<string, FailureState>()
 
-  /** `signal` stops all jobs. Later errors are caused by the shutdown and are not reported. */
+  /** `signal` stops all tasks. Later errors are caused by the shutdown and are not reported. */
   constructor(clock: Clock, logger: BrokerLogger | undefined, signal: AbortSignal) {
     this.clock = clock
     this.logger = logger
     this.signal = signal
   }
 
-  /** Runs the job as {@link every} does. */
-  add(job: Job): Promise<void> {
-    this.consequences.set(job.name, job.consequence)
-    this.failures.set(job.name, 0)
-    const { name, intervalMs, retryMsMax } = job
+  /** Runs the task as {@link every} does. */
+  add(task: Task): Promise<void> {
+    this.consequences.set(task.name, task.consequence)
+    this.failures.set(task.name, 0)
+    const { name, intervalMs, retryMsMax } = task
     return this.every(
-      name as JobName,
+      name as TaskName,
       intervalMs,
-      () => job.run(this.signal),
+      () => task.run(this.signal),
       intervalMs,
       retryMsMax,
     )
@@ -101,10 +101,10 @@ export class BackgroundJobs {
 
   /**
    * Calls `run` after `firstMs`, then `intervalMs` after each call ends, or with backoff up to `retryMsMax` after a
-   * failure. Stops when `run` resolves with {@link jobDone}. Never rejects.
+   * failure. Stops when `run` resolves with {@link taskDone}. Never rejects.
    */
   async every(
-    job: JobName,
+    task: TaskName,
     intervalMs: number,
     run: () => Promise<unknown>,
     firstMs = intervalMs,
@@ -115,43 +115,44 @@ export class BackgroundJobs {
       if (this.signal.aborted) return
       try {
         const result = await run()
-        this.succeeded(job)
-        if (result === jobDone) return
+        this.succeeded(task)
+        if (result === taskDone) return
         waitMs = intervalMs
       } catch (error) {
-        const failures = this.failing.get(job)?.count ?? 0
-        waitMs = backoffMs({ baseMs: jobRetryMs, maxMs: retryMsMax }, failures)
-        this.failed(job, error as Error)
+        const failures = this.failing.get(task)?.count ?? 0
+        waitMs = backoffMs({ baseMs: taskRetryMs, maxMs: retryMsMax }, failures)
+        this.failed(task, error as Error)
       }
     }
   }
 
-  reporterOf(job: JobName): JobReporter {
-    return { succeeded: () => this.succeeded(job), failed: error => this.failed(job, error) }
+  reporterOf(task: TaskName): TaskReporter {
+    return { succeeded: () => this.succeeded(task), failed: error => this.failed(task, error) }
   }
 
   findings(): readonly Finding[] {
-    return [...this.failing].map(([job, { error, count }]) =>
+    return [...this.failing].map(([task, { error, count }]) =>
       degraded(
-        `${this.consequences.get(job)}: the maintenance task ${job} ` +
+        `${this.consequences.get(task)}: the maintenance task ${task} ` +
           `failed ${pluralize(count, 'time')} in a row (${error.message})`,
       ),
     )
   }
 
-  private succeeded(job: JobName): void {
-    if (this.failing.delete(job)) this.logger?.info({ job }, 'a maintenance task has recovered')
+  private succeeded(task: TaskName): void {
+    if (this.failing.delete(task))
+      this.logger?.info({ job: task }, 'a maintenance task has recovered')
   }
 
-  private failed(job: JobName, error: Error): void {
+  private failed(task: TaskName, error: Error): void {
     if (this.signal.aborted) return
-    const { count = 0, logThrottle = new LogThrottle(this.clock) } = this.failing.get(job) ?? {}
-    this.failing.set(job, { error, count: count + 1, logThrottle })
-    this.failures.set(job, (this.failures.get(job) ?? 0) + 1)
+    const { count = 0, logThrottle = new LogThrottle(this.clock) } = this.failing.get(task) ?? {}
+    this.failing.set(task, { error, count: count + 1, logThrottle })
+    this.failures.set(task, (this.failures.get(task) ?? 0) + 1)
     if (!logThrottle.isDue) return
     const { code } = error as { readonly code?: unknown }
     this.logger?.warn(
-      { job, code, error: error.message, failures: count + 1 },
+      { job: task, code, error: error.message, failures: count + 1 },
       'a maintenance task failed and will be retried',
     )
   }

@@ -4,14 +4,14 @@
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import { sqlError } from '../session/errors.ts'
 import { namesIn, quoteName, quoteString, tokenize } from '../session/lexer.ts'
-import type { Job, JobResult } from '../session/messages.ts'
+import type { Execution, ExecutionResult } from '../session/messages.ts'
 import { describeStatement } from './describe.ts'
 import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
 import { isBindError } from './duckdb-errors.ts'
 import { withBound } from './parameters.ts'
 import { hasSentOutput } from './parent.ts'
-import { narrowCatalogJob } from './postgres/translate.ts'
+import { narrowCatalogExecution } from './postgres/translate.ts'
 import { type Prepared, prepare } from './prepare.ts'
 import { readAll } from './read-all.ts'
 import { replaceInType, streamResult } from './results.ts'
@@ -22,8 +22,8 @@ import { ColumnsChangedError, WithheldOutput } from './withheld-output.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
 
-type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'> &
-  Partial<Pick<JobResult, 'warnings'>>
+type Outcome = Pick<ExecutionResult, 'command' | 'rowCount' | 'parameters'> &
+  Partial<Pick<ExecutionResult, 'warnings'>>
 
 const queryStart =
   /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
@@ -32,12 +32,12 @@ const otherCommands =
   'alter analyze attach call checkpoint comment connect copy deallocate detach drop execute export force ' +
   'import install load pragma prepare reset set use vacuum'
 
-export async function runJob(received: Job): Promise<Outcome> {
-  const job = await narrowCatalogJob(received)
+export async function runExecution(received: Execution): Promise<Outcome> {
+  const execution = await narrowCatalogExecution(received)
   // Each attempt knows more schemas, up to `readersMax`.
   for (;;)
     try {
-      return await runWithWidening(job)
+      return await runWithWidening(execution)
     } catch (error) {
       const cause = scanFailure() ?? error
       if (!(cause instanceof NewerSchemaError)) throw error
@@ -53,19 +53,19 @@ export async function runJob(received: Job): Promise<Outcome> {
     }
 }
 
-async function runWithWidening(job: Job): Promise<Outcome> {
-  const { statement, isExplained } = withoutExplain(job.text)
-  rejectStatefulCalls(job.text)
+async function runWithWidening(execution: Execution): Promise<Outcome> {
+  const { statement, isExplained } = withoutExplain(execution.text)
+  rejectStatefulCalls(execution.text)
   let widening = new Widening(true)
   for (;;) {
     let error: unknown
     try {
-      const prepared = await prepare(job, statement, widening)
+      const prepared = await prepare(execution, statement, widening)
       if (prepared !== undefined) {
-        const text = job.text.slice(0, -statement.length) + prepared.text
-        const described = widening.hasWidenedScan ? job.described : undefined
+        const text = execution.text.slice(0, -statement.length) + prepared.text
+        const described = widening.hasWidenedScan ? execution.described : undefined
         const outcome = await run(
-          { ...job, text, described, readsFile: prepared.readsFile },
+          { ...execution, text, described, readsFile: prepared.readsFile },
           prepared,
           isExplained,
         )
@@ -85,13 +85,13 @@ async function runWithWidening(job: Job): Promise<Outcome> {
 }
 
 async function run(
-  job: Job,
+  execution: Execution,
   { relations, plan, hasChecks }: Prepared,
   isExplained: boolean,
 ): Promise<Outcome> {
-  if (plan === undefined || job.type === 'describe')
-    return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
-  const { statement } = withoutExplain(job.text)
+  if (plan === undefined || execution.type === 'describe')
+    return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(execution) }
+  const { statement } = withoutExplain(execution.text)
   const write = isExplained ? undefined : await parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
   if (plan.targets.length > (target === undefined ? 0 : 1))
@@ -106,11 +106,11 @@ async function run(
     await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
   }
   if (write !== undefined && target !== undefined)
-    return { command: write.command, rowCount: await runWrite(job, write, target, plan) }
-  if (job.output !== undefined) return exportResult(job, job.output.path)
-  return withBound(job.text, job.values, async prepared => {
+    return { command: write.command, rowCount: await runWrite(execution, write, target, plan) }
+  if (execution.output !== undefined) return exportResult(execution, execution.output.path)
+  return withBound(execution.text, execution.values, async prepared => {
     requireQuery(prepared)
-    const output = new WithheldOutput(hasChecks, job.described)
+    const output = new WithheldOutput(hasChecks, execution.described)
     const rowCount = await streamResult(await prepared.stream(), event => output.send(event))
     output.flush()
     return { command: isExplained ? 'EXPLAIN' : 'SELECT', rowCount }
@@ -174,7 +174,7 @@ function requireQuery({ statementType }: DuckDBPreparedStatement): void {
     )
 }
 
-async function exportResult({ text, values }: Job, path: string): Promise<Outcome> {
+async function exportResult({ text, values }: Execution, path: string): Promise<Outcome> {
   await withPrepared(text, requireQuery)
   // DuckDB would store a 128-bit integer, such as a sum, as a double.
   const widened = (await readAll(`from (${text}\n) limit 0`, values)).columns.flatMap(

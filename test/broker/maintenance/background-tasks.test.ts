@@ -2,9 +2,9 @@
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { BackgroundJobs } from '../../../broker/host/background-jobs.ts'
+import { BackgroundTasks } from '../../../broker/host/background-tasks.ts'
 import { silentLogger } from '../../../broker/host/logger.ts'
-import { runPeriodicJobs } from '../../../broker/maintenance/periodic-jobs.ts'
+import { runPeriodicTasks } from '../../../broker/maintenance/periodic-tasks.ts'
 import { errorResponse } from '../../loglets/s3/fake-s3.ts'
 import { Process, World } from '../../simulation/world.ts'
 import { until } from '../../until.ts'
@@ -15,54 +15,57 @@ const minuteMs = 60_000
 
 /** Runs in simulated time. */
 function withJobs(
-  body: (jobs: BackgroundJobs, clock: Process, warnings: object[]) => Promise<void>,
+  body: (tasks: BackgroundTasks, clock: Process, warnings: object[]) => Promise<void>,
 ): Promise<void> {
   const world = new World(1)
   const clock = new Process(world)
   const stopping = new AbortController()
   const warnings: object[] = []
   const logger = { ...silentLogger, warn: (fields: object) => void warnings.push(fields) }
-  const jobs = new BackgroundJobs(clock, logger, stopping.signal)
-  return world.run(() => body(jobs, clock, warnings).finally(() => stopping.abort()), 60 * minuteMs)
+  const tasks = new BackgroundTasks(clock, logger, stopping.signal)
+  return world.run(
+    () => body(tasks, clock, warnings).finally(() => stopping.abort()),
+    60 * minuteMs,
+  )
 }
 
 describe('a job that fails', () => {
   it('is retried before its interval is over, and reported until it succeeds', () =>
-    withJobs(async (jobs, clock, warnings) => {
+    withJobs(async (tasks, clock, warnings) => {
       let failuresLeft = 3
-      void jobs.every('token-sweep', 10 * minuteMs, async () => {
+      void tasks.every('token-sweep', 10 * minuteMs, async () => {
         if (failuresLeft-- > 0) throw new Error('no luck')
       })
       await clock.sleep(10 * minuteMs + 3500)
-      expect(jobs.findings()).toEqual([
+      expect(tasks.findings()).toEqual([
         { level: 'degraded', text: expect.stringMatching(/token-sweep failed 3 times.*no luck/) },
       ])
       expect(warnings[0]).toMatchObject({ job: 'token-sweep', error: 'no luck' })
       await clock.sleep(4000)
-      expect(jobs.findings()).toEqual([])
-      expect(jobs.failures.get('token-sweep')).toBe(3)
+      expect(tasks.findings()).toEqual([])
+      expect(tasks.failures.get('token-sweep')).toBe(3)
     }))
 
   it('does not flood the log', () =>
-    withJobs(async (jobs, clock, warnings) => {
-      void jobs.every('group-sweep', 100, () => Promise.reject(new Error('no luck')))
+    withJobs(async (tasks, clock, warnings) => {
+      void tasks.every('group-sweep', 100, () => Promise.reject(new Error('no luck')))
       await clock.sleep(minuteMs)
-      expect(jobs.failures.get('group-sweep')).toBeGreaterThan(500)
+      expect(tasks.failures.get('group-sweep')).toBeGreaterThan(500)
       expect(warnings.length).toBeLessThan(10)
     }))
 
-  it('is reported whichever of the periodic jobs it is', () =>
-    withJobs(async (jobs, clock) => {
+  it('is reported whichever of the periodic tasks it is', () =>
+    withJobs(async (tasks, clock) => {
       const broken: never = new Proxy({} as never, {
         get: () => {
           throw new Error('broken')
         },
       })
       const times = { intervalMs: 1000, idleMs: 1, retentionMs: 1, startedAt: 0, now: () => 0 }
-      const parts = { machine: broken, log: broken, propose: broken, isJobLeader: () => true }
-      void runPeriodicJobs(jobs, { ...times, ...parts, clock })
+      const parts = { machine: broken, log: broken, propose: broken, isLeader: () => true }
+      void runPeriodicTasks(tasks, { ...times, ...parts, clock })
       await clock.sleep(11 * minuteMs)
-      expect([...jobs.failures].flatMap(([job, count]) => (count > 0 ? [job] : []))).toEqual([
+      expect([...tasks.failures].flatMap(([job, count]) => (count > 0 ? [job] : []))).toEqual([
         'producer-expiry',
         'group-sweep',
         'token-sweep',
