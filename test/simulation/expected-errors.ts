@@ -40,7 +40,7 @@ export function expectEvent(strict: Strict, codes: Codes, event: VirtualLogEvent
   if ('error' in event) strict.handler(event.type, codes)(event.error)
 }
 
-/** Checks each error of a broker's jobs and recovery. The logger gets only some of them, and not their causes. */
+/** Checks each error of a broker's tasks and recovery. The logger gets only some of them, and not their causes. */
 export function expectBackgroundErrors(strict: Strict, codes: Codes, broker: Broker): void {
   const spy = (target: object, method: string, name: string): void => {
     const original = (Reflect.get(target, method) as (...args: unknown[]) => void).bind(target)
@@ -50,6 +50,6 @@ export function expectBackgroundErrors(strict: Strict, codes: Codes, broker: Bro
       original(subject, error)
     })
   }
-  spy(Reflect.get(broker, 'jobs') as object, 'failed', 'job')
+  spy(Reflect.get(broker, 'tasks') as object, 'failed', 'job')
   spy(broker, 'logUnavailable', 'recovery')
 }
