@@ -10,7 +10,7 @@
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { Handover } from '../gateway/handover.ts'
 import { type Finding, unavailable } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -20,7 +20,7 @@ export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 export interface AvailabilityOptions {
   readonly clock: Clock
   readonly logger: BrokerLogger
-  readonly broker: Pick<Broker, 'stalledMs' | 'setWithdrawal'>
+  readonly broker: Pick<BrokerCore, 'stalledMs' | 'setWithdrawal'>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
   readonly hasQuorum: () => boolean

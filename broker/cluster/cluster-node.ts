@@ -18,7 +18,7 @@ import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../wire/responses/log.ts'
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { ClockReading, PeerClockSource } from '../engine/time/peer-clock.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
@@ -472,7 +472,7 @@ export class ClusterNode {
   }
 
   /** Completes an import, if there is one. Call it once the broker is open. */
-  async finishImport(broker: Pick<Broker, 'endSessions'>): Promise<void> {
+  async finishImport(broker: Pick<BrokerCore, 'endSessions'>): Promise<void> {
     if (this.pendingImport === undefined) return
     // The standalone broker had another node id, and would remain maintenance leader and coordinator until its timeout.
     await broker.endSessions(node => !this.peers.all.has(node))
@@ -483,7 +483,7 @@ export class ClusterNode {
   /**
    * Ends the sessions of discovered brokers that are not running, which would delay tasks and groups. Never rejects.
    */
-  async endDeadSessions(broker: Pick<Broker, 'endSessions'>): Promise<void> {
+  async endDeadSessions(broker: Pick<BrokerCore, 'endSessions'>): Promise<void> {
     const { discovery } = this
     if (discovery === undefined) return
     // If this fails, the sessions time out instead.
@@ -638,7 +638,7 @@ export class ClusterNode {
   }
 
   /** Announces to the other nodes where clients reach this node's broker, for as long as that can serve them. */
-  announce(url: string, broker: Broker, gateway: Gateway): void {
+  announce(url: string, broker: BrokerCore, gateway: Gateway): void {
     const { brokers, logger, ports, roster } = this
     const serving = (): readonly NodeId[] =>
       this.members().flatMap(({ node, url, availability }) =>

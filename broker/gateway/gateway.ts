@@ -14,8 +14,8 @@ import {
   type SocketServer,
   type UpgradeVerdict,
 } from '../../wire/transport/server.ts'
-import type { Broker } from '../broker.ts'
 import { flagName, type Settings } from '../config/settings.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { count } from '../load/count.ts'
 import { LoadControl } from '../load/load-control.ts'
@@ -62,7 +62,7 @@ import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './r
 import { type RenderMetrics, respondError, StatusRoutes } from './status-routes.ts'
 
 export interface GatewayOptions {
-  readonly broker: Broker
+  readonly broker: BrokerCore
   /** The broker must have been opened with their state. */
   readonly applications?: readonly Application[]
   readonly settings: Settings

@@ -1,7 +1,7 @@
 // Helpers for the shape that Kafka's messages use: a list of topics, each with a list of partitions.
 
 import { allSliced } from '../../wire/async/time-slice.ts'
-import type { Broker } from '../broker.ts'
+import type { StateView } from '../core/api.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 
 interface TopicIdPartition {
@@ -11,7 +11,7 @@ interface TopicIdPartition {
 
 /** Groups partitions by topic, omitting deleted topics. */
 export function byTopic(
-  broker: Pick<Broker, 'topicById'>,
+  broker: Pick<StateView, 'topicById'>,
   topicPartitions: Iterable<TopicIdPartition>,
 ): readonly (readonly [topic: TopicState, partitions: readonly number[]])[] {
   const found = new Map<TopicState, number[]>()

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { decodeBatch, encodeBatch, readBatchHeader } from '../../wire/batches/batch.ts'
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import { readPage } from '../engine/read/read-range.ts'
 import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -24,7 +24,7 @@ export class CanaryStats {
 }
 
 export interface CanaryOptions {
-  readonly broker: Broker
+  readonly broker: BrokerCore
   readonly clock: Clock
   readonly logger: BrokerLogger
   readonly nodeId: string
@@ -76,7 +76,7 @@ async function probe(
   else stats.roundtrips.observe((clock.now() - startedMs) / 1000)
 }
 
-async function ensureTopic(broker: Broker): Promise<number> {
+async function ensureTopic(broker: BrokerCore): Promise<number> {
   const existing = broker.topicByName(canaryTopic)
   if (existing !== undefined) return existing.id
   const decision = await broker.propose({

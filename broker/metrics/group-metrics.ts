@@ -2,7 +2,7 @@
 // replicated state, so that sums over brokers do not count it twice. Series are built at scrape time, so deleted groups
 // disappear.
 
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { GatewayStats } from '../load/stats.ts'
 import { classicOwners } from '../service/groups/classic-groups.ts'
 import { expiredRecords } from '../service/share/share-admin.ts'
@@ -26,7 +26,7 @@ type ShareCounter =
   | 'expired'
 
 export interface GroupMetricsOptions {
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   readonly gateway: GatewayStats
   /** Maximum number of groups with their own series. */
   readonly groupsMax: number
@@ -233,7 +233,7 @@ class ShareRows {
   }
 
   private *byTopic(
-    count: (broker: Broker, group: ShareGroup, partition: SharePartition) => number,
+    count: (broker: BrokerCore, group: ShareGroup, partition: SharePartition) => number,
   ): Generator<[{ group: string; topic: string }, number]> {
     const broker = this.options.broker()
     if (broker === undefined) return

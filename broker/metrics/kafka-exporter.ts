@@ -1,15 +1,15 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
-import type { Broker } from '../broker.ts'
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { GatewayStats } from '../load/stats.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, partitionsIn } from '../state/groups/group.ts'
 import { groupLabel } from './group-label.ts'
 
 export interface KafkaExporterOptions {
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   readonly gateway: GatewayStats
   readonly replicas?: () => readonly ReplicaCount[]
 }
@@ -48,7 +48,12 @@ export function kafkaExporterPage({
   return page.toString()
 }
 
-function topics(page: Page, broker: Broker, max: number, replicas: readonly ReplicaCount[]): void {
+function topics(
+  page: Page,
+  broker: BrokerCore,
+  max: number,
+  replicas: readonly ReplicaCount[],
+): void {
   const exported = [...broker.topics()].slice(0, max)
   const each = (
     value: (partition: { readonly start: number; readonly next: number }) => number,
@@ -97,7 +102,7 @@ function topics(page: Page, broker: Broker, max: number, replicas: readonly Repl
   )
 }
 
-function groups(page: Page, broker: Broker, max: number): void {
+function groups(page: Page, broker: BrokerCore, max: number): void {
   const offsets: (readonly [Labels, number])[] = []
   const lags: (readonly [Labels, number])[] = []
   const sums: (readonly [Labels, number])[] = []

@@ -1,7 +1,7 @@
 // Log directory metrics. A node without a broker serves no metrics, so the maintenance leader exports them for it.
 
 import type { LogDirStatus } from '../../wire/responses/log.ts'
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { Families } from './families.ts'
 
 interface NodeLogDirs {
@@ -11,7 +11,7 @@ interface NodeLogDirs {
 
 export interface LogDirSources {
   readonly nodeId: string
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   readonly logDirs?: () => readonly LogDirStatus[]
   /** The live nodes that run no broker. */
   readonly logServers?: () => readonly NodeLogDirs[]

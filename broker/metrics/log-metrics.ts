@@ -2,8 +2,8 @@
 // cleaning and tiering.
 
 import type { RepairStats } from '../../loglets/native/backfill/repair-messages.ts'
-import type { Broker } from '../broker.ts'
 import type { Replication } from '../cluster/repair/replication.ts'
+import type { BrokerCore } from '../core/api.ts'
 import { latencyBuckets } from '../load/stats.ts'
 import type { CleaningStats } from '../maintenance/cleaner/cleaner.ts'
 import type { TieringState } from '../maintenance/tiering/tiering.ts'
@@ -11,7 +11,7 @@ import type { Families } from './families.ts'
 import { type LogStats, syncBuckets } from './log-stats.ts'
 
 export interface LogSources {
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   readonly log: LogStats
   /** Only in a cluster. */
   readonly replication?: Pick<Replication, 'counts' | 'progress' | 'stats'>
@@ -47,7 +47,11 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
     })
   appended('logloom_append_bytes_total', 'Entry bytes appended', 'bytes')
   appended('logloom_append_records_total', 'Records appended', 'records')
-  const gauge = (name: string, help: string, value: (broker: Broker) => number | undefined): void =>
+  const gauge = (
+    name: string,
+    help: string,
+    value: (broker: BrokerCore) => number | undefined,
+  ): void =>
     families.scalarGauge(name, help, () => {
       const current = broker()
       return current === undefined ? undefined : value(current)
@@ -96,7 +100,7 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
   )
 }
 
-function segments(families: Families, broker: () => Broker | undefined): void {
+function segments(families: Families, broker: () => BrokerCore | undefined): void {
   families.gauge(
     'logloom_log_segments',
     'Segments in the chain: open, sealed or lost',
@@ -179,7 +183,7 @@ function replicas(families: Families, replication: LogSources['replication']): v
 }
 
 /** These series are absent unless `tierTo` is set. */
-function tiering(families: Families, broker: () => Broker | undefined): void {
+function tiering(families: Families, broker: () => BrokerCore | undefined): void {
   const pick = (value: (state: TieringState) => number) => () => {
     const state = broker()?.tieringState
     return state === undefined ? undefined : value(state)

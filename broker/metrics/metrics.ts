@@ -2,8 +2,8 @@
 // which are read at scrape time.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
-import type { Broker } from '../broker.ts'
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import { type GatewayStats, latencyBuckets } from '../load/stats.ts'
 import type { AuthFailures } from '../security/authenticator.ts'
@@ -29,7 +29,7 @@ export interface MetricsOptions extends LogDirSources, BackendSources {
   readonly nodeId: string
   /** Roles of this node: broker, logserver. */
   readonly role: string
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   readonly gateway: GatewayStats
   readonly log: LogStats
   /** Also export series for each partition. */

@@ -2,7 +2,7 @@
 // exports them; having the oldest session, it usually has the longest history too.
 
 import type { LoadWindow, SwitchComparison } from '../../wire/load-history.ts'
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { GatewayStats } from '../load/stats.ts'
 import type { Families } from './families.ts'
 
@@ -10,7 +10,7 @@ const switchLabels = ['segment', 'from_kind', 'to_kind'] as const
 
 export function switchMetrics(
   families: Families,
-  broker: () => Broker | undefined,
+  broker: () => BrokerCore | undefined,
   gateway: GatewayStats,
 ): void {
   let cached: readonly SwitchComparison[] | undefined

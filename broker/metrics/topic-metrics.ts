@@ -1,13 +1,13 @@
 // Topic metrics: partitions, offsets and sizes. As with groups, only one broker per cluster exports them, because all
 // brokers have the same state.
 
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import { cappedSeries, type Series } from '../load/metric-registry.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import type { Families } from './families.ts'
 
 export interface TopicMetricsOptions {
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   /** Maximum number of topics with their own series. */
   readonly topicsMax: number
   /** Also export series for each partition. */
@@ -44,7 +44,7 @@ export function topicMetrics(families: Families, options: TopicMetricsOptions): 
   partitionGauge('logloom_partition_size_bytes', 'Stored size of the partition', 'bytes')
 }
 
-function topicsOf(broker: Broker | undefined): Iterable<TopicState> {
+function topicsOf(broker: BrokerCore | undefined): Iterable<TopicState> {
   return broker?.topics() ?? []
 }
 

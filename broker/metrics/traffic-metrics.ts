@@ -1,6 +1,6 @@
 // Traffic metrics: records and bytes by topic, requests by API and result, and the latency of each produce stage.
 
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import { heldKinds } from '../load/memory-budget.ts'
 import {
@@ -13,7 +13,7 @@ import {
 import { type Families, uncounted } from './families.ts'
 
 export interface TrafficSources {
-  readonly broker: () => Broker | undefined
+  readonly broker: () => BrokerCore | undefined
   readonly gateway: GatewayStats
 }
 

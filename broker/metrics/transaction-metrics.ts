@@ -1,12 +1,12 @@
 // Open transaction metrics (docs/reference/metrics.md). They come from replicated state, so only the broker with the
 // oldest session exports them.
 
-import type { Broker } from '../broker.ts'
+import type { BrokerCore } from '../core/api.ts'
 import { clientTransactionalId } from '../service/write/producer-owner.ts'
 import type { Families } from './families.ts'
 
-export function transactionMetrics(families: Families, get: () => Broker | undefined): void {
-  const reporter = (): Broker | undefined => {
+export function transactionMetrics(families: Families, get: () => BrokerCore | undefined): void {
+  const reporter = (): BrokerCore | undefined => {
     const broker = get()
     return broker?.isOldest === true ? broker : undefined
   }

@@ -12,8 +12,8 @@ import type {
   LostSegmentCopies,
   SegmentLoss,
 } from '../../wire/responses/log.ts'
-import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
+import type { BrokerCore } from '../core/api.ts'
 import type { VerifyResult } from '../engine/verify-log.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { LoadControl } from '../load/load-control.ts'
@@ -99,7 +99,7 @@ export interface ServiceContext {
   readonly cordon: Cordon | undefined
   /** The data directory, if there is one. See `DirectoryOrigin.copyId`. */
   readonly directory?: { readonly path: string; readonly copyId: string | undefined } | undefined
-  readonly broker: Broker
+  readonly broker: BrokerCore
   readonly settings: Settings
   readonly version: string
   readonly serverId: string

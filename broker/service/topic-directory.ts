@@ -4,8 +4,8 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { checkTopicName, isReservedTopicName } from '../../wire/topic-name.ts'
-import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
+import type { BrokerCore } from '../core/api.ts'
 import { partitionOf } from '../engine/read/reader.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import type { Access } from '../security/authorizer.ts'
@@ -23,12 +23,12 @@ export interface Creator {
 export type CatchUp = () => Promise<void>
 
 export class TopicDirectory {
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   private readonly settings: Settings
   private readonly quotaOf: QuotaOf
   private readonly creating = new Map<string, Promise<TopicState>>()
 
-  constructor(broker: Broker, settings: Settings, quotaOf: QuotaOf) {
+  constructor(broker: BrokerCore, settings: Settings, quotaOf: QuotaOf) {
     this.broker = broker
     this.settings = settings
     this.quotaOf = quotaOf

@@ -1,7 +1,7 @@
 // The service's hooks for an application that owns topics. They run before a command is proposed, so that bad input
 // never reaches the log; apply repeats the checks that depend on the state.
 
-import type { Broker } from '../broker.ts'
+import type { StateView } from '../core/api.ts'
 import type { TopicChange } from '../state/application.ts'
 import type { PartitionBatch } from '../state/commands.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -39,7 +39,7 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
 }
 
 interface WithHooks {
-  readonly broker: Pick<Broker, 'topicById'>
+  readonly broker: Pick<StateView, 'topicById'>
   readonly applications: {
     readonly topics: readonly TopicServiceHooks[]
     readonly rules: readonly ServiceRules[]

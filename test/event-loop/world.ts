@@ -32,12 +32,6 @@ export const largest: Sizes = {
   streams: 100_000,
 }
 
-/** The internals that {@link World.stored} reads. */
-interface Engine {
-  readonly machine: { readonly applied: number }
-  readonly persister: { readonly persisted: number }
-}
-
 /** Commands in flight while the state is filled. */
 const concurrency = 500
 
@@ -158,7 +152,7 @@ export class World {
 
   /** Resolves once the current state is persisted. */
   async stored(): Promise<void> {
-    const { machine, persister } = this.running.broker as unknown as Engine
+    const { machine, persister } = this.running.broker['engine']
     for (const { applied } = machine; persister.persisted < applied; ) await sleep(5)
   }
 

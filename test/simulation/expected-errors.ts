@@ -42,14 +42,14 @@ export function expectEvent(strict: Strict, codes: Codes, event: VirtualLogEvent
 
 /** Checks each error of a broker's tasks and recovery. The logger gets only some of them, and not their causes. */
 export function expectBackgroundErrors(strict: Strict, codes: Codes, broker: Broker): void {
+  const { barrier, stopping, tasks } = broker['engine']
   const spy = (target: object, method: string, name: string): void => {
     const original = (Reflect.get(target, method) as (...args: unknown[]) => void).bind(target)
     Reflect.set(target, method, (subject: unknown, error: unknown) => {
-      const { signal } = Reflect.get(broker, 'stopping') as AbortController
-      if (!signal.aborted) strict.handler(name, codes)(error)
+      if (!stopping.signal.aborted) strict.handler(name, codes)(error)
       original(subject, error)
     })
   }
-  spy(Reflect.get(broker, 'tasks') as object, 'failed', 'job')
-  spy(broker, 'logUnavailable', 'recovery')
+  spy(tasks, 'failed', 'job')
+  spy(barrier, 'logUnavailable', 'recovery')
 }

@@ -169,5 +169,5 @@ function sessionLevel(broker: Broker): number {
 }
 
 function logOf(broker: Broker): VirtualLog {
-  return (Reflect.get(broker, 'options') as { readonly log: VirtualLog }).log
+  return broker['engine'].options.log
 }

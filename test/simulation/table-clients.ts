@@ -69,7 +69,7 @@ export class TableClients {
   /** Starts the applications' tasks, with the part of the gateway's context that they and `lookup` use. */
   serve(broker: Broker): void {
     const stats = new GatewayStats(settings.metricsTopicsMax)
-    const context = { broker, settings, stats } as ServiceContext
+    const context = { broker, settings, stats } as unknown as ServiceContext
     this.contexts.set(broker, context)
     for (const application of applications)
       for (const task of application.start(context).tasks ?? [])

@@ -3,7 +3,7 @@
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { jobIdHeader, repeatHeader } from '../../../wire/jobs.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
 import { actionOf } from '../../service/write/publish.ts'
 import { commandOf } from '../../state/application.ts'
@@ -26,14 +26,14 @@ export function recordOf({ value, headers, id, repeat }: Schedule): RecordInput 
 
 /** One batch for a topic of jobs. The first record always fits, because the topic's limit may have been lowered. */
 export class JobBatch {
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   private readonly topic: TopicState
   private readonly bytesMax: number
   private readonly now: number
   private builder: BatchBuilder
   private isFull = false
 
-  constructor(broker: Broker, topic: TopicState, bytesMax: number, now = broker.time) {
+  constructor(broker: BrokerCore, topic: TopicState, bytesMax: number, now = broker.time) {
     this.now = now
     this.broker = broker
     this.topic = topic
@@ -65,7 +65,7 @@ export class JobBatch {
 }
 
 export function proposeWithBatches(
-  broker: Broker,
+  broker: BrokerCore,
   command: Exclude<JobPublishCommand, { readonly type: 'changeJobs' }>,
   batches: readonly PartitionBatch[],
 ): Promise<ProposalResult> {

@@ -1,20 +1,24 @@
 // The due times of jobs after a correction of log time (docs/adr/0017-doubted-clocks.md). A job for a fixed time keeps
 // it.
 
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { longRunLevel } from '../../state/feature-level.ts'
 import { clockLeadMsMax } from '../../state/time/corrections.ts'
 import { nextRun } from './repeat.ts'
 import type { Schedule } from './state/rows.ts'
 
 /** Adds what {@link delayedUntil} needs, if the time may be wrong. */
-export function withDelay(broker: Broker, schedule: Schedule, ms: number): Schedule {
+export function withDelay(broker: BrokerCore, schedule: Schedule, ms: number): Schedule {
   if (!broker.clockGuard.isProvisional || !broker.levels.has(longRunLevel)) return schedule
   return { ...schedule, delay: { ms, lsn: broker.applied, time: broker.now } }
 }
 
 /** When the delay of a job that is stored for `dueAt` ends. */
-export function delayedUntil({ clockGuard }: Broker, { delay }: Schedule, dueAt: number): number {
+export function delayedUntil(
+  { clockGuard }: BrokerCore,
+  { delay }: Schedule,
+  dueAt: number,
+): number {
   const { corrections } = clockGuard
   if (delay === undefined || delay.lsn > corrections.epoch) return dueAt
   const startedAt = corrections.correct(delay.time, delay.lsn)
@@ -23,7 +27,7 @@ export function delayedUntil({ clockGuard }: Broker, { delay }: Schedule, dueAt:
 }
 
 /** Like {@link delayedUntil}, but also finds a repeating job whose next run was computed by a fast clock. */
-export function correctedDueAt(broker: Broker, schedule: Schedule, dueAt: number): number {
+export function correctedDueAt(broker: BrokerCore, schedule: Schedule, dueAt: number): number {
   const { repeat, startAt } = schedule
   if (repeat === undefined) return delayedUntil(broker, schedule, dueAt)
   const nextAt = nextRun(repeat, broker.now, startAt) ?? dueAt

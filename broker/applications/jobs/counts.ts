@@ -7,7 +7,7 @@ import {
   pausedConfigKey,
   workersGroupName,
 } from '../../../wire/jobs.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import type { SharePartition } from '../../state/share/share-partition.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -16,7 +16,7 @@ import { resolvedFrom } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 
 /** The topics that `client.jobs` has created or worked on, or that have rows. */
-export function* jobTopics(broker: Broker): Generator<TopicState> {
+export function* jobTopics(broker: BrokerCore): Generator<TopicState> {
   const { store } = broker.machineOf(jobState)
   for (const topic of broker.topics()) {
     const role = topic.config[jobsConfigKey]
@@ -26,21 +26,21 @@ export function* jobTopics(broker: Broker): Generator<TopicState> {
   }
 }
 
-export function failedTopicOf(broker: Broker, { name }: TopicState): TopicState | undefined {
+export function failedTopicOf(broker: BrokerCore, { name }: TopicState): TopicState | undefined {
   const failed = broker.topicByName(failedTopicName(name))
   return isFailedTopic(failed) ? failed : undefined
 }
 
 /** Undefined until a worker has started. */
 export function workersPartition(
-  broker: Broker,
+  broker: BrokerCore,
   { id, name }: TopicState,
   partition: number,
 ): SharePartition | undefined {
   return broker.shareGroup(workersGroupName(name))?.partitions.get(topicPartitionKey(id, partition))
 }
 
-export function describeQueue(broker: Broker, topic: TopicState): JobQueueListing {
+export function describeQueue(broker: BrokerCore, topic: TopicState): JobQueueListing {
   const { store } = broker.machineOf(jobState)
   const { scheduled, cancelled } = store.counters(topic.id)
   let [unfinished, running] = [0, 0]

@@ -2,7 +2,7 @@
 // protocol.md 17).
 
 import { jobsConfigKey, pausedConfigKey } from '../../../wire/jobs.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { afterCorrection } from '../../engine/time/after-correction.ts'
 import type { Application } from '../../gateway/application.ts'
 import { rejectionError } from '../../service/propose.ts'
@@ -61,7 +61,7 @@ export const jobs: Application = {
   },
 }
 
-function rulesOf(broker: Broker): ServiceRules {
+function rulesOf(broker: BrokerCore): ServiceRules {
   return {
     checkChange(command, topic) {
       const key = [jobsConfigKey, pausedConfigKey].find(

@@ -3,7 +3,7 @@
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { failureHeaderPrefix, jobIdHeader } from '../../../wire/jobs.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 
 export interface JobRecord extends BatchRecord {
@@ -31,7 +31,7 @@ const readBytes = 64 << 10
 
 /** Reads up to `limit` selected records from the offset `from` on, and about `pageBytes`. */
 export async function readJobs(
-  broker: Broker,
+  broker: BrokerCore,
   { topicId, partition, next, recordBytesMax }: Selection,
   from: number,
   limit: number,

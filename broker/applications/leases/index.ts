@@ -1,7 +1,7 @@
 // Leases: liveness that clients prove by renewing. Other applications tie their state to them through
 // `LeaseMachine.isLive` and `onEnd`.
 
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { Application } from '../../gateway/application.ts'
 import type { Task } from '../../host/background-tasks.ts'
 import { LeaseTimer, leaseCheckMs } from './lease-timer.ts'
@@ -21,7 +21,7 @@ export const leases: Application = {
   }),
 }
 
-function leaseExpiryTask(broker: Broker): Task {
+function leaseExpiryTask(broker: BrokerCore): Task {
   const timer = new LeaseTimer({
     machine: broker.machineOf(leaseState),
     clock: broker.clock,

@@ -8,7 +8,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableLimits } from '../../../wire/tables.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { ApplicationOperation } from '../../gateway/application.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { invalid } from '../../gateway/parse/fields.ts'
@@ -23,7 +23,9 @@ import { leaseExpired, leaseState } from './state/lease-machine.ts'
 const idBytes = 16
 const idLengthMax = 64
 
-export function leaseOperations(broker: Broker): Readonly<Record<string, ApplicationOperation>> {
+export function leaseOperations(
+  broker: BrokerCore,
+): Readonly<Record<string, ApplicationOperation>> {
   const machine = broker.machineOf(leaseState)
   const renewals = new Renewals(command => proposeLeaseCommand(broker, command))
 

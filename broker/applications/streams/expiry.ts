@@ -1,7 +1,7 @@
 // Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the maintenance
 // leader proposes the expiry.
 
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
@@ -22,7 +22,7 @@ const reconnectMs = 3000
 export class StreamExpiry {
   /** The streams that this broker has expired. */
   expired = 0
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   private readonly logger: BrokerLogger | undefined
   /** Saves a lookup of the deadline for most reads. */
   private reportsAfter = new WeakMap<TopicState, number>()
@@ -32,7 +32,7 @@ export class StreamExpiry {
   /** The monotonic time from which this broker expires streams; undefined while it is not the maintenance leader. */
   private startsAt: number | undefined
 
-  constructor(broker: Broker, logger: BrokerLogger | undefined) {
+  constructor(broker: BrokerCore, logger: BrokerLogger | undefined) {
     this.broker = broker
     this.logger = logger
   }

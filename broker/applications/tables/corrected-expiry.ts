@@ -3,7 +3,7 @@
 
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { afterCorrection } from '../../engine/time/after-correction.ts'
 import type { Task } from '../../host/background-tasks.ts'
@@ -17,7 +17,7 @@ const pageRows = 100
 
 /** Puts the overdue rows again whose corrected expiry time has not come yet. @returns the others */
 export async function postponeExpiry(
-  broker: Broker,
+  broker: BrokerCore,
   topicId: number,
   rows: readonly RowHead[],
 ): Promise<readonly RowHead[]> {
@@ -36,7 +36,7 @@ export async function postponeExpiry(
 }
 
 /** Finds the rows that would expire late, because log time was ahead when they were written. */
-export function expiryCorrectionTask(broker: Broker): Task {
+export function expiryCorrectionTask(broker: BrokerCore): Task {
   const machine = broker.machineOf(tableState)
   return {
     name: 'row-expiry-correction',
@@ -59,7 +59,7 @@ export function expiryCorrectionTask(broker: Broker): Task {
 
 /** The rows with their corrected expiry times. */
 async function correctRows(
-  broker: Broker,
+  broker: BrokerCore,
   topicId: number,
   rows: readonly RowHead[],
 ): Promise<readonly RowHead[]> {
@@ -78,7 +78,7 @@ async function correctRows(
 
 /** `expiresAt` is that of the record at `offset`. */
 async function correctExpiry(
-  broker: Broker,
+  broker: BrokerCore,
   topicId: number,
   offset: number,
   expiresAt: number,
@@ -108,7 +108,7 @@ async function correctExpiry(
 
 /** Does nothing if the row has changed, or already has this expiry time. */
 async function putAgain(
-  broker: Broker,
+  broker: BrokerCore,
   topicId: number,
   { key, revision, expiresAt }: RowHead,
   signal?: AbortSignal,

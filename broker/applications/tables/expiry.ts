@@ -5,7 +5,7 @@
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { Task } from '../../host/background-tasks.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
@@ -20,11 +20,11 @@ const concurrentTablesMax = 8
 const tableCost = 50
 
 /** For each broker, the deletions in flight by topic id and revision. */
-const deletions = new WeakMap<Broker, Map<string, Promise<void>>>()
+const deletions = new WeakMap<BrokerCore, Map<string, Promise<void>>>()
 /** For each broker, the number of rows that it has deleted. */
-export const expiredRows = new WeakMap<Broker, number>()
+export const expiredRows = new WeakMap<BrokerCore, number>()
 
-export function rowExpiryTask(broker: Broker): Task {
+export function rowExpiryTask(broker: BrokerCore): Task {
   return {
     name: 'row-expiry',
     consequence: 'expired rows are deleted only when they are read',
@@ -42,7 +42,7 @@ export function rowExpiryTask(broker: Broker): Task {
 }
 
 /** Deletes one batch from each table, so that none waits for another's backlog. @returns whether there may be more */
-async function sweep(broker: Broker): Promise<boolean> {
+async function sweep(broker: BrokerCore): Promise<boolean> {
   const machine = broker.machineOf(tableState)
   const slicer = new TimeSlicer(broker.clock, scanLimits)
   // Like retention, TTLs wait while the clock is suspect. Leases do not depend on it.
@@ -61,10 +61,10 @@ async function sweep(broker: Broker): Promise<boolean> {
 
 /**
  * Resolves once each of these overdue rows has been deleted or overwritten. Concurrent calls share the work.
- * @throws like {@link Broker.propose}
+ * @throws like {@link BrokerCore.propose}
  */
 export async function deleteOverdue(
-  broker: Broker,
+  broker: BrokerCore,
   topicId: number,
   rows: readonly RowHead[],
 ): Promise<void> {
@@ -83,7 +83,7 @@ export async function deleteOverdue(
 }
 
 async function proposeTombstones(
-  broker: Broker,
+  broker: BrokerCore,
   topicId: number,
   overdue: readonly RowHead[],
 ): Promise<void> {

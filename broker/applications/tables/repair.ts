@@ -11,7 +11,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyAfter, tableLimits } from '../../../wire/tables.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { Task } from '../../host/background-tasks.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
@@ -28,7 +28,7 @@ const entriesPerSlice = 1000
 /** With its headers and one more row, a page fits in a batch. */
 const page = { limit: tableLimits.commitWritesMax, bytesMax: tableLimits.tableBatchBytesMax / 2 }
 
-export function repairTask(broker: Broker): Task {
+export function repairTask(broker: BrokerCore): Task {
   let isFirstRun = true
   return {
     name: 'table-repair',
@@ -47,7 +47,7 @@ export function repairTask(broker: Broker): Task {
 }
 
 /** For `health`. */
-export function repairFindings(broker: Broker): readonly Finding[] {
+export function repairFindings(broker: BrokerCore): readonly Finding[] {
   const [first, ...others] = incomplete(broker)
   if (first === undefined) return []
   const more = others.length === 0 ? '' : ` and ${others.length} more`
@@ -56,7 +56,7 @@ export function repairFindings(broker: Broker): readonly Finding[] {
 }
 
 /** @throws LOG_LOST, which clients retry if the rows are being rewritten */
-export function checkSnapshot(broker: Broker): void {
+export function checkSnapshot(broker: BrokerCore): void {
   const [first] = incomplete(broker)
   if (first === undefined) return
   throw new LogloomError(
@@ -67,7 +67,7 @@ export function checkSnapshot(broker: Broker): void {
   )
 }
 
-function incomplete(broker: Broker): readonly TopicState[] {
+function incomplete(broker: BrokerCore): readonly TopicState[] {
   const machine = broker.machineOf(tableState)
   const isIncomplete = ({ id, partitions: [log] }: TopicState): boolean =>
     (log?.start ?? 0) > machine.stats(id).oldestRevision
@@ -75,7 +75,7 @@ function incomplete(broker: Broker): readonly TopicState[] {
 }
 
 async function trimVolatileLoss(
-  broker: Broker,
+  broker: BrokerCore,
   { id, partitions }: TopicState,
   signal: AbortSignal,
 ): Promise<void> {
@@ -102,7 +102,7 @@ async function trimVolatileLoss(
 }
 
 /** Puts the rows whose records are trimmed again, a page at a time. */
-async function rewrite(broker: Broker, topic: TopicState, signal: AbortSignal): Promise<void> {
+async function rewrite(broker: BrokerCore, topic: TopicState, signal: AbortSignal): Promise<void> {
   const machine = broker.machineOf(tableState)
   const { start } = topic.partitions[0] as PartitionState
   for (let from: Uint8Array | undefined = new Uint8Array(); from !== undefined; ) {
@@ -123,7 +123,7 @@ async function rewrite(broker: Broker, topic: TopicState, signal: AbortSignal): 
 
 /** Waits while the broker is overloaded. @returns false if a row has changed, or the table was deleted */
 export async function tryPropose(
-  broker: Broker,
+  broker: BrokerCore,
   command: Command,
   signal?: AbortSignal,
 ): Promise<boolean> {

@@ -6,7 +6,7 @@ import { LogletSpecError } from '../../../loglets/contract.ts'
 import { describeDurability, unsyncedMsOf } from '../../../loglets/durability.ts'
 import { leafKindOf } from '../../../loglets/spec.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 
 export const durableHint =
   'switch the log to a loglet that syncs before it acknowledges, such as file or native'
@@ -22,7 +22,7 @@ export function mayForget(spec: string): boolean {
 }
 
 /** Why the log cannot hold verifiable topics now; undefined if it can. */
-export function durabilityProblem(broker: Broker): string | undefined {
+export function durabilityProblem(broker: BrokerCore): string | undefined {
   const { segments } = broker.describeLog()
   // A sealed segment is synced, unless it is still in memory.
   const found = segments.findLast(({ spec, state, volatile }) =>
@@ -35,7 +35,7 @@ export function durabilityProblem(broker: Broker): string | undefined {
 }
 
 /** @throws INVALID_CONFIG */
-export function requireDurableLog(broker: Broker): void {
+export function requireDurableLog(broker: BrokerCore): void {
   const problem = durabilityProblem(broker)
   if (problem === undefined) return
   const message = `verifiable topics need a durable log, but ${problem}`

@@ -7,7 +7,7 @@
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
@@ -44,13 +44,13 @@ export class Hasher {
   hashed = 0
   /** Why a tree could not be extended at the last attempt, by internal topic. */
   readonly problems = new WeakMap<TopicState, string>()
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   private readonly signing: Signing
   private readonly reader: TreeReader
   private readonly thread: HashExecutor
   private isClosed = false
 
-  constructor(broker: Broker, signing: Signing, reader: TreeReader, thread: HashExecutor) {
+  constructor(broker: BrokerCore, signing: Signing, reader: TreeReader, thread: HashExecutor) {
     this.broker = broker
     this.signing = signing
     this.reader = reader

@@ -5,7 +5,7 @@
 
 import { describeDurability } from '../../../loglets/durability.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { Application } from '../../gateway/application.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
@@ -22,7 +22,7 @@ import { verifiableFindings, verifiableMetrics } from './status.ts'
 import { TreeReader } from './tree-reader.ts'
 
 /** The simulation passes an executor without a thread. */
-export const verifiableWith = (newExecutor: (broker: Broker) => HashExecutor): Application => ({
+export const verifiableWith = (newExecutor: (broker: BrokerCore) => HashExecutor): Application => ({
   state: verifiableState,
   start: context => {
     const { broker } = context
@@ -51,7 +51,7 @@ export const verifiableWith = (newExecutor: (broker: Broker) => HashExecutor): A
 
 export const verifiable = verifiableWith(() => new HashThread())
 
-function rulesOf(broker: Broker, signing: Signing): ServiceRules {
+function rulesOf(broker: BrokerCore, signing: Signing): ServiceRules {
   const machine = broker.machineOf(verifiableState)
   return {
     checkChange(command, topic) {

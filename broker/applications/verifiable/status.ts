@@ -1,7 +1,7 @@
 // The health findings and metrics of verifiable topics (docs/reference/metrics.md).
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
 import type { ServiceContext } from '../../service/context.ts'
@@ -13,7 +13,7 @@ import { hashedTo, hasLostTail, type Tree } from './state/tree.ts'
 import { verifiableState } from './state/verifiable-machine.ts'
 
 export function verifiableFindings(
-  broker: Broker,
+  broker: BrokerCore,
   signing: Signing,
   hasher: Hasher,
 ): readonly Finding[] {

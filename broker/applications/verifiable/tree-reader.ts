@@ -4,7 +4,7 @@ import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { latin1Of } from '../../batches/latin1.ts'
 import { decodeStoredSync } from '../../batches/stored-batch.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { readRange } from '../../engine/read/read-range.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { sizeOf, type Tree } from './state/tree.ts'
@@ -14,11 +14,11 @@ import { frontierOf, type Tile, tileWidth } from './tlog/tiles.ts'
 const readBytesMax = 64 << 10
 
 export class TreeReader {
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   /** The latest frontier, by internal topic. */
   private readonly frontiers = new WeakMap<TopicState, Frontier>()
 
-  constructor(broker: Broker) {
+  constructor(broker: BrokerCore) {
     this.broker = broker
   }
 

@@ -8,7 +8,7 @@
 
 import type { LogloomError } from '../../../wire/errors.ts'
 import { JuteReader } from '../../../wire/zookeeper/jute.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { finalizeCheckMs } from '../../engine/level-gate.ts'
 import { hashOf } from '../../security/secrets.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
@@ -29,7 +29,7 @@ const levelWaitMsMax = 10_000
 
 /** @returns undefined if the session has expired or the password is wrong @throws {JuteError}, UNSUPPORTED_VERSION */
 export async function negotiate(
-  broker: Broker,
+  broker: BrokerCore,
   bytes: Uint8Array,
 ): Promise<SessionRequest | undefined> {
   const reader = new JuteReader(bytes)
@@ -55,7 +55,10 @@ export async function negotiate(
 }
 
 /** @returns the epoch of this connection, or undefined if the session has expired @throws like {@link propose} */
-export async function attach(broker: Broker, request: SessionRequest): Promise<number | undefined> {
+export async function attach(
+  broker: BrokerCore,
+  request: SessionRequest,
+): Promise<number | undefined> {
   const { session, isNew, passwordHash, timeoutMs } = request
   const command = { type: 'zkAttach', session, isNew, passwordHash, timeoutMs } as const
   const { epoch } = await propose(broker, command, { isUrgent: true })
@@ -66,7 +69,7 @@ export async function attach(broker: Broker, request: SessionRequest): Promise<n
  * With `storage`, the level is finalized shortly after the start. The protocol has no retriable error, so this waits.
  * @throws UNSUPPORTED_VERSION
  */
-async function requireLevel({ levels, clock }: Broker): Promise<void> {
+async function requireLevel({ levels, clock }: BrokerCore): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += finalizeCheckMs) {
     try {
       return levels.require('a ZooKeeper session', zookeeperLevel)
@@ -78,6 +81,6 @@ async function requireLevel({ levels, clock }: Broker): Promise<void> {
 }
 
 /** A safe integer with 52 random bits. */
-function newSessionId({ random }: Broker): number {
+function newSessionId({ random }: BrokerCore): number {
   return 2 ** 52 + Number.parseInt(random.hex(7).slice(1), 16)
 }

@@ -2,8 +2,8 @@
 // is loaded with the first client.
 
 import { backendOf } from '../../../loglets/durability.ts'
-import type { Broker } from '../../broker.ts'
 import { invalidConfig } from '../../config/setting-value.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { Application, ApplicationService } from '../../gateway/application.ts'
 import type { Task } from '../../host/background-tasks.ts'
 import { degraded, type Finding, noted } from '../../host/health.ts'
@@ -68,7 +68,7 @@ export const zookeeper: Application = {
 }
 
 /** Runs on each broker with the port, because the maintenance leader may have none. */
-function containerTask(broker: Broker, intervalMs: number): Task {
+function containerTask(broker: BrokerCore, intervalMs: number): Task {
   const machine = broker.machineOf(zookeeperState)
   return {
     name: 'zookeeper-containers',

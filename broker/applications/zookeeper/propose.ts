@@ -1,14 +1,14 @@
 // Proposes the commands of the ZooKeeper machine.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
 import { type ZooKeeperCommand, zookeeperState } from './state/machine.ts'
 
-/** Resolves with the command's result once it is applied. @throws its rejection, or like {@link Broker.propose} */
+/** Resolves with the command's result once it is applied. @throws its rejection, or like {@link BrokerCore.propose} */
 export async function propose(
-  broker: Broker,
+  broker: BrokerCore,
   command: ZooKeeperCommand,
   options?: Parameters<typeof commandOf>[2],
 ): Promise<Frame> {

@@ -3,7 +3,7 @@
 
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { JuteReader, JuteWriter } from '../../../wire/zookeeper/jute.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import {
   eventFrame,
   multiEnd,
@@ -47,17 +47,17 @@ const tooLarge = failures.marshallingError.because(
 )
 
 export class Reads {
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   private readonly machine: ZooKeeperMachine
   private readonly watches: Watches
 
-  constructor(broker: Broker, machine: ZooKeeperMachine, watches: Watches) {
+  constructor(broker: BrokerCore, machine: ZooKeeperMachine, watches: Watches) {
     this.broker = broker
     this.machine = machine
     this.watches = watches
   }
 
-  /** @throws {JuteError} for a malformed request. The promise rejects like {@link Broker.fresh}. */
+  /** @throws {JuteError} for a malformed request. The promise rejects like {@link BrokerCore.fresh}. */
   handle(
     by: Reader,
     xid: number,

@@ -18,7 +18,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { DrainStatus, SegmentLoss } from '../../../wire/responses/log.ts'
 import { drainCancelled } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import { type Finding, noted } from '../../host/health.ts'
 import { operationsLevel } from '../../state/feature-level.ts'
@@ -33,7 +33,7 @@ import { sendRemovalNotice } from './removal-notice.ts'
 export interface DecommissionOptions extends Membership {
   readonly net: Net
   readonly log: VirtualLog
-  readonly broker: Pick<Broker, 'levels' | 'endSessions'>
+  readonly broker: Pick<BrokerCore, 'levels' | 'endSessions'>
   readonly roster: Pick<Roster, 'logServerNodes' | 'brokerNodes'>
   readonly replication: Pick<Replication, 'survey' | 'progress' | 'isTracking'>
   /** False if the state cannot be rebuilt from the log alone. */

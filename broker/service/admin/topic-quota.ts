@@ -3,7 +3,7 @@
 // The broker checks its local state before proposing, so two concurrent requests may both pass. Topics created while
 // authentication is off have no owner and together count as one principal.
 
-import type { Broker } from '../../broker.ts'
+import type { StateView } from '../../core/api.ts'
 import { quotaExceeded } from '../../load/accounts.ts'
 import { anonymous, type Principal } from '../../security/principal.ts'
 import type { Quota } from '../../security/quota.ts'
@@ -33,7 +33,7 @@ export function ownerOf({ config }: TopicState): string {
 
 /** @throws QUOTA_EXCEEDED if adding `more` would exceed the quota of `owner` */
 export function checkTopicQuota(
-  broker: Broker,
+  broker: StateView,
   quotaOf: QuotaOf,
   owner: string,
   more: { readonly topics: number; readonly partitions: number },

@@ -1,6 +1,6 @@
 // Decodes the client-side assignment of a classic Kafka group, so that admin operations can show partition owners.
 
-import type { Broker } from '../../broker.ts'
+import type { StateView } from '../../core/api.ts'
 import { claimKey } from '../../state/groups/claim.ts'
 import type { ClassicArrangement, ClassicMember } from '../../state/groups/classic.ts'
 import { type AssignedTopic, readAssignment } from '../../state/groups/consumer-protocol.ts'
@@ -22,7 +22,7 @@ const cache = new WeakMap<ClassicArrangement, readonly MemberAssignment[]>()
 
 /** Partition owners by `claimKey`; empty for native groups. */
 export function classicOwners(
-  broker: Pick<Broker, 'topicByName'>,
+  broker: Pick<StateView, 'topicByName'>,
   { classic }: Group,
 ): ReadonlyMap<string, ClassicOwner> {
   const found = new Map<string, ClassicOwner>()

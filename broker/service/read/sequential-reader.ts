@@ -13,7 +13,7 @@
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { detachFromCache, type ReadItem, type ReadResult } from '../../engine/read/reader.ts'
 import type { ReadAheadBudget, ReadAheadReservation } from '../../load/read-ahead-budget.ts'
 import { IndexCursor } from '../../state/index/index-cursor.ts'
@@ -60,7 +60,7 @@ const afterOutput = (clock: Clock, fn: () => void): void => runSoon(clock, () =>
 
 export class SequentialReader {
   readonly topicId: number
-  private readonly broker: Pick<Broker, 'read' | 'topicById'>
+  private readonly broker: Pick<BrokerCore, 'read' | 'topicById'>
   private readonly budget: ReadAheadBudget
   private readonly defer: (fn: () => void) => void
   private readonly partition: number
@@ -73,7 +73,7 @@ export class SequentialReader {
   private isEnded = false
 
   constructor(
-    broker: Pick<Broker, 'clock' | 'read' | 'topicById'>,
+    broker: Pick<BrokerCore, 'clock' | 'read' | 'topicById'>,
     budget: ReadAheadBudget,
     topicPartition: { readonly topicId: number; readonly partition: number },
     defer: (fn: () => void) => void = fn => afterOutput(broker.clock, fn),
@@ -86,7 +86,7 @@ export class SequentialReader {
   }
 
   /**
-   * Like {@link Broker.read}, with the same errors: a synchronous result must be used immediately, while an
+   * Like {@link BrokerCore.read}, with the same errors: a synchronous result must be used immediately, while an
    * asynchronous one belongs to the caller.
    */
   read(

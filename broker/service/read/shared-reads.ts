@@ -9,7 +9,7 @@ import { runSoon } from '../../../loglets/ports/timers.ts'
 import { packItemsContiguous, packItemsZeroCopy } from '../../../wire/batches/batch-items.ts'
 import { type Frame, packField } from '../../../wire/frames/frame.ts'
 import type { SharedMessage } from '../../../wire/transport/binary-frame.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import type { PastResult } from '../../engine/read/past-read.ts'
 import { detachFromCache } from '../../engine/read/reader.ts'
 import type { BatchConverter } from './batch-converter.ts'
@@ -55,14 +55,14 @@ interface CachedRead {
 }
 
 export class SharedReads {
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   private readonly converter: BatchConverter
   private readonly defer: (fn: () => void) => void
   private cache: Map<string, CachedRead> | undefined
 
   /** `defer` runs a function at the end of this event loop iteration. */
   constructor(
-    broker: Broker,
+    broker: BrokerCore,
     converter: BatchConverter,
     defer: (fn: () => void) => void = fn => runSoon(broker.clock, fn),
   ) {
@@ -73,7 +73,7 @@ export class SharedReads {
 
   /**
    * Synchronous if the tail cache has all the data and nothing has to be decoded.
-   * @throws the errors of {@link Broker.read}, and UNSUPPORTED_CODEC
+   * @throws the errors of {@link BrokerCore.read}, and UNSUPPORTED_CODEC
    */
   read(params: ReadParams): PackedRead | Promise<PackedRead> {
     const { topicId, partition, from, maxBytes, until, format, reader } = params

@@ -23,7 +23,7 @@ export interface TimedRead {
   readonly recordsMax: number
   /** In the time of `Clock.now()`. */
   readonly deadline: number
-  /** Like {@link Broker.read}. */
+  /** Like {@link StateView.read}. */
   readonly read: (
     from: number,
     maxBytes: number,
@@ -31,7 +31,7 @@ export interface TimedRead {
   ) => ReadResult | Promise<ReadResult>
 }
 
-/** Like {@link Broker.read}, with the same errors and the same lifetime of the result. */
+/** Like {@link StateView.read}, with the same errors and the same lifetime of the result. */
 export function readInTime(
   context: ServiceContext,
   request: TimedRead,

@@ -1,7 +1,7 @@
 // Tracks how many records the in-flight acquisitions of each share group may take. Otherwise, a single new record would
 // make every waiting member append a log entry.
 
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { GroupWatch } from '../../engine/group-watch.ts'
 
 export class ShareDemand {
@@ -30,9 +30,9 @@ export class ShareDemand {
   }
 }
 
-const demands = new WeakMap<Broker, ShareDemand>()
+const demands = new WeakMap<BrokerCore, ShareDemand>()
 
-export function demandOf(broker: Broker): ShareDemand {
+export function demandOf(broker: BrokerCore): ShareDemand {
   const existing = demands.get(broker)
   if (existing !== undefined) return existing
   const demand = new ShareDemand()

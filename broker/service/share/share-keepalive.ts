@@ -4,7 +4,7 @@
 // The keepalive is a command that acquires zero records. All releases understand it, which matters because the broker
 // that expires groups may run another release.
 
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
 import type { ServiceContext } from '../context.ts'
@@ -12,7 +12,7 @@ import type { ServiceContext } from '../context.ts'
 const keepalivesPerRetention = 4
 
 /** Groups with a keepalive in flight, by broker. */
-const inFlight = new WeakMap<Broker, Set<string>>()
+const inFlight = new WeakMap<BrokerCore, Set<string>>()
 
 export function msUntilKeepalive(
   { broker, settings }: ServiceContext,

@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import type { Broker } from '../../broker.ts'
+import type { StateView } from '../../core/api.ts'
 import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
 import type { ServiceContext } from '../context.ts'
 
@@ -28,7 +28,7 @@ export type ShareConsumers = (group: string) => readonly ShareConsumer[]
 
 const verb = 'share.consumers'
 const timeoutMs = 1000
-const coordinated = new WeakMap<Broker, ShareConsumers>()
+const coordinated = new WeakMap<StateView, ShareConsumers>()
 
 /** Publishes the consumers that this broker coordinates. @returns a function that ends this */
 export function serveShareConsumers(context: ServiceContext, local: ShareConsumers): () => void {

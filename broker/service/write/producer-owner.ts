@@ -9,7 +9,7 @@
 // all principals that are allowed share it. A producer that was initialized earlier continues until it is replaced.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Broker } from '../../broker.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { everyone } from '../../security/acl.ts'
 import type { Principal } from '../../security/principal.ts'
 import { hashOf } from '../../security/secrets.ts'
@@ -110,7 +110,7 @@ type Client = Pick<Caller, 'access' | 'principal'>
  * caller may not write its transactional id
  */
 export function checkProducerOwner(
-  broker: Broker,
+  broker: BrokerCore,
   caller: Client,
   producerId: number,
 ): Promise<void> | undefined {
@@ -121,7 +121,7 @@ export function checkProducerOwner(
   return undefined
 }
 
-async function checkAfterCatchUp(broker: Broker, caller: Client, id: number): Promise<void> {
+async function checkAfterCatchUp(broker: BrokerCore, caller: Client, id: number): Promise<void> {
   await broker.fresh()
   check(caller, id, broker.producer(id))
 }

@@ -3,7 +3,6 @@
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BrokerOptions } from '../../../broker/engine/broker-options.ts'
 import { allKeys } from '../../../broker/state/store/keys.ts'
 import { sizeOfPair } from '../../../broker/state/store/store.ts'
 import { nodeNames } from '../../broker/cluster/three-nodes.ts'
@@ -14,7 +13,7 @@ import { Counts, toPattern } from './counts.ts'
 export async function countNodes(cluster: AgingCluster): Promise<Counts> {
   const counts = new Counts()
   for (const node of nodeNames) {
-    const { log, store } = Reflect.get(cluster.node(node).broker, 'options') as BrokerOptions
+    const { log, store } = cluster.node(node).broker['engine'].options
     countFiles(counts, cluster.nodes.data(node), '.')
     countJson(counts, 'chain ', log.chain)
     for (const row of store.range(allKeys)) {

@@ -33,7 +33,7 @@ describe('the matrix', () => {
       broker: other.broker,
       stats: new GatewayStats(1),
       settings: resolveSettings({}),
-    } as ServiceContext
+    } as unknown as ServiceContext
     const known = Object.keys(startApplications(applications, context).operations).sort()
     const listings = ['listTopics', 'listTables', 'listGroups']
     // `sql` rejects all scoped tokens, whatever their grants: see test/sql/server.test.ts.

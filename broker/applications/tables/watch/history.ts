@@ -2,7 +2,7 @@
 
 import { partitionPoint } from '../../../../wire/partition-point.ts'
 import { compareKeys, type KeyRange, rangeOfKey } from '../../../../wire/tables.ts'
-import type { Broker } from '../../../broker.ts'
+import type { BrokerCore } from '../../../core/api.ts'
 import { readPage } from '../../../engine/read/read-range.ts'
 import type { PushScheduler } from '../../../gateway/push-scheduler.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
@@ -48,11 +48,11 @@ export function changesOf(chunk: Chunk, keys: Uint8Array | KeyRange): readonly C
 }
 
 export class History {
-  private readonly broker: Broker
+  private readonly broker: BrokerCore
   /** Most recently used first. */
   private cache: readonly CachedRead[] = []
 
-  constructor(broker: Broker) {
+  constructor(broker: BrokerCore) {
     this.broker = broker
   }
 

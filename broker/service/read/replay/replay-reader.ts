@@ -3,7 +3,7 @@
 //
 //   while (…) { await reader.prepare(end, maxBytes); result = await reader.read(…); reader.advance(result.next) }
 
-import type { Broker } from '../../../broker.ts'
+import type { StateView } from '../../../core/api.ts'
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
 import type { WantedRead } from '../../../engine/read/read-plan.ts'
 import type { ReadResult } from '../../../engine/read/reader.ts'
@@ -18,7 +18,7 @@ const firstWindowReads = 4
 
 /** What a reader needs from its replay. */
 export interface Scanner {
-  readonly broker: Pick<Broker, 'read' | 'uncachedAt'>
+  readonly broker: Pick<StateView, 'read' | 'uncachedAt'>
   /** False if reads are direct, because there is nothing to merge them with. */
   readonly isMerging: boolean
   /** Includes the reader in scans. Resolves when it should read. */

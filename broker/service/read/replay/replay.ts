@@ -12,7 +12,7 @@
 
 import { runSoon } from '../../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../../wire/async/time-slice.ts'
-import type { Broker } from '../../../broker.ts'
+import type { BrokerCore } from '../../../core/api.ts'
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
 import type { ServiceContext } from '../../context.ts'
@@ -33,7 +33,7 @@ const lingerMs = 5
 const lingersMax = 20
 
 type Context = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
-  readonly broker: Pick<Broker, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
+  readonly broker: Pick<BrokerCore, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
   readonly timers: Pick<ServiceContext['timers'], 'after'>
 }
 

@@ -9,7 +9,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
 import type { Decoded, DecodedFields } from '../../../../wire/schemas.ts'
 import { type FoundRecord, type SearchPage, searchLimits } from '../../../../wire/search.ts'
-import type { Broker } from '../../../broker.ts'
+import type { BrokerCore } from '../../../core/api.ts'
 import type { BatchWindow, OffsetRange } from '../../../engine/read/batch-window.ts'
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
 import { sizeOf } from '../../../engine/read/read-plan.ts'
@@ -133,7 +133,7 @@ async function rangesOf(
 
 /** Scans at least one batch, so that each step makes progress. @returns the matches in the order of the page */
 async function scanWindow(
-  broker: Broker,
+  broker: BrokerCore,
   scans: readonly PartitionScan[],
   { isReverse, limit, matcher }: ScanOptions,
   caller: Caller,
@@ -173,7 +173,7 @@ async function scanWindow(
 }
 
 async function load(
-  { plannedReads }: Broker,
+  { plannedReads }: BrokerCore,
   { batches }: BatchWindow<PartitionScan>,
 ): Promise<ReadonlyMap<PartitionScan, PlannedRead>> {
   const extents = new Map<PartitionScan, { from: number; maxBytes: number }>()
@@ -193,7 +193,7 @@ async function load(
 
 /** Reads a batch on its own if the plan lacks it: it was compacted, is unreadable, or has left the tail cache. */
 async function batchOf(
-  broker: Broker,
+  broker: BrokerCore,
   read: PlannedRead,
   entry: IndexEntry,
   from: number,
@@ -212,7 +212,7 @@ async function batchOf(
 
 /** The first matches that fit in a page, and at least one. */
 async function pageOf(
-  broker: Broker,
+  broker: BrokerCore,
   matches: readonly Match[],
   { decode, limit }: ScanOptions,
   recordBytesMax: number,

@@ -1,0 +1,75 @@
+// What the layers above see of the core. A module takes the narrowest of these interfaces that serves it.
+
+import type { Clock, Random } from '../../loglets/ports/ports.ts'
+import type { ReadBarrier } from '../engine/read-barrier.ts'
+import type { Task } from '../host/background-tasks.ts'
+import type { BrokerHealth } from '../host/health.ts'
+import type { CleaningStats } from '../maintenance/cleaner/cleaner.ts'
+import type { TieringState } from '../maintenance/tiering/tiering.ts'
+import type { Engine } from './engine.ts'
+import type { Lifecycle } from './lifecycle.ts'
+import type { LogAdmin } from './log-admin.ts'
+import type { StateView } from './state-view.ts'
+
+export type { StateView }
+
+/** Proposals, read barriers and time. A write's result comes from apply. */
+export interface EngineApi
+  extends Pick<Engine, 'settings' | 'levels' | 'clockGuard' | 'propose' | 'isOldest'>,
+    Pick<ReadBarrier, 'sync' | 'fresh'>,
+    Pick<Lifecycle, 'setWithdrawal' | 'endSessions'> {
+  readonly isReadOnly: boolean
+  /** Applications use this clock and {@link random}, so that they can be simulated. */
+  readonly clock: Clock
+  readonly random: Random
+  /** The `unfinishedMax` for `acquireRecords`; undefined while an older broker counts delayed records as locked. */
+  readonly unfinishedMax: number | undefined
+  /** Log time, or the wall clock if it is ahead, ms. Log time alone stops when there are no writes. */
+  readonly now: number
+  /** The broker's jump-protected wall clock, ms since the epoch. */
+  readonly time: number
+  /** How much longer background expiry waits because the time is not verified. */
+  readonly doubtMs: number
+  /** Schedules a retention and compaction check, for example after a topic's configuration has changed. */
+  enforceRetention(): void
+  /** See {@link Lifecycle.startTask}. */
+  startJob(task: Task): void
+}
+
+/** For health checks, load control and metrics. */
+export interface EngineStatus extends Pick<Engine, 'logBytes'> {
+  /** Total size of the pending proposals. */
+  readonly backlogBytes: number
+  /** How long writes or a tail check have made no progress. Infinite while the state cannot be stored. */
+  readonly stalledMs: number
+  /** The bytes in flight that saturate the open segment; 0 if unknown. */
+  readonly saturatingBytes: number
+  /** See {@link Persister.unstoredRowBytes}. */
+  readonly unstoredRowBytes: number
+  readonly tailCacheBytes: number
+  readonly tail: number
+  readonly cleaning: Readonly<CleaningStats>
+  /** Failures per maintenance task since startup. */
+  readonly jobFailures: ReadonlyMap<string, number>
+  /** Tiering status; undefined without `tierTo`. */
+  readonly tieringState: TieringState | undefined
+  /** Number of corrupt or lost ranges found since startup. */
+  readonly damagedRanges: number
+  /** The checkpoints on the backend, for metrics; undefined if the brokers keep them. */
+  readonly checkpointStats:
+    | { readonly lagBytes: number; readonly uploadedBytes: number }
+    | undefined
+  /** Whether producers are rejected because the log's storage is at its watermark. */
+  readonly isFull: boolean
+  /** Whether this broker has found the log's bucket at its quota, which an idle one cannot tell. */
+  readonly isBucketFull: boolean
+  /** Whether clients should be sent here. Unlike `health`, it ignores a lack of space and stalled writes. */
+  readonly isReady: boolean
+  health(): BrokerHealth
+}
+
+export interface BrokerCore
+  extends EngineApi,
+    EngineStatus,
+    StateView,
+    Pick<LogAdmin, keyof LogAdmin> {}

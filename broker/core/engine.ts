@@ -1,0 +1,422 @@
+// Assembles the parts of the engine (architecture.md 5) around one log and one state machine, and passes their events
+// to each other. It knows nothing about sockets or how the log stores data. lifecycle.ts starts and stops it.
+
+import { setMaxListeners } from 'node:events'
+import { holesMax } from '../../loglets/chain.ts'
+import type { Lsn } from '../../loglets/contract.ts'
+import { sleepUnless } from '../../wire/async/abortable.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { Applier } from '../engine/applier.ts'
+import {
+  type BrokerOptions,
+  type BrokerSettings,
+  defaultBrokerSettings,
+  type EngineOptions,
+} from '../engine/broker-options.ts'
+import { CheckpointUploader } from '../engine/checkpoints/checkpoint-uploader.ts'
+import { Checkpointer } from '../engine/checkpoints/checkpointer.ts'
+import { LogTrimmer } from '../engine/checkpoints/log-trimmer.ts'
+import { GroupWatch } from '../engine/group-watch.ts'
+import { HashChecks, hashCheckEvery } from '../engine/hash-checks.ts'
+import { isUnavailable } from '../engine/healer.ts'
+import { LevelGate } from '../engine/level-gate.ts'
+import { LogOperations } from '../engine/log-operations.ts'
+import { MemberWatch } from '../engine/member-watch.ts'
+import { Persister } from '../engine/persister.ts'
+import { type ProposalResult, Proposer } from '../engine/proposer.ts'
+import { LiveBatches } from '../engine/read/live-batches.ts'
+import { Reader } from '../engine/read/reader.ts'
+import { nearTailMs, TailCache } from '../engine/read/tail-cache.ts'
+import { ReadBarrier, tailTimeoutMs } from '../engine/read-barrier.ts'
+import { RemoteGaps } from '../engine/remote-gaps.ts'
+import { addsRecords } from '../engine/space/space-gate.ts'
+import { SpaceMonitor } from '../engine/space/space-monitor.ts'
+import { storeBackpressure, storeRetryAfterMs } from '../engine/store-backpressure.ts'
+import { ClockGuard } from '../engine/time/clock-guard.ts'
+import { clockTask } from '../engine/time/clock-task.ts'
+import { BackgroundTasks } from '../host/background-tasks.ts'
+import { LogThrottle } from '../host/log-throttle.ts'
+import { Maintenance } from '../maintenance/maintenance.ts'
+import type { Command } from '../state/commands.ts'
+import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from '../state/entry/entry.ts'
+import {
+  batchesRebalances,
+  cleaningLevel,
+  longRunLevel,
+  lowestLevel,
+  scaleOutLevel,
+} from '../state/feature-level.ts'
+import type { Session } from '../state/sessions.ts'
+import type { HashSample } from '../state/state-hash.ts'
+import type { ApplyResult, StateMachine } from '../state/state-machine.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
+
+const replayReadBytes = 4 << 20
+const corruptRangesMax = 1000
+
+export class Engine {
+  readonly settings: BrokerSettings
+  /** The feature level that all members support. New commands and formats are gated on it. */
+  readonly levels: LevelGate
+  /** The times that deadlines are set and checked with, and whether the system clock is doubted. */
+  readonly clockGuard: ClockGuard
+  readonly options: BrokerOptions
+  readonly machine: StateMachine
+  readonly cache: TailCache
+  readonly applier: Applier
+  readonly proposer: Proposer
+  readonly persister: Persister
+  readonly reader: Reader
+  readonly liveBatches: LiveBatches
+  readonly logOperations: LogOperations
+  readonly tasks: BackgroundTasks
+  readonly checkpointer: Checkpointer
+  readonly uploader: CheckpointUploader
+  readonly trimmer: LogTrimmer
+  readonly maintenance: Maintenance
+  readonly space: SpaceMonitor
+  readonly checkClock: () => Promise<void>
+  readonly barrier: ReadBarrier
+  readonly memberWatch: MemberWatch
+  readonly shareWatch = new GroupWatch()
+  readonly hashes: HashChecks
+  readonly listeners = new Map<PartitionState, Set<() => void>>()
+  readonly corruptRanges = new Map<number, string>()
+  readonly unsubscribe: () => void
+  readonly stopping = new AbortController()
+  isOpen = false
+  isClosing = false
+  failure: Error | undefined
+  withdrawal: 'stalled' | 'removed' | undefined
+
+  constructor(options: EngineOptions, machine: StateMachine) {
+    const settings = { ...defaultBrokerSettings, ...options.settings }
+    const { log, clock, clockSource, defer, readOnly } = options
+    const onFatal = (error: Error): void => this.fail(error)
+    this.options = options
+    // Each tail check adds a listener.
+    setMaxListeners(0, this.stopping.signal)
+    this.settings = settings
+    this.machine = machine
+    this.levels = new LevelGate({
+      machine,
+      node: options.nodeId,
+      sessions: () => this.peers(),
+      members: options.members ?? (() => []),
+      onLevel: options.onLevel ?? (() => {}),
+    })
+    options.log.gateFillerMarkers(() =>
+      this.levels.findError(
+        `copying a segment with over ${holesMax} ranges of fillers`,
+        longRunLevel,
+      ),
+    )
+    this.tasks = new BackgroundTasks(clock, options.logger, this.stopping.signal)
+    this.clockGuard = new ClockGuard({
+      clock,
+      machine,
+      jumpMaxMs: settings.clockJumpMaxMs,
+      peers: settings.shared ? clockSource && (() => clockSource.peerClocks()) : () => [],
+      session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
+      propose: command => this.propose(command),
+    })
+    this.checkClock = clockTask(this.clockGuard, options)
+    this.cache = new TailCache(settings.tailCacheBytes)
+    this.reader = new Reader({
+      log,
+      topics: machine.topics,
+      history: machine.transactions.history,
+      cache: this.cache,
+      // Other readers near the tail would fetch the same batches from another node.
+      cachesAfter: settings.shared ? () => machine.logTime - nearTailMs : undefined,
+      onCorruption: (lsn, detail) => this.reportCorruption(lsn, detail),
+      onTrimmed: readOnly && (lsn => readOnly.onTrimmed(lsn)),
+      sync: () => this.barrier.sync(),
+      defer,
+    })
+    this.persister = new Persister({
+      machine,
+      store: options.store,
+      syncLog: () => log.sync(),
+      onMigrated: () => options.logger?.info({}, 'finished migrating the batch index'),
+      onIdle: () => options.store.releaseMemory(),
+      isLogVolatile: () => log.volatileSegments().length > 0,
+      clock,
+      defer,
+      pauseApply: () => this.applier.pause(),
+      intervalMs: settings.stateCommitIntervalMs,
+      onError: error =>
+        options.logger?.error(
+          { error: error.message },
+          isUnavailable(error)
+            ? 'cannot store the state until the log servers have synced; retrying'
+            : 'cannot store the state: the disk is full; retrying',
+        ),
+      onFatal,
+    })
+    this.barrier = new ReadBarrier(this)
+    this.memberWatch = new MemberWatch(defer)
+    this.hashes = new HashChecks(machine.applied)
+    machine.onHashSample = (sample, session) => this.compareHash(sample, session)
+    const remoteGaps = new RemoteGaps(clock)
+    this.applier = new Applier({
+      log,
+      machine,
+      clock,
+      onApplied: result => this.onApplied(result),
+      onWholeEntry: (lsn, bytes, parsed) => {
+        const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches(parsed)
+        if (isWanted) this.cache.put(lsn, [bytes], bytes.length)
+      },
+      onProgress: () => this.wakeReaders(),
+      beforeSegment: end => this.beforeSegment(end),
+      beforeLost: async (from, to) => {
+        remoteGaps.confirm(log.chain, from, to)
+        await this.beforeLost(to)
+        await remoteGaps.rejectMissing(log, from, to)
+      },
+      onLost: (from, to) =>
+        this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`),
+      onFatal,
+      onUnavailable: error => this.barrier.backOffAndRefresh(machine.applied, error),
+      readBytesMax: replayReadBytes,
+    })
+    const storageFullThrottle = new LogThrottle(clock)
+    this.proposer = new Proposer({
+      log,
+      clock,
+      defer,
+      node: options.nodeId,
+      incarnation: options.random.hex(8),
+      appendsInFlightMax: settings.appendsInFlightMax,
+      entryBytesMax: settings.entryBytesMax,
+      backlogBytesMax: settings.backlogBytesMax,
+      stamp: () => this.clockGuard.stamp(),
+      batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
+      hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
+      withOpen: () => [...this.levels.finalizeCommands(), ...this.clockGuard.openCommands()],
+      beforeReopen: () => this.beforeReopen(),
+      onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
+      onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
+      onFatal,
+      onFull: cause => {
+        const { message } = cause
+        this.space.onRefused()
+        // Queued records would take the headroom that is about to be released.
+        if (this.space.gate.isFull) this.proposer.rejectQueued(addsRecords, cause)
+        if (storageFullThrottle.isDue)
+          options.logger?.warn({ code: 'STORAGE_FULL' }, `writes are rejected: ${message}`)
+      },
+      onUnavailable: (index, cause) => this.barrier.healer.heal(index, cause.message),
+    })
+    this.checkpointer = new Checkpointer({ ...options, machine, persister: this.persister })
+    this.space = new SpaceMonitor({
+      ...options,
+      checkpointer: this.checkpointer,
+      persister: this.persister,
+      machine,
+      proposer: this.proposer,
+      logBytes: () => this.logBytes,
+      reclaim: () => this.maintenance.scheduleCheck(),
+    })
+    this.liveBatches = new LiveBatches(machine, clock)
+    const core = {
+      machine,
+      checkpointer: this.checkpointer,
+      sync: () => this.barrier.sync(),
+      liveBatches: this.liveBatches,
+      backlogBytes: () => this.proposer.backlogBytes,
+      propose: (command: Command) => this.propose(command),
+    }
+    this.uploader = new CheckpointUploader({
+      ...options,
+      ...core,
+      settings,
+      sessionId: () => this.proposer.sessionId,
+    })
+    this.trimmer = new LogTrimmer({
+      ...options,
+      ...core,
+      persister: this.persister,
+      uploader: this.uploader,
+      isFull: () => this.space.gate.isFull,
+    })
+    this.logOperations = new LogOperations({
+      ...core,
+      log,
+      clock,
+      checkSpec: async spec => {
+        this.levels.requireSpec(spec)
+        await options.prove?.(spec)
+      },
+      durableSpec: settings.durableSpec,
+      volatileCopy: this.tasks.reporterOf('volatile-copy'),
+      appliedUpTo: lsn => this.applier.appliedUpTo(lsn),
+      logger: options.logger,
+    })
+    this.maintenance = new Maintenance(options, settings, {
+      ...core,
+      tasks: this.tasks,
+      time: () => this.clockGuard.time,
+      downtime: () => this.clockGuard.downtime,
+      space: this.space,
+      trimmer: this.trimmer,
+      logOperations: this.logOperations,
+      now: () => this.clockGuard.now,
+      isLeader: () => this.isOldest,
+      canClean: () => this.isOldest && lowestLevel(this.peers()) >= cleaningLevel,
+    })
+    const fenced = options.fence?.signal
+    const { signal } = this.stopping
+    fenced?.addEventListener('abort', () => onFatal(fenced.reason as Error), { signal })
+    this.unsubscribe = log.onChain(() => {
+      this.applier.onChainChanged()
+      this.logOperations.onChainChanged()
+    })
+  }
+
+  /**
+   * Appends a command to the log, and resolves with its decision once it is applied.
+   * @throws THROTTLED, STORAGE_FULL, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect); OUTCOME_UNKNOWN
+   */
+  propose(command: Command): Promise<ProposalResult> {
+    const { readOnly } = this.options
+    if (readOnly?.allows(command) === false) return Promise.reject(readOnly.writeError())
+    const overload = storeBackpressure(this.persister, command)
+    if (overload !== undefined) return Promise.reject(overload)
+    this.logOperations.onProposal()
+    try {
+      const marked = this.machine.applications.markInline(command)
+      const noSpace = this.space.gate.admit(marked)
+      if (noSpace !== undefined) return Promise.reject(noSpace)
+      return this.proposer.propose(this.levels.admit(marked))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  /** Size of the live batches, and of all untrimmed log entries. */
+  get logBytes(): { readonly live: number; readonly total: number } {
+    return { live: this.machine.topics.bytes, total: this.maintenance.cleaner.logBytes }
+  }
+
+  /**
+   * True on the maintenance leader, which has the oldest session, runs the cluster-wide tasks and reports their
+   * metrics.
+   */
+  get isOldest(): boolean {
+    return this.machine.sessions.isOldest(this.proposer.sessionId)
+  }
+
+  /** The other brokers' sessions. Excludes this node's unclosed session from a previous run. */
+  *peers(): Iterable<Session> {
+    for (const session of this.machine.sessions.live.values())
+      if (session.node !== this.options.nodeId) yield session
+  }
+
+  reportCorruption(lsn: number, detail: string): void {
+    if (this.corruptRanges.has(lsn) || this.corruptRanges.size >= corruptRangesMax) return
+    this.corruptRanges.set(lsn, detail)
+    this.options.logger?.error({ lsn, detail, code: 'LOG_LOST' }, 'part of the log cannot be read')
+  }
+
+  fail(error: Error): void {
+    if (this.failure !== undefined || this.isClosing) return
+    this.failure = error
+    this.applier.stop(error)
+    this.proposer.end(
+      new LogloomError(
+        'SHUTTING_DOWN',
+        `the broker failed: ${error.message}`,
+        {},
+        { cause: error },
+      ),
+    )
+    // During `open`, the error is thrown from there instead.
+    if (this.isOpen) this.options.onFatal(error)
+  }
+
+  /** Compares another broker's state hash with the local one. Diverged brokers must not both continue (invariant 8). */
+  private compareHash(sample: HashSample, session: number): void {
+    const { live } = this.machine.sessions
+    const own = this.proposer.sessionId
+    const others = [...live.keys()].filter(id => id !== own)
+    const { same, outvoted } = this.hashes.compare(sample, session, others)
+    if (same) return
+    const { node = '' } = live.get(session) ?? {}
+    const position = sample.at * hashCheckEvery.value
+    const error = new LogloomError(
+      'STATE_DIVERGED',
+      `the state at log position ${position} differs from node ${node}'s: one of them is wrong`,
+      { node, position },
+    )
+    this.options.logger?.error({ code: error.code, node, position }, error.message)
+    if (outvoted) this.fail(error)
+  }
+
+  /** A withdrawn broker opens a new session only once that is all that it lacks. */
+  private async beforeReopen(): Promise<void> {
+    const { clock, fence } = this.options
+    const { signal } = this.stopping
+    const isStuck = (): boolean =>
+      this.withdrawal === 'removed' ||
+      this.persister.stalled ||
+      this.barrier.tailCheckMs > tailTimeoutMs
+    while (this.withdrawal !== undefined && isStuck() && !signal.aborted)
+      await sleepUnless(clock, storeRetryAfterMs, signal)
+    await fence?.confirm()
+  }
+
+  /** Before skipping a lost range, prefers the state of another node that applied the range while it was readable. */
+  private async beforeLost(to: number): Promise<void> {
+    const applied = (await this.options.checkpoints?.ahead(to)) ?? -1
+    if (applied < to) return
+    throw new LogloomError(
+      'STATE_BEHIND',
+      `log positions up to ${to} are lost; loading the state of another node that had applied them`,
+      { applied: this.machine.applied, start: to },
+    )
+  }
+
+  /** Entries after a volatile segment may be acknowledged only once the stored state covers that segment. */
+  private beforeSegment(end: number): Promise<void> | undefined {
+    const { log } = this.options
+    const volatile = log.volatileSegments().some(s => s.end === end)
+    return volatile ? this.persister.flushWithRetry() : undefined
+  }
+
+  private onCommitted(lsn: number, entry: EncodedEntry, ms: number, segmentIndex: number): void {
+    this.barrier.onLogAvailable()
+    // Relocated and restored batches must not evict data that tail readers need.
+    if (!hasOnlyOldBatches(entry.parsed)) this.cache.put(lsn, entry.buffers, entry.bytes)
+    const { observe, log } = this.options
+    if (observe?.appended !== undefined) {
+      const spec = log.chain.segments.find(s => s.index === segmentIndex)?.spec ?? 'unknown'
+      observe.appended(spec, entry.bytes, recordsIn(entry), ms)
+    }
+    this.applier.committed(lsn, entry.parsed)
+  }
+
+  private onApplied(result: ApplyResult): void {
+    this.options.log.observeTrim(this.machine.meter.trimPoint as Lsn)
+    this.levels.reportLevel()
+    if (this.settings.shared) this.hashes.sample(this.machine.applied, () => this.machine.digest())
+    if (result.opened !== undefined) this.proposer.onOpened(result.opened)
+    this.clockGuard.onApplied()
+    for (const applied of result.applied) this.proposer.onApplied(applied)
+    if (result.applied.length > 0) this.logOperations.onResponse()
+    const session = this.proposer.sessionId
+    if (session !== undefined && !this.isClosing && !this.machine.sessions.live.has(session))
+      this.proposer.onSessionLost()
+  }
+
+  private wakeReaders(): void {
+    this.memberWatch.wake(this.machine.groups.touched)
+    this.shareWatch.wake(this.machine.shares.touched)
+    this.machine.security.registry.notify()
+    this.machine.applications.hasChanges = false
+    for (const listeners of this.machine.touched.take(this.listeners))
+      for (const listener of listeners) listener()
+    this.persister.scheduleCommit()
+  }
+}

@@ -1,0 +1,37 @@
+// Collects the health findings of an engine's parts.
+
+import {
+  corruptionFindings,
+  logFindings,
+  stallFindings,
+  storeFindings,
+  transactionFindings,
+} from '../engine/health-findings.ts'
+import { chainLimitFindings, stateLimitFindings } from '../engine/limit-findings.ts'
+import { clockFindings } from '../engine/time/clock-findings.ts'
+import { type Finding, unavailable } from '../host/health.ts'
+import { longRunLevel } from '../state/feature-level.ts'
+import type { Engine } from './engine.ts'
+
+export function findingsOf(engine: Engine): readonly Finding[] {
+  const { options, failure, clockGuard, levels, machine } = engine
+  const { problem } = engine.barrier.healer
+  return [
+    ...(failure === undefined ? [] : [unavailable(`stopped: ${failure.message}`)]),
+    ...(engine.isClosing ? [unavailable('the broker is shutting down')] : []),
+    ...storeFindings(engine.persister),
+    ...engine.space.findings(),
+    ...clockFindings(clockGuard, options.clock, !options.readOnly && levels.has(longRunLevel)),
+    ...(problem === undefined ? [] : [unavailable(problem)]),
+    ...(options.readOnly?.findings() ?? logFindings(options.log, engine.settings.durableSpec)),
+    ...engine.maintenance.tierFindings(),
+    ...transactionFindings(machine, clockGuard.now),
+    ...corruptionFindings(engine.corruptRanges),
+    ...(options.findings?.() ?? []),
+    ...stallFindings(engine.applier, engine.proposer),
+    ...engine.tasks.findings(),
+    ...levels.findings(),
+    ...chainLimitFindings(options.log),
+    ...stateLimitFindings(machine),
+  ]
+}

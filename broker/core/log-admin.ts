@@ -1,0 +1,99 @@
+// The operator's commands on the log.
+
+import type { SwitchCheck } from '../../wire/responses/log.ts'
+import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
+import { runWithApplyPaused } from '../engine/paused-scan.ts'
+import type { MovedSegment, MoveOptions } from '../engine/segment-moves.ts'
+import type { ClockGuard } from '../engine/time/clock-guard.ts'
+import { type VerifyResult, verifyLog } from '../engine/verify-log.ts'
+import { packImage, type SnapshotImage } from '../snapshot/image.ts'
+import { copyState } from '../snapshot/state-copy.ts'
+import { longRunLevel } from '../state/feature-level.ts'
+import type { Engine } from './engine.ts'
+
+export class LogAdmin {
+  private readonly engine: Engine
+
+  constructor(engine: Engine) {
+    this.engine = engine
+  }
+
+  describeLog(): LogDescription {
+    const { engine } = this
+    return engine.logOperations.describe(
+      engine.applier.tail,
+      segment => engine.maintenance.tiering?.isTiered(segment) === true,
+    )
+  }
+
+  switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
+    return this.ifWritable(() => this.engine.logOperations.switchTo(spec, expectedIndex))
+  }
+
+  checkSwitch(spec: string): Promise<SwitchCheck> {
+    return this.ifWritable(() => this.engine.logOperations.checkSwitch(spec))
+  }
+
+  sealLog(): Promise<SwitchResult> {
+    return this.ifWritable(() => this.engine.logOperations.switchTo(undefined))
+  }
+
+  moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
+    return this.ifWritable(async () => {
+      // The operator may shut the old backend down once the last segment has left it.
+      const moved = await this.engine.logOperations.moveSegment(index, spec, options)
+      await this.engine.uploader.follow()
+      return moved
+    })
+  }
+
+  /** Brings both checkpoints on the backend up to the tail. @throws INVALID_REQUEST if the brokers keep them */
+  storeCheckpoint(): Promise<void> {
+    return this.ifWritable(() => this.engine.uploader.coverTail())
+  }
+
+  trimLog(before: number, force: boolean): Promise<number> {
+    return this.ifWritable(() => this.engine.trimmer.trim(before, force))
+  }
+
+  /** @throws LOG_LOST on a read-only broker whose records were trimmed, and so could not be verified */
+  async verifyLog(): Promise<VerifyResult> {
+    const { engine } = this
+    const { log, readOnly } = engine.options
+    const result = await verifyLog(log, engine.machine, () => engine.barrier.fresh())
+    for (const { kind, from, detail } of result.damaged)
+      if (kind === 'missing') engine.reportCorruption(from, detail)
+    if (readOnly === undefined) return result
+    await engine.persister.flush()
+    await readOnly.checkNotTrimmed(log, await engine.liveBatches.lowest(engine.stopping.signal))
+    return result
+  }
+
+  /** See {@link ClockGuard.confirm}. */
+  async confirmTime(time: number): ReturnType<ClockGuard['confirm']> {
+    const { engine } = this
+    engine.levels.require('confirmTime', longRunLevel)
+    await engine.barrier.fresh()
+    const result = await engine.clockGuard.confirm(time)
+    await engine.checkClock()
+    engine.maintenance.scheduleCheck()
+    return result
+  }
+
+  /** Captures the state for a snapshot. `security` includes API keys, ACLs and quotas. @throws LIMIT_EXCEEDED */
+  async captureImage(security: boolean): Promise<SnapshotImage> {
+    const { engine } = this
+    const { clock, defer } = engine.options
+    const options = { clock, defer, pauseApply: () => engine.applier.pause() }
+    return packImage(await runWithApplyPaused(copyState(engine.machine, security), options))
+  }
+
+  /** Runs an operator's change. @throws READ_ONLY, or as mapped by {@link operatorError} */
+  private ifWritable<T>(change: () => Promise<T>): Promise<T> {
+    const { readOnly } = this.engine.options
+    if (readOnly !== undefined) return Promise.reject(readOnly.writeError())
+    return change().catch(error => {
+      throw operatorError(error)
+    })
+  }
+}

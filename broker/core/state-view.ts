@@ -1,0 +1,316 @@
+// Read access to the applied state and to the records of topics. A read is linearizable if it follows `fresh`.
+
+import { isInternalTopicName } from '../../wire/topic-name.ts'
+import { deleteBatchesMax } from '../engine/checkpoints/log-trimmer.ts'
+import { lagFrom, lagRecords } from '../engine/group-lag.ts'
+import { type PastResult, pastResult } from '../engine/read/past-read.ts'
+import type { PlannedReads } from '../engine/read/planned-reads.ts'
+import {
+  type GapItem,
+  type OffsetSpec,
+  type Reader,
+  type ReadOptions,
+  type ReadResult,
+} from '../engine/read/reader.ts'
+import type { TimedOffset } from '../engine/read/time-search.ts'
+import type { ApplicationMachine, StateApplication } from '../state/application.ts'
+import { coordinatorOf } from '../state/coordinator.ts'
+import type { Claim } from '../state/groups/claim.ts'
+import type { Group } from '../state/groups/group.ts'
+import type { GroupConfig } from '../state/groups/group-configs.ts'
+import { type MemberView, memberViewOf } from '../state/groups/member-view.ts'
+import type { Producer, Producers } from '../state/producers/producers.ts'
+import type { SecurityView } from '../state/security/security-registry.ts'
+import { addTo, removeFrom } from '../state/set-map.ts'
+import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
+import { stateVersion } from '../state/state-hash.ts'
+import type { StateMachine } from '../state/state-machine.ts'
+import type { PastRange } from '../state/topics/past.ts'
+import { isInvisibleStream, type StreamIndex } from '../state/topics/stream-topics.ts'
+import {
+  type IndexEntry,
+  isHidden,
+  type PartitionState,
+  type TopicState,
+} from '../state/topics/topics.ts'
+import type { TransactionRegistry } from '../state/transactions/registry.ts'
+import type { Engine } from './engine.ts'
+
+export class StateView {
+  protected readonly engine: Engine
+  private readonly machine: StateMachine
+  private readonly reader: Reader
+
+  constructor(engine: Engine) {
+    this.engine = engine
+    this.machine = engine.machine
+    this.reader = engine.reader
+  }
+
+  get applied(): number {
+    return this.machine.applied
+  }
+
+  get liveSessions(): number {
+    return this.machine.sessions.live.size
+  }
+
+  /** The state of an application. Call {@link fresh} first for a linearizable read. */
+  machineOf<M extends ApplicationMachine>(application: StateApplication<M>): M {
+    return this.machine.applications.machineOf(application)
+  }
+
+  /** The producer with this id, unless it has expired. */
+  producer(id: number): Producer | undefined {
+    return this.machine.producers.get(id)
+  }
+
+  /** The sequence state of each producer in the partitions that it has written to. */
+  producerLanes(): ReturnType<Producers['allLanes']> {
+    return this.machine.producers.allLanes()
+  }
+
+  topicByName(name: string): TopicState | undefined {
+    return this.machine.topics.byName.get(name)
+  }
+
+  topicById(id: number): TopicState | undefined {
+    const topic = this.machine.topics.byId.get(id)
+    if (topic === undefined || isHidden(topic)) return undefined
+    return isInternalTopicName(topic.name) || isInvisibleStream(topic) ? undefined : topic
+  }
+
+  /** `name` is that of its topic. The other lookups by name never return a stream. */
+  streamByName(name: string): TopicState | undefined {
+    const topic = this.streams.byName.get(name)
+    return topic === undefined || isInvisibleStream(topic) ? undefined : topic
+  }
+
+  get streams(): Omit<StreamIndex, 'add' | 'remove'> {
+    return this.machine.topics.streams
+  }
+
+  /** The other lookups never return an application's internal topic. */
+  internalTopic(name: string): TopicState | undefined {
+    return this.machine.topics.internal.get(name)
+  }
+
+  topics(): Iterable<TopicState> {
+    return this.machine.topics.byName.values()
+  }
+
+  /** Resolves a start position to an offset, now or as of `past`. See {@link Reader.offsetAt}. */
+  offsetAt(
+    topicId: number,
+    partition: number,
+    at: OffsetSpec,
+    past?: PastRange,
+  ): number | Promise<number> {
+    return this.reader.offsetAt(topicId, partition, at, past)
+  }
+
+  /** The index entries of a partition from an offset on. Valid until the next entry is applied. */
+  entriesFrom(state: PartitionState, offset: number): Iterable<IndexEntry> {
+    return this.machine.topics.entriesFrom(state, offset)
+  }
+
+  /** An intermediate offset for deleting records below `before`, if there are too many batches for one command. */
+  stepBelow(topicId: number, partition: number, before: number): number | undefined {
+    const { topics } = this.machine
+    const state = topics.partition(topicId, partition)
+    if (state === undefined || before > state.next) return undefined
+    let seen = 0
+    for (const { base } of topics.entriesFrom(state, state.start)) {
+      if (base >= before) return undefined
+      if (deleteBatchesMax.isExceededBy(++seen)) return base
+    }
+    return undefined
+  }
+
+  /**
+   * The size of the batch at an offset, which a read returns whole. To save the index lookup, it is 0 for a topic with
+   * the default size limit.
+   */
+  batchBytesAt(topicId: number, partition: number, offset: number): number {
+    const { topics } = this.machine
+    if (topics.byId.get(topicId)?.config['max.message.bytes'] === undefined) return 0
+    const state = topics.partition(topicId, partition)
+    if (state === undefined || offset >= state.next) return 0
+    return topics.floor(state, offset)?.length ?? 0
+  }
+
+  /** See {@link Reader.past}. */
+  past(topicId: number, partition: number, position: number): PastRange {
+    return this.reader.past(topicId, partition, position)
+  }
+
+  /** See {@link pastResult}. @throws UNKNOWN_TOPIC if the topic was deleted during the read */
+  asOf(topicId: number, partition: number, position: number, read: ReadResult): PastResult {
+    const past = { topics: this.machine.topics, history: this.machine.transactions.history }
+    return pastResult(past, this.reader.partition(topicId, partition), position, read)
+  }
+
+  /** See {@link Reader.lostBetween}. */
+  lostBetween(topicId: number, partition: number, from: number, to: number): readonly GapItem[] {
+    return this.reader.lostBetween(topicId, partition, from, to)
+  }
+
+  /** See {@link Reader.recordAtTime}. */
+  recordAtTime(
+    state: PartitionState,
+    time: number | 'newest',
+    uncommitted: boolean,
+  ): Promise<TimedOffset | undefined> {
+    return this.reader.recordAtTime(state, time, uncommitted)
+  }
+
+  /** Reads many partitions together. */
+  get plannedReads(): PlannedReads {
+    return this.reader.planned
+  }
+
+  /** See {@link Reader.read}. */
+  read(
+    topicId: number,
+    partition: number,
+    from: number,
+    maxBytes: number,
+    until?: number,
+    options?: ReadOptions,
+  ): ReadResult | Promise<ReadResult> {
+    return this.reader.read(topicId, partition, from, maxBytes, until, options)
+  }
+
+  /** See {@link Reader.uncachedAt}. */
+  uncachedAt(state: PartitionState, offset: number): IndexEntry | undefined {
+    return this.reader.uncachedAt(state, offset)
+  }
+
+  /** Returns a predicate for whether an open transaction has a pending offset commit for the group and a partition. */
+  pendingOffsets(group: string): (topicId: number, partition: number) => boolean {
+    return this.machine.transactions.pendingOffsets(group)
+  }
+
+  /** The transactions of producers with a transactional id. */
+  get transactions(): Pick<TransactionRegistry, 'get' | 'all' | 'open' | 'openAt' | 'openCount'> {
+    return this.machine.transactions.registry
+  }
+
+  /** The producer with this transactional id, which must include its principal prefix. */
+  producerNamed(transactionalId: string): Producer | undefined {
+    return this.machine.producers.named(transactionalId)
+  }
+
+  /** Calls `listener` when the partition's bounds or its topic's partitions change. Call the result to unsubscribe. */
+  onAppend(topicId: number, partition: number, listener: () => void): () => void {
+    const state = this.reader.partition(topicId, partition)
+    addTo(this.engine.listeners, state, listener)
+    return () => removeFrom(this.engine.listeners, state, listener)
+  }
+
+  /** The consumer group with this name, if it exists. */
+  group(name: string): Group | undefined {
+    return this.machine.groups.registry.byName.get(name)
+  }
+
+  /** Topics that are being restored and are not yet visible to clients. */
+  hiddenTopics(): Iterable<TopicState> {
+    return this.machine.topics.hidden.values()
+  }
+
+  /** Topics created by a restore, hidden or not, by their index in the archive. */
+  restoredTopics(restore: string): ReadonlyMap<number, TopicState> {
+    return this.machine.restores.topicsOf(restore)
+  }
+
+  /** See {@link memberViewOf}. */
+  memberView(group: string, memberId: string, claims?: ReadonlySet<Claim>): MemberView | undefined {
+    return memberViewOf(this.group(group), memberId, this.machine.topics, claims)
+  }
+
+  groups(): Iterable<Group> {
+    return this.machine.groups.registry.byName.values()
+  }
+
+  /** Groups whose members use Kafka's classic group protocol. */
+  classicGroups(): Iterable<Group> {
+    return this.machine.groups.registry.classic
+  }
+
+  /** Changes whenever a group's coordinator may have changed. */
+  get term(): number {
+    return this.machine.sessions.term
+  }
+
+  /** The Kafka coordinator for a group or transactional id; undefined while no broker has a session. */
+  coordinator(name: string): { readonly node: string; readonly isSelf: boolean } | undefined {
+    const found = coordinatorOf(this.machine.sessions, name)?.session
+    if (found === undefined) return undefined
+    return { node: found.node, isSelf: found.id === this.engine.proposer.sessionId }
+  }
+
+  /**
+   * Calls `listener` when the member's assignment changes or it leaves the group. The listener returns the number of
+   * partitions that it checked. Returns a function that removes the listener.
+   */
+  onMember(group: string, memberId: string, listener: () => number): () => void {
+    return this.engine.memberWatch.on(group, memberId, listener)
+  }
+
+  /** The configs of the groups that have any, by name. */
+  get groupConfigs(): ReadonlyMap<string, GroupConfig> {
+    return this.machine.groupConfigs.byName
+  }
+
+  /** The share group with this name, if it exists. */
+  shareGroup(name: string): ShareGroup | undefined {
+    return this.machine.shares.registry.byName.get(name)
+  }
+
+  shareGroups(): Iterable<ShareGroup> {
+    return this.machine.shares.registry.byName.values()
+  }
+
+  /** The share group's unfinished records in the partition: undelivered, locked, or awaiting redelivery. */
+  shareLag(group: ShareGroup, topicId: number, partition: number): number {
+    const share = group.partitions.get(topicPartitionKey(topicId, partition))
+    if (share === undefined) return 0
+    return share.records.size + this.lagRecords(topicId, partition, share.end)
+  }
+
+  /** Whether share groups acquire no records of the topic. */
+  isSharePaused(topicId: number): boolean {
+    return this.machine.shares.isPaused(topicId)
+  }
+
+  /** Calls `listener` when the share group may have new records available. Returns a function that unsubscribes. */
+  onShareGroup(name: string, listener: () => void): () => void {
+    return this.engine.shareWatch.on(name, listener)
+  }
+
+  /** API keys, ACLs and quotas. */
+  get security(): SecurityView {
+    return this.machine.security.registry
+  }
+
+  /** The node that owns the session, if the session is live. */
+  nodeOfSession(session: number | undefined): string | undefined {
+    return session === undefined ? undefined : this.machine.sessions.live.get(session)?.node
+  }
+
+  /** Age of the oldest record at or after `offset`, ms; 0 if there is none. */
+  lagMs(topicId: number, partition: number, offset: number): number {
+    const state = this.reader.partition(topicId, partition)
+    const { appendedAt } = lagFrom(this.machine.topics, state, offset)
+    return appendedAt === undefined ? 0 : Math.max(0, this.engine.clockGuard.now - appendedAt)
+  }
+
+  /** Number of records at or after `offset`. Unlike `lagMs`, it usually needs no index lookup. */
+  lagRecords(topicId: number, partition: number, offset: number): number {
+    return lagRecords(this.machine.topics, this.reader.partition(topicId, partition), offset)
+  }
+
+  stateHash(): { readonly hash: string; readonly applied: number; readonly version: number } {
+    return { hash: this.machine.digest(), applied: this.machine.applied, version: stateVersion }
+  }
+}
