@@ -5,17 +5,17 @@ import quick from './vitest.config.ts'
 
 /** These start first, so that the run does not end waiting for one of them. */
 const slowest = [
-  'bench/scenarios',
-  'acceptance/acceptance',
-  'compatibility/compatibility',
+  'integration/bench/scenarios',
+  'chaos/acceptance/acceptance',
+  'compatibility/pairwise/compatibility',
   'simulation/determinism',
-  'reliability/hostile-frames',
-  'upgrade/rolling-upgrade',
-  'upgrade/feature-gates',
-  'reliability/load',
-  'broker/cli/produce-consume',
-  'broker/security/authentication',
-  'broker/snapshot/command',
+  'chaos/reliability/hostile-frames',
+  'compatibility/upgrade/rolling-upgrade',
+  'compatibility/upgrade/feature-gates',
+  'chaos/reliability/load',
+  'integration/broker/cli/produce-consume',
+  'integration/broker/security/authentication',
+  'integration/broker/snapshot/command',
 ]
 
 /** Only detects hangs. Tests share the CPU, so one that takes 45 s alone can take several minutes on a slow machine. */
@@ -34,7 +34,7 @@ const long = {
 }
 
 /** It needs the broker's heap flags: with Node's defaults, a GC pause is about twice as long. */
-const eventLoopTest = 'test/event-loop/commands.long.test.ts'
+const eventLoopTest = 'test/chaos/event-loop/commands.long.test.ts'
 
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -59,7 +59,7 @@ export default defineConfig({
           name: 'long',
           include: ['test/**/*.long.test.ts'],
           exclude: [...configDefaults.exclude, eventLoopTest],
-          globalSetup: ['test/broker/cli/one-file.ts'],
+          globalSetup: ['test/support/broker/cli/one-file.ts'],
         },
       },
       {

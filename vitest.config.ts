@@ -20,7 +20,7 @@ export default defineConfig({
     exclude: [...configDefaults.exclude, 'test/**/*.long.test.ts'],
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    // As in test/until.ts. The default of one second is too short for a loaded machine.
+    // As in test/support/until.ts. The default of one second is too short for a loaded machine.
     expect: { poll: { timeout: 50_000 } },
     pool: 'forks',
     // Three even on two cores, because many tests wait for timers and disks.
@@ -45,6 +45,6 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
       REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
     },
-    setupFiles: ['test/setup.ts'],
+    setupFiles: ['test/support/setup.ts'],
   },
 })

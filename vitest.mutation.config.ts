@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import { defineConfig } from 'vitest/config'
-import { plantedBug } from './test/mutations/bugs.ts'
-import { mutate, root } from './test/mutations/plant.ts'
+import { plantedBug } from './test/simulation/mutations/bugs.ts'
+import { mutate, root } from './test/simulation/mutations/plant.ts'
 import quick from './vitest.config.ts'
 
 const bug = plantedBug(process.env['LOGLOOM_TEST_BUG'] ?? '')
 
-// Runs tests with one planted bug, for test/mutations/run-test.ts.
+// Runs tests with one planted bug, for test/simulation/mutations/run-test.ts.
 export default defineConfig({
   ...quick,
   plugins: [

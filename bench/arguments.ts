@@ -41,7 +41,7 @@ BENCH_DIR                  data directory (default: the system's temporary direc
 KAFKA_HOME                 Kafka installation to start brokers from (needs Java)
 KAFKA_BOOTSTRAP            running Kafka broker for the peers scenario
 ZOOKEEPER_HOME             directory with the ZooKeeper jars
-LOGLOOM_TEST_ENGINES       directory with etcd and MinIO, from test/backends/install.sh
+LOGLOOM_TEST_ENGINES       directory with etcd and MinIO, from test/support/backends/install.sh
 NATS_SERVER, REDIS_SERVER  executables (default: nats-server, redis-server)`
 
 /** @throws ArgumentError */

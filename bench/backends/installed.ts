@@ -1,4 +1,4 @@
-// Finds the programs that test/backends/install.sh has installed.
+// Finds the programs that test/support/backends/install.sh has installed.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,6 +10,6 @@ export function installedProgram(name: 'etcd' | 'MinIO'): string {
   const program = join(LOGLOOM_TEST_ENGINES, 'bin', name.toLowerCase())
   if (LOGLOOM_TEST_ENGINES !== '' && existsSync(program)) return program
   throw new NotRunError(
-    `${name} is not installed: run \`test/backends/install.sh DIR\` and set \`LOGLOOM_TEST_ENGINES=DIR\``,
+    `${name} is not installed: run \`test/support/backends/install.sh DIR\` and set \`LOGLOOM_TEST_ENGINES=DIR\``,
   )
 }

@@ -1,4 +1,5 @@
-// Runs Kafka nodes from their jars, for benchmarks and tests. test/backends/kafka-server.ts builds a cluster from them.
+// Runs Kafka nodes from their jars, for benchmarks and tests. test/support/backends/kafka-server.ts builds a cluster
+// from them.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

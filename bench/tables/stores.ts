@@ -76,7 +76,7 @@ function buildEtcdCallers(context: BenchContext): string {
   const source = join(root, 'bench/tables/etcd-callers.go')
   // As in install.sh, whose build cache then has the client.
   execFileSync('go', ['build', '-buildvcs=false', '-o', program, source], {
-    cwd: join(root, 'test/backends/etcd'),
+    cwd: join(root, 'test/support/backends/etcd'),
     env: { ...process.env, CGO_ENABLED: '0' },
   })
   return program

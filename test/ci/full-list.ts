@@ -28,44 +28,50 @@ function seedFromCommit(): number {
 
 /** A query takes about 80 ms of CPU time. */
 function sqlQueries(...seeds: readonly number[]): Stage {
-  return { programs: seeds.map(seed => ['sql/differential/run', '12500', String(seed)]) }
+  return {
+    programs: seeds.map(seed => ['integration/sql/differential/run', '12500', String(seed)]),
+  }
 }
 
 const fixedParts: TestList = {
-  mutations: { programs: [['mutations/run'], ['simulation/coverage']] },
+  mutations: { programs: [['simulation/mutations/run'], ['simulation/coverage']] },
   aging: {
-    programs: [['aging/run']],
-    files: longFiles({ aging: 'planted-leaks', simulation: 'limits' }),
+    programs: [['simulation/aging/run']],
+    files: longFiles({ simulation: 'limits', 'simulation/aging': 'planted-leaks' }),
   },
   cli: {
     files: longFiles({
-      'broker/cli': `admin/acl admin/connection admin/group admin/log-try admin/profile admin/topic-log
-        bench/bench bench/trial clock completion/completion consume/consume-range
-        consume/queue demo/demo help npm-scripts produce-consume
-        produce/produce-input produce/text-files sql/files sql/sql start/dev start/hangup
+      'integration/broker/cli': `admin/acl admin/connection admin/group admin/log-try admin/profile admin/topic-log
+        bench/bench bench/trial clock completion/completion consume/consume-range consume/queue demo/demo help
+        npm-scripts produce-consume produce/produce-input produce/text-files sql/files sql/sql start/dev start/hangup
         start/start start/start-help table/table job/job`,
-      examples: 'kubernetes tables',
+      'integration/examples': 'kubernetes tables',
     }),
   },
   cluster: {
     files: longFiles({
-      'broker/cluster': `add-partitions admin-token first-node foreign import-crash import-local
-        incremental-checkpoints last-stop log-dir-reports log-dirs majority-start
-        remote-checkpoints repair/generated rotating storage-processes storage-secrets two-disks
-        lost-log-dirs unreachable`,
-      'broker/start': 'backend-outage log-dirs move-cluster move-standalone ownership read-only',
-      upgrade: `block-loglets checkpoints copied-fillers downgrade feature-gates index-migration node-removal
-        produce-many security-snapshots subscription-sets`,
+      'compatibility/upgrade': `block-loglets checkpoints copied-fillers downgrade feature-gates index-migration
+        node-removal produce-many security-snapshots subscription-sets`,
+      'integration/broker/cluster': `add-partitions admin-token first-node foreign import-crash import-local
+        incremental-checkpoints last-stop log-dir-reports log-dirs majority-start remote-checkpoints rotating
+        storage-processes storage-secrets two-disks lost-log-dirs unreachable`,
+      'integration/broker/start':
+        'backend-outage log-dirs move-cluster move-standalone ownership read-only',
+      'unit/broker/cluster': 'repair/generated',
     }),
   },
-  guard: { files: longFiles({ upgrade: 'programs/planted-breaks' }), guard: '0.9.1' },
+  guard: {
+    files: longFiles({ 'compatibility/upgrade': 'programs/planted-breaks' }),
+    guard: '0.9.1',
+  },
   applications: {
     files: longFiles({
-      'broker/applications': `large-heads leases/scale streams/conformance-cluster tables/cluster
-        tables/expiry tables/repair tables/slow-store tables/snapshots tables/storage tables/watch verifiable/cluster
+      'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry
+        tables/repair tables/slow-store tables/snapshots tables/storage tables/watch verifiable/cluster
         verifiable/storage zookeeper/limits zookeeper/storage`,
-      sql: `clients/catalog clients/drivers clients/psql confinement engine postgres/connection
+      'integration/sql': `clients/catalog clients/drivers clients/psql confinement engine postgres/connection
         postgres/queries pushdown read/consistency server tpch`,
+      'unit/broker/applications': 'leases/scale',
     }),
   },
   'sql-queries-1': sqlQueries(1, 2),
@@ -79,74 +85,78 @@ const fixedParts: TestList = {
         LOGLOOM_TEST_SEQUENCES: '200',
         LOGLOOM_TEST_ROUNDS: '100',
       },
-      files: longFiles({ sql: 'differential/round-trip postgres/differential write-model' }),
+      files: longFiles({
+        'integration/sql': 'differential/round-trip postgres/differential write-model',
+      }),
     },
   },
   backends: {
     files: longFiles({
-      backends: `etcd-conformance etcd-faults first-node growth-path kafka-cluster s3-conformance
+      'integration/backends': `etcd-conformance etcd-faults first-node growth-path kafka-cluster s3-conformance
         s3-errors s3-metastore tiering-s3 zookeeper-loglet`,
-      'broker/backends': 'aws-environment s3',
-      loglets: 'file/sync-interval paxos',
+      'integration/broker/backends': 'aws-environment s3',
+      'unit/loglets': 'file/sync-interval paxos',
     }),
   },
   broker: {
     files: longFiles({
-      'broker/engine': 's3-cost',
-      'broker/gateway': 'cloud-events http-clients idempotency-upgrade',
-      'broker/kafka': 'acl-lists client-quotas kafkajs-groups scram-users',
-      'broker/maintenance':
+      'chaos/reliability': 'authentication',
+      'integration/broker/engine': 's3-cost',
+      'integration/broker/gateway': 'cloud-events http-clients idempotency-upgrade',
+      'integration/broker/kafka': 'acl-lists client-quotas kafkajs-groups scram-users',
+      'integration/broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',
-      'broker/schemas': 'decoding',
-      'broker/security': 'replace-ca sdk-revocation secrets subject-commands three-nodes',
-      'broker/service': 'large-records',
-      'broker/snapshot': 'command hostile',
-      'broker/state': 'assignment retention',
-      reliability: 'authentication',
-      wire: 'batches/body-scan',
+      'integration/broker/schemas': 'decoding',
+      'integration/broker/security':
+        'replace-ca sdk-revocation secrets subject-commands three-nodes',
+      'integration/broker/service': 'large-records',
+      'integration/broker/snapshot': 'command hostile',
+      'integration/broker/state': 'retention',
+      'unit/broker/state': 'assignment',
+      'unit/wire': 'batches/body-scan',
     }),
-    programs: [['reliability/acl-matrix', '--short']],
+    programs: [['chaos/reliability/acl-matrix', '--short']],
   },
   clients: {
     files: longFiles({
-      browser: `console-admin console-format console-jobs console-log console-proxy console-records
+      'compatibility/pairwise': 'compatibility verifiable',
+      'integration/browser': `console-admin console-format console-jobs console-log console-proxy console-records
         console-sql console-tables event-source kafka-codecs rejected-origin sign-in watch`,
-      client: `connection/large-messages producer/add-partitions producer/throttle
-        reader/lost-records sql/query table/reconnect`,
-      compatibility: 'compatibility verifiable',
-      grafana: 'dashboards',
+      'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
+        sql/query table/reconnect`,
+      'integration/grafana': 'dashboards',
     }),
   },
   faults: {
     workers: 1,
     files: longFiles({
-      acceptance:
+      'chaos/acceptance':
         'acceptance full-log full-state http-writers parallel-disks table-chaos zookeeper-chaos',
     }),
     programs: [
-      ['acceptance/table-chaos', '--rounds', '1', '--seed', '1'],
-      ['acceptance/groups-chaos', '20'],
-      ['reliability/disk-full', '--short'],
-      ['reliability/sync-error', '--short'],
+      ['chaos/acceptance/table-chaos', '--rounds', '1', '--seed', '1'],
+      ['chaos/acceptance/groups-chaos', '20'],
+      ['chaos/reliability/disk-full', '--short'],
+      ['chaos/reliability/sync-error', '--short'],
     ],
   },
   'backend-faults': {
     workers: 1,
     programs: [
-      ['reliability/backend-faults', '--short'],
-      ['reliability/kafka-leaders', '--short'],
-      ['reliability/tiering', '--short'],
-      ['reliability/volume-loss', '--short'],
+      ['chaos/reliability/backend-faults', '--short'],
+      ['chaos/reliability/kafka-leaders', '--short'],
+      ['chaos/reliability/tiering', '--short'],
+      ['chaos/reliability/volume-loss', '--short'],
     ],
   },
   // These assert on latency or memory.
   load: {
     workers: 1,
     files: longFiles({
-      'broker/load': 'connection-limiter overload',
-      'event-loop': 'commands',
-      fuzz: 'fuzz',
-      reliability: 'hostile-frames load',
+      'chaos/event-loop': 'commands',
+      'chaos/fuzz': 'fuzz',
+      'chaos/reliability': 'hostile-frames load',
+      'integration/broker/load': 'connection-limiter overload',
     }),
   },
   kafka: {
@@ -189,13 +199,13 @@ const fixedParts: TestList = {
   bench: {
     workers: 1,
     files: longFiles({
-      bench: 'scenarios',
+      'integration/bench': 'scenarios',
     }),
     programs: [
       clients('kafka', 'speed'),
-      ['acceptance/failover-gap', '2'],
-      ['acceptance/repair', '--mb', '300'],
-      ['acceptance/queue-load', '--records', '10000'],
+      ['chaos/acceptance/failover-gap', '2'],
+      ['chaos/acceptance/repair', '--mb', '300'],
+      ['chaos/acceptance/queue-load', '--records', '10000'],
     ],
   },
 }

@@ -1,9 +1,9 @@
 // Each test file and program is in exactly one of the two lists.
 
 import { expect, it } from 'vitest'
-import { programs as kafkaPrograms } from '../kafka/programs.ts'
+import { programs as kafkaPrograms } from '../compatibility/kafka/programs.ts'
+import { suites } from '../compatibility/zookeeper/suites.ts'
 import { codeOf, importsOf, sourceFiles } from '../repo/sources.ts'
-import { suites } from '../zookeeper/suites.ts'
 import { fullList } from './full-list.ts'
 import { divideTestFiles } from './quick-list.ts'
 import { runList } from './run-list.ts'
@@ -15,24 +15,24 @@ const tests = sources.filter(file => file.endsWith('.test.ts'))
 
 /** Programs whose checks a test file calls, by that file. `npm run test:soak` has longer runs of them. */
 const calledByTests: Readonly<Record<string, string>> = {
-  'acceptance/acceptance': `add-partitions bounded groups-load jobs-chaos kafka-chaos kafka-pipelines kill-nine
+  'chaos/acceptance/acceptance': `add-partitions bounded groups-load jobs-chaos kafka-chaos kafka-pipelines kill-nine
     queue-chaos real-input retention-load`,
-  'acceptance/zookeeper-chaos': 'zookeeper-chaos',
-  'event-loop/commands': 'measure',
-  'reliability/authentication': 'authentication',
-  'reliability/hostile-frames': 'hostile-frames hostile-kafka',
-  'reliability/load': 'fairness idle-sockets overload sigterm stalled-consumers',
-  'reliability/supply-chain': 'supply-chain',
+  'chaos/acceptance/zookeeper-chaos': 'zookeeper-chaos',
+  'chaos/event-loop/commands': 'measure',
+  'chaos/reliability/authentication': 'authentication',
+  'chaos/reliability/hostile-frames': 'hostile-frames hostile-kafka',
+  'chaos/reliability/load': 'fairness idle-sockets overload sigterm stalled-consumers',
+  'chaos/reliability/supply-chain': 'supply-chain',
 }
 
 /** These read their arguments, but have no checks of their own to list. */
 const tools = [
   // Runners, and parsers of options.
-  /^((ci|upgrade\/programs)\/main|fuzz\/run|reliability\/(soak|suite)|acceptance\/options)$/,
+  /(^|\/)((ci|upgrade\/programs)\/main|fuzz\/run|reliability\/(soak|suite)|acceptance\/options)$/,
   // Child processes of other tests.
-  /^(broker\/cli\/one-file|broker\/cluster\/echo-node|reliability\/bystander|kafka\/compare\/run)$/,
+  /\/(broker\/cli\/one-file|broker\/cluster\/echo-node|reliability\/bystander|kafka\/compare\/run)$/,
   // Writers of fixtures and pictures.
-  /^(upgrade\/write-.*|browser\/screenshots)$/,
+  /\/(upgrade\/write-.*|browser\/screenshots)$/,
 ]
 
 it('lists each test file once', () => {
@@ -64,13 +64,14 @@ it('lists each program in one stage, or calls it from a test file', () => {
     .map(file => file.slice('test/'.length, -'.ts'.length))
     .filter(module => !tools.some(tool => tool.test(module)))
   // The next test covers these by their suites.
-  const isWhole = (module: string): boolean => !/^(kafka|zookeeper)\/run$/.test(module)
+  const isWhole = (module: string): boolean =>
+    !/^compatibility\/(kafka|zookeeper)\/run$/.test(module)
   expect([...listed, ...called].filter(isWhole).sort()).toEqual(found.filter(isWhole).sort())
 })
 
 it.each([
-  ['kafka/run', Object.keys(kafkaPrograms)],
-  ['zookeeper/run', Object.keys(suites)],
+  ['compatibility/kafka/run', Object.keys(kafkaPrograms)],
+  ['compatibility/zookeeper/run', Object.keys(suites)],
 ])('lists each suite of %s once, or each of its shards', (runner, names) => {
   const runs = stages
     .flatMap(({ programs = [] }) => programs)

@@ -9,41 +9,46 @@ const brokerOrProcess =
   /^(broker\/(index|broker|start\/start-broker)\.ts|bench\/launch\/.*|node:child_process)$/
 
 const brokerTests = testFiles({
-  'broker/applications': `jobs/protocol leases/operations streams/permissions tables/operations verifiable/dishonest-broker
-    zookeeper/watches`,
-  'broker/gateway': 'http-records raw-protocol',
-  'broker/kafka': 'records',
-  client: 'typed-topic-names',
-  sql: 'postgres/detection server',
+  'integration/broker/applications': `jobs/protocol leases/operations streams/permissions tables/operations
+    verifiable/dishonest-broker zookeeper/watches`,
+  'integration/broker/gateway': 'http-records raw-protocol',
+  'integration/broker/kafka': 'records',
+  'integration/client': 'typed-topic-names',
+  'integration/sql': 'postgres/detection server',
 })
 
 /** They start no broker, but each takes more than about a second. */
 const slowTests = testFiles({
-  'broker/applications': 'streams/list zookeeper/machine zookeeper/write-request',
-  'broker/batches': 'crc32c decompress',
-  'broker/cluster': 'placement-monitor repair/slow-disks rpc/bounds rpc/peer-net rpc/streams',
-  'broker/engine': 'append-window checkpoint persister read-plan tail-cache time-search',
-  'broker/kafka': `codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients`,
-  'broker/load': 'accounts',
-  'broker/maintenance': `retention-steps cleaner/aborted-batches cleaner/compaction cleaner/relocation
+  'chaos/reliability': 'attacks',
+  'compatibility/upgrade': 'group-log',
+  'integration/broker/cluster': 'rpc/bounds rpc/peer-net rpc/streams',
+  'integration/client': `bundle-size connection/credit connection/failover connection/hostile-server
+    producer/send-memory reader/reader`,
+  'integration/loglets': 'etcd/large-objects s3/s3-metastore s3/s3-store',
+  'integration/wire': 'browser transport/gate-and-ws transport/socket',
+  'unit/broker/applications': 'streams/list zookeeper/machine zookeeper/write-request',
+  'unit/broker/batches': 'crc32c decompress',
+  'unit/broker/cluster': 'placement-monitor repair/slow-disks',
+  'unit/broker/engine': 'append-window checkpoint persister read-plan tail-cache time-search',
+  'unit/broker/kafka':
+    'codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients',
+  'unit/broker/load': 'accounts',
+  'unit/broker/maintenance': `retention-steps cleaner/aborted-batches cleaner/compaction cleaner/relocation
     merging/block-merger tiering/tier-plan tiering/tiering`,
-  'broker/security': 'authorizer producer-limits state',
-  'broker/state': `batch-index classic-groups-model entry-heads group-restarts groups-model index-cursor lanes
+  'unit/broker/security': 'authorizer producer-limits state',
+  'unit/broker/state': `batch-index classic-groups-model entry-heads group-restarts groups-model index-cursor lanes
     large-commit long-row member-steps rows share-delays share-model store store-compaction transactions-model
     checkpoints/faults checkpoints/incremental`,
-  'broker/tlog': 'formats',
-  client: `bundle-size connection/credit connection/failover connection/hostile-server producer/send-memory
-    reader/kafka-decoder reader/reader schema/round-trip-property`,
-  loglets: `checksums conformance-writers conformance copied-fillers handover metastore striped virtual-log-file
-    virtual-log block/conformance block/cost block/disk-cache block/read-ahead block/requests
-    etcd/large-objects file/full-disk-recovery file/real-disk file/slices file/sync-interval kafka/conformance
-    kafka/faults native/conformance native/slices native/striped-writers s3/hedging s3/s3-metastore
-    s3/s3-store zookeeper/conformance zookeeper/loglet zookeeper/outcomes`,
-  reliability: 'attacks',
-  sql: 'json-fields',
-  upgrade: 'group-log',
-  wire: `browser async/in-flight-map async/weighted-semaphore batches/batch batches/batch-items bytes/crc32
-    frames/frame frames/pack-sliced text/json-check transport/frame-gate transport/gate-and-ws transport/socket`,
+  'unit/broker/tlog': 'formats',
+  'unit/client': 'reader/kafka-decoder schema/round-trip-property',
+  'unit/loglets': `checksums conformance-writers conformance copied-fillers handover metastore striped
+    virtual-log-file virtual-log block/conformance block/cost block/disk-cache block/read-ahead block/requests
+    file/full-disk-recovery file/real-disk file/slices file/sync-interval kafka/conformance kafka/faults
+    native/conformance native/slices native/striped-writers s3/hedging zookeeper/conformance zookeeper/loglet
+    zookeeper/outcomes`,
+  'unit/sql': 'json-fields',
+  'unit/wire': `async/in-flight-map async/weighted-semaphore batches/batch batches/batch-items bytes/crc32
+    frames/frame frames/pack-sliced text/json-check transport/frame-gate`,
 })
 
 export interface TestFiles {

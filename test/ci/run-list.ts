@@ -1,7 +1,7 @@
 // The stages of `.ci/run`: the same tests and seeds for each commit. Move a test here from full-list.ts once it has
 // caught a bug.
 
-import { lastRelease } from '../upgrade/releases.ts'
+import { lastRelease } from '../compatibility/upgrade/releases.ts'
 import { divideTestFiles } from './quick-list.ts'
 import { clients, longFiles, type TestList } from './stage.ts'
 
@@ -12,49 +12,51 @@ export const runList: TestList = {
   components: { workers: 3, files: divideTestFiles().components },
   simulation: {
     files: longFiles({
-      mutations: 'mutations',
       simulation: 'commands determinism',
+      'simulation/mutations': 'mutations',
     }),
   },
   integration: {
     files: longFiles({
-      acceptance: 'applications',
-      backends: 'etcd-store kafka-loglet s3-store versions zookeeper-session',
-      'broker/applications':
-        'leases/faults streams/conformance tables/table-model verifiable/proof zookeeper/differential',
-      'broker/cli': 'admin/health sql/file-columns',
-      'broker/cluster': 'decommission five-nodes handover members repair/repair storage',
-      'broker/engine': 'check-store checkpoint-crash',
-      'broker/gateway': 'bad-input',
-      'broker/kafka': 'groups-failover share/share-consumers',
-      'broker/maintenance': 'cleaner/cleaning',
-      'broker/schemas': 'decoder-process',
-      'broker/security': 'authentication tls',
-      'broker/snapshot': 'round-trip',
-      'broker/start': 'incomplete-store',
-      browser: 'browser chat console',
-      client: 'package producer/retries reader/as-of',
-      docs: 'samples',
-      grafana: 'values',
-      loglets: 'crash-points file/crash-points',
-      reliability: 'supply-chain',
-      sql: `clients/libraries clients/node-postgres differential/events differential/imports
+      'chaos/acceptance': 'applications',
+      'chaos/reliability': 'supply-chain',
+      'integration/backends': 'etcd-store kafka-loglet s3-store versions zookeeper-session',
+      'integration/broker/applications':
+        'leases/faults streams/conformance verifiable/proof zookeeper/differential',
+      'integration/broker/cli': 'admin/health sql/file-columns',
+      'integration/broker/cluster': 'decommission five-nodes handover members storage',
+      'integration/broker/engine': 'check-store checkpoint-crash',
+      'integration/broker/gateway': 'bad-input',
+      'integration/broker/kafka': 'groups-failover share/share-consumers',
+      'integration/broker/maintenance': 'cleaner/cleaning',
+      'integration/broker/schemas': 'decoder-process',
+      'integration/broker/security': 'authentication tls',
+      'integration/broker/snapshot': 'round-trip',
+      'integration/broker/start': 'incomplete-store',
+      'integration/browser': 'browser chat console',
+      'integration/client': 'package producer/retries reader/as-of',
+      'integration/docs': 'samples',
+      'integration/grafana': 'values',
+      'integration/sql': `clients/libraries clients/node-postgres differential/events differential/imports
         differential/round-trip postgres/differential postgres/translation read/schemas read/times read/types
         write-model write-values writes`,
+      'unit/broker/applications': 'tables/table-model',
+      'unit/broker/cluster': 'repair/repair',
+      'unit/loglets': 'crash-points file/crash-points',
     }),
   },
   chaos: {
     workers: 1,
     programs: [
-      ['acceptance/chaos', '30', '--nodes', '4', '--seed', '1'],
-      ['acceptance/operator-chaos', '--tasks', '4'],
+      ['chaos/acceptance/chaos', '30', '--nodes', '4', '--seed', '1'],
+      ['chaos/acceptance/operator-chaos', '--tasks', '4'],
     ],
   },
   upgrade: {
     workers: 1,
     files: longFiles({
-      upgrade:
-        'resume-tokens rolling-upgrade stored-buckets stored-layouts stored-loglets stored-recovery',
+      'compatibility/upgrade': `resume-tokens rolling-upgrade stored-buckets stored-layouts stored-loglets
+        stored-recovery`,
     }),
   },
   guard: { guard: lastRelease },
@@ -65,13 +67,14 @@ export const runList: TestList = {
     onNode: {
       majors: [22, 24],
       paths: [
-        'test/wire/',
-        'test/loglets/ports/node-disk-space',
-        'test/broker/security/certificate-chain',
-        'test/client/connection/',
-        'test/broker/security/peer-tls',
-        'test/broker/start/start-broker',
-        'test/broker/cli/loads',
+        'test/unit/wire/',
+        'test/integration/wire/',
+        'test/integration/loglets/ports/node-disk-space',
+        'test/unit/broker/security/certificate-chain',
+        'test/integration/client/connection/',
+        'test/integration/broker/security/peer-tls',
+        'test/integration/broker/start/start-broker',
+        'test/unit/broker/cli/loads',
       ],
     },
   },
@@ -79,11 +82,11 @@ export const runList: TestList = {
   timing: {
     workers: 1,
     files: longFiles({
-      'broker/gateway': 'stalled-consumer stalled-stream',
-      client: 'close-time',
+      'integration/broker/gateway': 'stalled-consumer stalled-stream',
+      'integration/client': 'close-time',
       // A slow connection adds a warning to the output that it compares.
-      docs: 'sessions',
-      wire: 'async/time-slice',
+      'integration/docs': 'sessions',
+      'unit/wire': 'async/time-slice',
     }),
   },
 }

@@ -1,6 +1,6 @@
 // What the two test lists consist of: the stages of `.ci/run` and the parts of `.ci/full`.
 
-import type { ReleaseName } from '../upgrade/releases.ts'
+import type { ReleaseName } from '../compatibility/upgrade/releases.ts'
 
 /** Its steps run in the order of these fields. */
 export interface Stage {
@@ -44,5 +44,5 @@ export function testFiles(namesByFolder: Readonly<Record<string, string>>): read
 
 /** Runs third-party clients of a protocol. */
 export function clients(protocol: 'kafka' | 'zookeeper', ...args: readonly string[]): Program {
-  return [`${protocol}/run`, `${toolsDirectory}/${protocol}`, ...args]
+  return [`compatibility/${protocol}/run`, `${toolsDirectory}/${protocol}`, ...args]
 }

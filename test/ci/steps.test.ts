@@ -30,7 +30,7 @@ it.each([
 })
 
 it('fails for a program that exits with an error', async () => {
-  expect(await runStage({ programs: [['kafka/run']] })).toMatchObject({
+  expect(await runStage({ programs: [['compatibility/kafka/run']] })).toMatchObject({
     passed: 0,
     failed: [expect.stringContaining('exited with 2: usage')],
   })

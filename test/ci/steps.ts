@@ -7,8 +7,8 @@ import { delimiter, join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
-import { withDirectory } from '../acceptance/broker-process.ts'
-import type { ReleaseName } from '../upgrade/releases.ts'
+import type { ReleaseName } from '../compatibility/upgrade/releases.ts'
+import { withDirectory } from '../support/broker-process.ts'
 import { type Stage, toolsDirectory } from './stage.ts'
 
 export interface Counts {
@@ -118,7 +118,7 @@ function runTests(
 /** An error counts as one failure, so that the later stages still run. */
 async function runGuardStep(release: ReleaseName): Promise<Counts> {
   try {
-    const { runGuard } = await import('../upgrade/programs/guard.ts')
+    const { runGuard } = await import('../compatibility/upgrade/programs/guard.ts')
     return await runGuard({ release })
   } catch (error) {
     return { passed: 0, failed: [`the guard for ${release}: ${inspect(error)}`], skipped: [] }

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { codeOf, sourceFiles } from './sources.ts'
 
 it('only tests register hooks when they are loaded', () => {
-  const others = sourceFiles('test').filter(file => !/\.test\.ts$|\btest\/setup\.ts$/.test(file))
+  const others = sourceFiles('test').filter(file => !/\.test\.ts$|\bsupport\/setup\.ts$/.test(file))
   expect(others.length).toBeGreaterThan(100)
   const hook = /^(?:before|after)(?:Each|All)\(/m
   expect(others.filter(file => hook.test(codeOf(file)))).toEqual([])

@@ -4,7 +4,7 @@
 import type { Broker } from '../../broker/broker.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
-import { paddingOf } from '../padding.ts'
+import { paddingOf } from '../support/padding.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
 import type { Process, World } from './world.ts'

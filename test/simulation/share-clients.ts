@@ -5,7 +5,7 @@
 import type { Broker } from '../../broker/broker.ts'
 import { type AckRun, type AckType, ackTypes } from '../../broker/state/share/commands.ts'
 import { encodeBatch, readBatchHeader } from '../../wire/index.ts'
-import { paddingOf } from '../padding.ts'
+import { paddingOf } from '../support/padding.ts'
 import { type GroupClientsOptions, readAll } from './group-clients.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'

@@ -2,7 +2,7 @@
 
 import { type ClusterAdmin, removeNode } from '../../../broker/cli/admin/remove-node.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
-import type { Commands } from '../../operator/deployment.ts'
+import type { Commands } from '../../support/operator/deployment.ts'
 import type { Codes } from '../strict.ts'
 import type { SimDeployment } from './sim-deployment.ts'
 import { diskBytes, peerUrlOf } from './sim-machine.ts'

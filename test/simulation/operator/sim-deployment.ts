@@ -1,13 +1,13 @@
-// The `operator` scenario: test/operator/operator.ts works on simulated machines while a producer writes. The oracle
-// reads the disks after each step and every few seconds. SIMULATION_LOG=1 prints the steps and the nodes' logs.
+// The `operator` scenario: test/support/operator/operator.ts works on simulated machines while a producer writes. The
+// oracle reads the disks after each step and every few seconds. SIMULATION_LOG=1 prints the steps and the nodes' logs.
 
 import type { BrokerLogger } from '../../../broker/host/logger.ts'
 import { runAfter } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { Commands, Deployment } from '../../operator/deployment.ts'
-import { checkDisks } from '../../operator/disk-oracle.ts'
-import { Operator, type Task, tasks } from '../../operator/operator.ts'
+import type { Commands, Deployment } from '../../support/operator/deployment.ts'
+import { checkDisks } from '../../support/operator/disk-oracle.ts'
+import { Operator, type Task, tasks } from '../../support/operator/operator.ts'
 import { brokerLogLines } from '../broker-errors.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { check } from '../service/checks.ts'

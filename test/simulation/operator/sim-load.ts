@@ -2,7 +2,7 @@
 
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { recordValue, type Write } from '../../operator/disk-oracle.ts'
+import { recordValue, type Write } from '../../support/operator/disk-oracle.ts'
 import { checkEqual } from '../service/checks.ts'
 import { recordsOf } from '../service/record-model.ts'
 import type { Response } from '../service/responses.ts'

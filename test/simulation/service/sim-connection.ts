@@ -3,7 +3,7 @@
 import { Connection } from '../../../broker/gateway/connection.ts'
 import { LogloomError, type WireError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
-import { FakeSocket } from '../../fuzz/fake-socket.ts'
+import { FakeSocket } from '../../support/fuzz/fake-socket.ts'
 import type { Process } from '../world.ts'
 import { check } from './checks.ts'
 import type { Response } from './responses.ts'

@@ -8,8 +8,8 @@ import {
   type KeeperError,
   type Response,
   ZooKeeperClient,
-} from '../../broker/applications/zookeeper/client.ts'
-import { op, type Request } from '../../broker/applications/zookeeper/requests.ts'
+} from '../../support/broker/applications/zookeeper/client.ts'
+import { op, type Request } from '../../support/broker/applications/zookeeper/requests.ts'
 import { InvariantError } from '../log-model.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
 import type { Codes } from '../strict.ts'

@@ -1,0 +1,73 @@
+// No single request may block the event loop for long, including applying and storing its changes. Each operation runs
+// at its maximum size on a broker with a large state. Limits are relative to a reference workload on this machine.
+// `LOGLOOM_EVENT_LOOP=full` uses the largest sizes; measure.ts prints the figures.
+
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { runQuery } from '../../../broker/applications/sql/query.ts'
+import { SqlSession } from '../../../broker/applications/sql/session/session.ts'
+import { operations } from '../../../broker/gateway/operations.ts'
+import { jobOperations, streamOperations } from '../../support/fuzz/request-generator.ts'
+import { commands } from './commands.ts'
+import { longestIteration, machineMs, sampleMedian } from './loop-probe.ts'
+import { measure, measureLoad } from './measure.ts'
+import { streamLoads } from './stream-commands.ts'
+import { ThreadClient } from './thread-client.ts'
+import { largest, type Sizes, World } from './world.ts'
+
+const isFull = process.env['LOGLOOM_EVENT_LOOP'] === 'full'
+const size = isFull ? 10_000 : 2000
+const sizes: Sizes = {
+  topics: size,
+  partitions: size,
+  groups: size,
+  permissions: size,
+  streams: isFull ? largest.streams : 10 * size,
+}
+/**
+ * In multiples of `machineMs` (0.2 to 0.4 ms), so about 15 ms. Only the cost of a single row or command still depends
+ * on the size.
+ */
+const blockedMax = isFull ? 100 : 60
+
+let world: World
+let client: ThreadClient
+
+beforeAll(async () => {
+  world = await World.make(sizes)
+  client = await ThreadClient.connect(world.url)
+})
+
+afterAll(async () => {
+  await client.close()
+  await world.close()
+})
+
+describe('the largest request of each operation', () => {
+  it('has a test case', () => {
+    expect(Object.keys(commands).sort()).toEqual(
+      [...operations.keys(), ...jobOperations, ...streamOperations].sort(),
+    )
+  })
+
+  it.each(Object.keys(commands))('%s lets others in between', async op => {
+    const limit = blockedMax * machineMs()
+    for (const { name, ms } of await measure(world, client, op))
+      expect(ms, name).toBeLessThan(limit)
+  })
+})
+
+it.each(Object.entries(streamLoads))('lets others in during %s', async (_, load) => {
+  const limit = blockedMax * machineMs()
+  expect(await measureLoad(world, load)).toBeLessThan(limit)
+})
+
+it('lets others in while it scans a long SQL statement', async () => {
+  const text = `with a as (select ${'a+'.repeat(isFull ? 1_000_000 : 100_000)}1) from a`
+  const session = new SqlSession(async () => ({ position: 0, topics: [] }), {
+    run: () => expect.unreachable('the engine was called'),
+  })
+  const run = () =>
+    expect(runQuery(session, { text }, {}).next()).rejects.toThrow('the engine was called')
+  const limit = blockedMax * machineMs()
+  expect(await sampleMedian(() => longestIteration(run))).toBeLessThan(limit)
+})

@@ -1,7 +1,0 @@
-// Every pair of writer, reader, step in between, kind of record and kind of topic. See CONTRIBUTING.md.
-
-import { testSeed } from '../seed.ts'
-import { describeCases } from './runner.ts'
-import { allCases } from './table.ts'
-
-describeCases(allCases(testSeed))

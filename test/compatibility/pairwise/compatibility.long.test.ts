@@ -1,0 +1,7 @@
+// Every pair of writer, reader, step in between, kind of record and kind of topic. See CONTRIBUTING.md.
+
+import { testSeed } from '../../support/seed.ts'
+import { describeCases } from './runner.ts'
+import { allCases } from './table.ts'
+
+describeCases(allCases(testSeed))

@@ -1,0 +1,39 @@
+// Each broker computes group assignments itself, so this build must get the same results as the release that wrote the
+// log.
+
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, it } from 'vitest'
+import { parseEntry } from '../../../broker/state/entry/entry.ts'
+import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { unpackLogs } from './group-log.ts'
+
+const fixtures = fileURLToPath(new URL('../../fixtures/', import.meta.url))
+const files = readdirSync(fixtures)
+  .map(format => `${fixtures}${format}/groups.log.gz`)
+  .filter(path => existsSync(path))
+/** Entries between restarts. */
+const restartEvery = 7
+
+describe.each(files.map(path => [path.slice(fixtures.length), path]))('%s', (_, path) => {
+  it('reproduces the state of the release after each entry, also across restarts', async () => {
+    const logs = unpackLogs(readFileSync(path))
+    expect(logs.length).toBeGreaterThan(0)
+    for (const entries of logs) {
+      const lasting = new StateMachine(new MemoryStore())
+      const store = new MemoryStore()
+      let restarting = new StateMachine(store)
+      for (const [lsn, { bytes, hash }] of entries.entries()) {
+        lasting.apply(lsn, parseEntry(bytes))
+        restarting.apply(lsn, parseEntry(bytes))
+        expect([lasting.digest(), restarting.digest()]).toEqual([hash, hash])
+        if (lsn % restartEvery > 0) continue
+        const changes = restarting.takeChanges()
+        await store.commit(changes.ops)
+        changes.done()
+        restarting = new StateMachine(store)
+      }
+    }
+  })
+})

@@ -1,0 +1,68 @@
+// The results of the guard's checks, and their comparison with the accepted differences.
+
+import type { Counts } from '../../../ci/steps.ts'
+
+/** Absolute paths without symbolic links. */
+export interface Folders {
+  /** The built release. */
+  readonly release: string
+  /** The built checkout under test. */
+  readonly checkout: string
+  readonly temporary: string
+}
+
+export interface Result {
+  /** The part (a test file, `samples` or `exports`), a colon, and the check. */
+  readonly name: string
+  /** Undefined if the check has passed. A skipped test is a failure. */
+  readonly failure: string | undefined
+}
+
+/** The name of a failing check, and a part of its message, so that another failure is not accepted. */
+export type Check = readonly [name: string, message: string]
+
+export interface AcceptedDifference {
+  readonly reason: string
+  readonly checks: readonly Check[]
+}
+
+export interface Verdict extends Counts {
+  /** Accepted differences do not count as passed. */
+  readonly accepted: readonly string[]
+}
+
+/** One result for each failure, so that each is accepted separately, or one that has passed. */
+export function toResults(name: string, failures: readonly string[]): readonly Result[] {
+  return (failures.length > 0 ? failures : [undefined]).map(failure => ({ name, failure }))
+}
+
+/** An accepted difference in a selected part fails if it does not occur. So does a run without results. */
+export function evaluateResults(
+  results: readonly Result[],
+  differences: readonly AcceptedDifference[],
+  isSelected: (part: string) => boolean,
+): Verdict {
+  const expected = differences.flatMap(({ reason, checks }) =>
+    checks.map(([name, message]) => ({ name, message, reason })),
+  )
+  const accepted: string[] = []
+  const failed = results.length === 0 ? ['no check ran'] : []
+  for (const { name, failure } of results) {
+    if (failure === undefined) continue
+    const entry = expected.find(each => each.name === name && failure.includes(each.message))
+    if (entry === undefined) failed.push(`${name}\n  ${failure}`)
+    else accepted.push(`${name}\n  ${entry.reason}`)
+  }
+  for (const { name, message } of expected) {
+    const differs = results.some(
+      result => result.name === name && result.failure?.includes(message),
+    )
+    if (!differs && isSelected(name.replace(/:.*/s, ''))) {
+      failed.push(
+        `${name}\n  is listed in accepted-differences.ts, but does not fail with "${message}"`,
+      )
+    }
+  }
+  const passed = results.filter(({ failure }) => failure === undefined).length
+  return { passed, accepted, failed, skipped: [] }
+}

@@ -1,0 +1,52 @@
+// The store and loglet conformance suites on a real MinIO server, with and without the disk cache.
+
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, it } from 'vitest'
+import { openDiskCache } from '../../../loglets/block/disk-cache.ts'
+import { isBlockKey } from '../../../loglets/block/keys.ts'
+import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
+import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
+import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
+import { openS3Store, type S3Store } from '../../../loglets/s3/s3-store.ts'
+import { backendProgram } from '../../support/backends/installed.ts'
+import { type MinioServer, startMinio } from '../../support/backends/minio-server.ts'
+import { runStoreConformance } from '../../support/loglets/block/store-conformance.ts'
+
+const minio = backendProgram('minio')
+
+describe.skipIf('skip' in minio)('on MinIO', () => {
+  let server: MinioServer
+  let directory: string
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'logloom-cache-'))
+    if ('path' in minio) server = await startMinio(minio.path)
+  })
+  afterAll(async () => {
+    await server.close()
+    await rm(directory, { recursive: true })
+  })
+
+  const open = (root: string): S3Store =>
+    openS3Store({
+      address: parseS3Address(server.address(root)),
+      credentials: async () => server.credentials,
+      clock: nodeClock,
+      random: nodeRandom,
+    })
+  runStoreConformance('S3', open, { describe, it })
+  runStoreConformance(
+    'S3 behind a cache',
+    root =>
+      openDiskCache({
+        store: open(root),
+        disk: nodeDisk(directory),
+        dir: root,
+        bytesMax: 1 << 20,
+        clock: nodeClock,
+        isImmutable: isBlockKey,
+      }),
+    { describe, it },
+  )
+})

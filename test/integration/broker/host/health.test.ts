@@ -1,0 +1,100 @@
+// The health of a standalone broker: entering and leaving each status.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, describe, expect, it } from 'vitest'
+import { diskFindings } from '../../../../broker/host/disk-space.ts'
+import { degraded, noted, summarizeHealth, unavailable } from '../../../../broker/host/health.ts'
+import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
+import { connect } from '../../../../client/index.ts'
+import { until } from '../../../support/until.ts'
+
+let broker: RunningBroker | undefined
+let directory: string | undefined
+
+afterEach(async () => {
+  await broker?.close()
+  if (directory !== undefined) rmSync(directory, { recursive: true, force: true })
+})
+
+const statusOf = (running: RunningBroker): string => running.broker.health().status
+
+it('the worst finding sets the status and is listed first', () => {
+  expect(summarizeHealth([])).toEqual({ status: 'ok', problems: [] })
+  expect(summarizeHealth([noted('a')])).toEqual({ status: 'ok', problems: ['a'] })
+  expect(summarizeHealth([noted('a'), degraded('b')])).toEqual({
+    status: 'degraded',
+    problems: ['b', 'a'],
+  })
+  expect(summarizeHealth([degraded('b'), unavailable('c'), noted('a')])).toEqual({
+    status: 'unavailable',
+    problems: ['c', 'b', 'a'],
+  })
+})
+
+it('a root cause hides all other findings', () => {
+  const removed = { ...unavailable('removed'), alone: true } as const
+  expect(summarizeHealth([unavailable('is not responding'), degraded('b'), removed])).toEqual({
+    status: 'unavailable',
+    problems: ['removed'],
+  })
+})
+
+it('a nearly full disk is reported before it is full', () => {
+  const [total, low] = [1 << 30, 80 << 20]
+  expect(diskFindings('/data', { free: low, total })).toEqual([])
+  expect(diskFindings('/data', { free: low - 1, total })).toEqual([
+    degraded(expect.stringMatching(/free up space.*\/data is nearly full/)),
+  ])
+})
+
+describe('a broker', { timeout: 20_000 }, () => {
+  it('without a directory is ok, with a note that it runs in memory', async () => {
+    broker = await startBroker({ loglet: 'memory', port: 0 })
+    expect(broker.broker.health()).toMatchObject({
+      status: 'ok',
+      problems: [expect.stringContaining('volatile')],
+    })
+  })
+
+  it('with a directory is degraded while records are in memory only', async () => {
+    directory = mkdtempSync(join(tmpdir(), 'logloom-health-'))
+    const running = await startBroker({ data: join(directory, 'data'), loglet: 'file', port: 0 })
+    broker = running
+    expect(statusOf(running)).toBe('ok')
+    await running.broker.switchLog('memory')
+    expect(running.broker.health()).toMatchObject({
+      status: 'degraded',
+      problems: [expect.stringMatching(/volatile.*log switch file/)],
+    })
+    await running.broker.switchLog('file')
+    await until(() => statusOf(running) === 'ok')
+    expect(running.broker.health().problems).toEqual([])
+  })
+
+  it('is unavailable while its storage is full, and recovers', async () => {
+    const running = await startBroker({
+      loglet: 'memory',
+      port: 0,
+      memoryLogletBytesMax: 200_000,
+    })
+    broker = running
+    const client = await connect(running.url)
+    const send = async (bytes: number, deliveryTimeoutMs = 10_000): Promise<void> => {
+      const producer = client.producer({ deliveryTimeoutMs })
+      try {
+        await producer.send('t', { value: 'x'.repeat(bytes) })
+      } finally {
+        await producer.close()
+      }
+    }
+    await send(1000)
+    await expect(send(300_000, 300)).rejects.toBeDefined()
+    await until(() => statusOf(running) === 'unavailable')
+    expect(running.broker.health().problems[0]).toMatch(/free up space.*STORAGE_FULL/)
+    await send(1000)
+    expect(statusOf(running)).toBe('ok')
+    await client.close()
+  })
+})

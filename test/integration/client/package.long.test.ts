@@ -1,0 +1,189 @@
+// The package `logloom-client` as users get it: packed, and installed by npm in an empty project.
+
+import { execFile } from 'node:child_process'
+import {
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { build } from 'esbuild'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { packageVersion } from '../../../broker/host/package-version.ts'
+import * as sdk from '../../../client/index.ts'
+import * as hooks from '../../../client/react/index.ts'
+import { rootDirectory } from '../../repo/sources.ts'
+import { sideOf } from '../../support/broker/kafka/side-of.ts'
+import { framings, topicWith } from '../../support/client/reader/kafka-batches.ts'
+import { type KafkaTestBroker, startKafkaBroker } from '../broker/kafka/start-kafka-broker.ts'
+
+const execute = promisify(execFile)
+let project: string
+let kafka: KafkaTestBroker
+
+beforeAll(async () => {
+  project = mkdtempSync(join(tmpdir(), 'logloom-client-package-'))
+  kafka = await startKafkaBroker()
+  writeFileSync(join(project, 'package.json'), '{"private":true,"type":"module"}')
+  await execute(process.execPath, [join(rootDirectory, 'client/package/pack.mjs'), project])
+  const tarball = `./logloom-client-${packageVersion()}.tgz`
+  // vitest.config.ts renames the variable.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env['REGISTRY_CA_CERTS'] }
+  const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
+  await execute('npm', ['install', tarball, ...options], { cwd: project, env })
+})
+
+afterAll(async () => {
+  await kafka.close()
+  rmSync(project, { recursive: true, force: true })
+})
+
+/** Runs a module in the project. @returns the JSON that it prints */
+async function run(code: string, flags: readonly string[] = []): Promise<unknown> {
+  const args = [...flags, '--no-warnings', '--input-type=module', '-e', code]
+  const { stdout } = await execute(process.execPath, args, { cwd: project })
+  return JSON.parse(stdout)
+}
+
+function installedFiles(): readonly string[] {
+  const folder = join(project, 'node_modules')
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .map(name => join(folder, name))
+    .filter(path => statSync(path).isFile())
+}
+
+describe('the installed package', () => {
+  it('has two dependencies, and no install scripts', () => {
+    const { packages } = JSON.parse(readFileSync(join(project, 'package-lock.json'), 'utf8')) as {
+      packages: Readonly<Record<string, { readonly hasInstallScript?: boolean }>>
+    }
+    const names = ['fzstd', 'logloom-client', 'ws'].map(name => `node_modules/${name}`)
+    expect(Object.keys(packages)).toEqual(['', ...names])
+    expect(names.filter(name => packages[name]?.hasInstallScript)).toEqual([])
+  })
+
+  it('takes less than 6 MB, and has no native code', () => {
+    const files = installedFiles()
+    const blockBytes = 4096
+    const blocks = files.reduce((sum, path) => sum + Math.ceil(statSync(path).size / blockBytes), 0)
+    expect(blocks * blockBytes).toBeLessThan(6_000_000)
+    expect(files.filter(path => !/(\.([cm]?js|ts|json|md)|\/LICENSE)$/.test(path))).toEqual([])
+  })
+
+  it('has its license and that of msgpackr', () => {
+    const licenses = ['LICENSE', 'dist/msgpackr/LICENSE']
+    expect(installedFiles()).toEqual(
+      expect.arrayContaining(
+        licenses.map(name => join(project, 'node_modules/logloom-client', name)),
+      ),
+    )
+  })
+
+  it('has the exports of logloom/client, also with require', async () => {
+    const names = await run(`
+      const required = (await import('node:module')).createRequire(process.cwd() + '/')('logloom-client')
+      console.log(JSON.stringify([await import('logloom-client'), required].map(Object.keys)))`)
+    expect(names).toEqual([Object.keys(sdk).sort(), Object.keys(sdk).sort()])
+  })
+
+  it.each([
+    ['Node', []],
+    ['browser', ['--conditions=browser', '--experimental-websocket']],
+  ])('writes and reads with its %s build, including Kafka batches', async (name, flags) => {
+    const side = sideOf(kafka)
+    const topic = await topicWith(side, name, [framings.lz4, framings.snappy, framings.zstd], 1)
+    side.close()
+    const values = await run(
+      `
+      import { connect } from 'logloom-client'
+      process.on('warning', ({ name, message }) => name === 'LogloomWarning' && console.log(message))
+      console.warn = console.log
+      const client = await connect('${kafka.broker.url}')
+      await client.producer().send('${topic}', { value: 'x'.repeat(3000) })
+      const values = []
+      for await (const { value } of client.read('${topic}', { from: 'beginning', until: 'end' })) values.push(value)
+      await client.close()
+      console.log(JSON.stringify(values))`,
+      flags,
+    )
+    expect(values).toEqual(['value 0', 'value 0', 'value 0', 'x'.repeat(3000)])
+  })
+
+  it('shares errors and typed topics with logloom/client', async () => {
+    const results = await run(`
+      import * as small from 'logloom-client'
+      import * as full from '${join(rootDirectory, 'dist/client/index.js')}'
+      const client = await small.connect('${kafka.broker.url}')
+      const { offset } = await client.producer().send(full.topic('typed'), { value: 1 })
+      const error = await client.admin().describeTopic('missing').catch(error => error)
+      await client.close()
+      const isSameClass = small.LogloomError === full.LogloomError
+      console.log(JSON.stringify({ offset, isSameClass, isInstance: error instanceof full.LogloomError }))`)
+    expect(results).toEqual({ offset: 0, isSameClass: false, isInstance: true })
+  })
+
+  it('has types that need no other package', async () => {
+    const code = `
+      import { connectWriter, LogloomError, topic } from 'logloom-client'
+      const producer = (await connectWriter('localhost:5640')).producer()
+      // @ts-expect-error
+      await producer.send(topic<number>('t'), { value: 'text' })
+      export const codeOf = (error: unknown) => (error instanceof LogloomError ? error.code : undefined)`
+    const compilerOptions = { strict: true, noEmit: true, module: 'nodenext', types: [] }
+    writeFileSync(join(project, 'app.ts'), code)
+    writeFileSync(
+      join(project, 'tsconfig.json'),
+      JSON.stringify({ compilerOptions, files: ['app.ts'] }),
+    )
+    const compiler = join(rootDirectory, 'node_modules/typescript/bin/tsc')
+    const { stdout } = await execute(process.execPath, [compiler, '-p', project]).catch(
+      (error: { readonly stdout: string }) => error,
+    )
+    expect(stdout).toBe('')
+  })
+
+  it('has the React hooks, which import only React from outside', async () => {
+    const { metafile } = await build({
+      stdin: { contents: "export * from 'logloom-client/react'", resolveDir: project },
+      bundle: true,
+      format: 'esm',
+      external: ['react'],
+      write: false,
+      metafile: true,
+    })
+    expect(metafile.outputs['stdin.js']?.exports.sort()).toEqual(Object.keys(hooks).sort())
+    const entryPoint = join(project, 'node_modules/logloom-client/dist/client/react/index')
+    expect(readFileSync(`${entryPoint}.js`, 'utf8')).toMatch(/^(\/\/.*\n)*'use client'/)
+    expect(installedFiles()).toContain(`${entryPoint}.d.ts`)
+  })
+
+  it('bundles for browsers', async () => {
+    const { warnings } = await build({
+      stdin: { contents: "export * from 'logloom-client'", resolveDir: project },
+      bundle: true,
+      format: 'esm',
+      write: false,
+    })
+    expect(warnings).toEqual([])
+  })
+})
+
+describe("Bun's entry point of logloom/client", () => {
+  const entryPoint = 'client/package/bun.cjs'
+
+  it('has the exports of the SDK', async () => {
+    const code = `import sdk from '${join(rootDirectory, entryPoint)}'; console.log(JSON.stringify(Object.keys(sdk)))`
+    expect(await run(code)).toEqual(Object.keys(sdk).sort())
+  })
+
+  it('explains an installation without a build', async () => {
+    cpSync(join(rootDirectory, entryPoint), join(project, entryPoint))
+    await expect(run(`import './${entryPoint}'`)).rejects.toThrow(/Install a tarball instead/)
+  })
+})

@@ -1,0 +1,20 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { packageVersion } from '../../../broker/host/package-version.ts'
+import { rootDirectory } from '../sources.ts'
+
+it.each(['README.md', 'docs/reference/operations.md'])(
+  '%s installs the file that `npm pack` writes',
+  page => {
+    const names = readFileSync(join(rootDirectory, page), 'utf8').match(/logloom-[\d.]+\.tgz/g)
+    expect([...new Set(names)]).toEqual([`logloom-${packageVersion()}.tgz`])
+  },
+)
+
+it('README.md installs the file that `npm run pack:client` writes', () => {
+  const readme = readFileSync(join(rootDirectory, 'README.md'), 'utf8')
+  expect(readme.match(/logloom-client-[\d.]+\.tgz/g)).toEqual([
+    `logloom-client-${packageVersion()}.tgz`,
+  ])
+})

@@ -1,0 +1,24 @@
+// Runs the short aging test once, with all planted leaks. It needs `npm run build:all`.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { expect, it, onTestFinished } from 'vitest'
+import { plantedLeaks } from '../mutations/aging-leaks.ts'
+import { programWith } from '../mutations/plant.ts'
+
+it('finds each planted leak', { timeout: 1_200_000 }, async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'logloom-leaks-'))
+  onTestFinished(() => rm(directory, { recursive: true }))
+  const launcher = await programWith(plantedLeaks, 'dist/test/simulation/aging/run.js', directory)
+  const child = spawn(process.execPath, [launcher, '--rounds', '2'], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  onTestFinished(() => void child.kill())
+  const [output] = await Promise.all([text(child.stdout), once(child, 'close')])
+  for (const { name, quantity } of plantedLeaks) expect(output, name).toContain(`LEAK ${quantity}:`)
+  expect(child.exitCode).toBe(1)
+})

@@ -1,0 +1,38 @@
+// Snapshots that are completed or abandoned, and restores that are finished or dropped.
+
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
+import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
+import { packPage, parseTopics, type TopicRow, topicRow } from '../../../../broker/snapshot/rows.ts'
+import { openConnection } from '../../../../client/connection/open-connection.ts'
+import type { RawClient } from '../../../support/broker/gateway/raw-client.ts'
+import { adminToken } from '../cluster.ts'
+import { type Activity, permanent } from './round.ts'
+
+export const snapshots: Activity = async ({ client, cluster, name, raw }) => {
+  const path = join(cluster.nodes.root, name)
+  const connection = await openConnection(cluster.node('n1').url, { token: adminToken })
+  await createSnapshot(connection, path)
+  const selection = { topics: [permanent.table, permanent.jobs], prefix: `${name}.` }
+  const { topics } = await restoreSnapshot(connection, path, selection)
+  await connection.close()
+  await rm(path)
+
+  const [row] = (await readPages(raw, 'topics')).flatMap(page => parseTopics(page))
+  const page = packPage([topicRow({ ...(row as TopicRow), topic: name })])
+  await raw.call('restoreTopic', { restore: name, index: 0, page })
+  await raw.call('dropRestore', { restore: name })
+  return () => Promise.all(topics.map(({ topic }) => client.admin().deleteTopic(topic)))
+}
+
+/** The pages of one kind from a new snapshot, which is then abandoned. */
+export async function readPages(raw: RawClient, kind: string): Promise<readonly Uint8Array[]> {
+  const { snapshot, pages } = await raw.call('openSnapshot')
+  const found: Uint8Array[] = []
+  for (let page = 0; page < Number(pages); page++) {
+    const response = await raw.call('readSnapshot', { snapshot, page })
+    if (response['kind'] === kind) found.push(response['page'] as Uint8Array)
+  }
+  return found
+}

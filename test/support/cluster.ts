@@ -1,0 +1,256 @@
+// Three local node processes, with a proxy on each link so that each direction can be cut separately.
+
+import { execFileSync, spawn } from 'node:child_process'
+import { mkdir, writeFile } from 'node:fs/promises'
+import type { AddressInfo } from 'node:net'
+import { createConnection, createServer, type Server, type Socket } from 'node:net'
+import { join } from 'node:path'
+import { freePorts } from '../../bench/free-port.ts'
+import { type Client, connect } from '../../client/index.ts'
+import { type BrokerProcess, cliPath, startBrokerProcess, withDirectory } from './broker-process.ts'
+import { pauseProcess } from './pause-process.ts'
+import { syncCalls } from './slow-disk.ts'
+
+export interface ClusterProcessOptions {
+  /** Puts the last node's data on a small disk that can be filled (needs root). */
+  readonly smallDisk?: boolean
+  /** The build to start the nodes with. */
+  readonly cli?: string
+  /** Extra `logloom start` flags for all nodes. */
+  readonly args?: readonly string[]
+  /** Gives each node a ZooKeeper port. With `upgraded`, only while it runs this build: `cli` lacks the flag. */
+  readonly zookeeper?: boolean | 'upgraded'
+}
+
+/** Runs `work` with three nodes and a client. */
+export function withCluster<T>(
+  work: (cluster: ClusterOfProcesses, client: Client) => Promise<T>,
+): Promise<T> {
+  return withDirectory(async directory => {
+    const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'))
+    const client = await connect(cluster.urls)
+    try {
+      return await work(cluster, client)
+    } finally {
+      await client.close()
+      await cluster.close()
+    }
+  })
+}
+
+export class ClusterOfProcesses {
+  readonly names: readonly string[]
+  readonly urls: readonly string[]
+  /** Empty without the `zookeeper` option. */
+  zookeeperPorts: readonly number[] = []
+  private zookeeper: boolean | 'upgraded' = false
+  private cli = cliPath
+  private args: readonly string[] = []
+  /** Mount point of the last node's small disk. */
+  smallDisk: string | undefined
+  private readonly directory: string
+  private readonly ports: readonly number[]
+  private readonly peerPorts: readonly number[]
+  private readonly links: ReadonlyMap<string, Link>
+  private readonly processes: (BrokerProcess | undefined)[]
+
+  private constructor(
+    directory: string,
+    ports: readonly number[],
+    peerPorts: readonly number[],
+    links: ReadonlyMap<string, Link>,
+  ) {
+    this.directory = directory
+    this.ports = ports
+    this.peerPorts = peerPorts
+    this.links = links
+    this.names = ports.map((_, i) => `n${i + 1}`)
+    this.urls = ports.map(port => `ws://127.0.0.1:${port}`)
+    this.processes = ports.map(() => undefined)
+  }
+
+  /** Starts all nodes and resolves when they are serving. */
+  static async start(
+    directory: string,
+    nodes = 3,
+    { smallDisk = false, cli = cliPath, args = [], zookeeper = false }: ClusterProcessOptions = {},
+  ): Promise<ClusterOfProcesses> {
+    await mkdir(directory, { recursive: true })
+    await writeFile(join(directory, 'secret'), 'a secret that the tests share\n')
+    const ports = await freePorts(nodes)
+    const peerPorts = await freePorts(nodes)
+    const links = new Map<string, Link>()
+    for (let from = 0; from < nodes; from++)
+      for (let to = 0; to < nodes; to++)
+        if (from !== to) links.set(`${from}>${to}`, await Link.to(peerPorts[to] as number))
+    const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
+    cluster.cli = cli
+    cluster.args = args
+    cluster.zookeeper = zookeeper
+    if (zookeeper) cluster.zookeeperPorts = await freePorts(nodes)
+    if (smallDisk) {
+      const mount = join(directory, cluster.names.at(-1) as string)
+      await mkdir(mount)
+      execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2g', 'tmpfs', mount])
+      cluster.smallDisk = mount
+    }
+    await Promise.all(cluster.names.map((_, i) => cluster.startNode(i)))
+    return cluster
+  }
+
+  isUp(i: number): boolean {
+    return this.processes[i] !== undefined
+  }
+
+  pid(i: number): number {
+    return (this.processes[i] as BrokerProcess).pid
+  }
+
+  stderr(i: number): string {
+    return this.processes[i]?.stderr() ?? ''
+  }
+
+  /** `cli` selects the build. */
+  async startNode(i: number, cli = this.cli): Promise<void> {
+    const peers = this.names.map((name, to) => {
+      const port = to === i ? this.peerPorts[i] : this.links.get(`${i}>${to}`)?.port
+      return `${name}=ws://127.0.0.1:${port}`
+    })
+    const lacksFlag = this.zookeeper === 'upgraded' && cli !== cliPath
+    const zookeeperPort = lacksFlag ? undefined : this.zookeeperPorts[i]
+    this.processes[i] = await startBrokerProcess({
+      data: join(this.directory, this.names[i] as string, 'data'),
+      port: this.ports[i] as number,
+      cli,
+      args: [
+        '--node',
+        this.names[i] as string,
+        '--peers',
+        peers.join(),
+        '--cluster-secret-file',
+        join(this.directory, 'secret'),
+        ...(zookeeperPort === undefined ? [] : ['--zookeeper-port', String(zookeeperPort)]),
+        ...this.args,
+      ],
+    })
+  }
+
+  /** @returns its exit code or the signal; undefined when it was down */
+  async kill(i: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | string | undefined> {
+    const process = this.processes[i]
+    this.processes[i] = undefined
+    return process?.kill(signal)
+  }
+
+  /** Stops the node with SIGSTOP. @returns the function that resumes it */
+  pause(i: number): () => void {
+    const { child } = this.processes[i] as BrokerProcess
+    pauseProcess(child)
+    return () => void child.kill('SIGCONT')
+  }
+
+  /**
+   * Makes the node's next fsync fail (needs strace), which must make it exit.
+   * @returns its exit code, or undefined if it did not sync
+   */
+  async failSync(i: number): Promise<number | string | undefined> {
+    const broker = this.processes[i] as BrokerProcess
+    const inject = `inject=${syncCalls}:error=EIO`
+    const args = ['-f', '-qq', '-o', '/dev/null', '-e', `trace=${syncCalls}`, '-e', inject]
+    const strace = spawn('strace', [...args, '-p', String(broker.pid)], { stdio: 'ignore' })
+    const timeout = new Promise<undefined>(resolve => setTimeout(() => resolve(undefined), 5000))
+    const code = await Promise.race([broker.exited, timeout])
+    strace.kill('SIGTERM')
+    if (code === undefined) return undefined
+    this.processes[i] = undefined
+    return code
+  }
+
+  /** Whether a node that should be running has exited. */
+  async hasEnded(i: number): Promise<boolean> {
+    const exited = this.processes[i]?.exited
+    if (exited === undefined) return false
+    const ended = await Promise.race([exited.then(() => true), Promise.resolve(false)])
+    if (ended) this.processes[i] = undefined
+    return ended
+  }
+
+  /** Whether all nodes report the status `ok`. One that restarts from a checkpoint does not listen meanwhile. */
+  async isHealthy(): Promise<boolean> {
+    for (const url of this.urls) {
+      const response = await fetch(`${url.replace(/^ws/, 'http')}/health`).catch(() => undefined)
+      if (response === undefined) return false
+      if (((await response.json()) as { status: string }).status !== 'ok') return false
+    }
+    return true
+  }
+
+  /** Drops the traffic from node `from` to node `to`, and the responses to it. */
+  cut(from: number, to: number): void {
+    this.links.get(`${from}>${to}`)?.cut()
+  }
+
+  mend(): void {
+    for (const link of this.links.values()) link.mend()
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.processes.map((_, i) => this.kill(i, 'SIGTERM')))
+    for (const link of this.links.values()) link.close()
+    if (this.smallDisk !== undefined) execFileSync('umount', ['-l', this.smallDisk])
+  }
+}
+
+/** A proxy to one port. While cut, it keeps connections open but forwards nothing, like a network partition. */
+class Link {
+  private readonly server: Server
+  private readonly sockets = new Set<Socket>()
+  private isCut = false
+
+  private constructor(server: Server, target: number) {
+    this.server = server
+    server.on('connection', near => {
+      const far = createConnection(target, '127.0.0.1')
+      for (const [socket, other] of [
+        [near, far],
+        [far, near],
+      ] as const) {
+        this.sockets.add(socket)
+        if (this.isCut) socket.pause()
+        socket.on('data', data => other.write(data))
+        socket.on('error', () => {})
+        socket.on('close', () => {
+          this.sockets.delete(socket)
+          other.destroy()
+        })
+      }
+    })
+  }
+
+  static async to(target: number): Promise<Link> {
+    const server = createServer()
+    await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
+    return new Link(server, target)
+  }
+
+  get port(): number {
+    return (this.server.address() as AddressInfo).port
+  }
+
+  cut(): void {
+    this.isCut = true
+    for (const socket of this.sockets) socket.pause()
+  }
+
+  mend(): void {
+    if (!this.isCut) return
+    this.isCut = false
+    // Data in flight is lost with the connection.
+    for (const socket of this.sockets) socket.destroy()
+  }
+
+  close(): void {
+    this.server.close()
+    for (const socket of this.sockets) socket.destroy()
+  }
+}

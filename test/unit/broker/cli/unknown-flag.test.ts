@@ -1,0 +1,25 @@
+// Suggestions for misspelled options.
+
+import { expect, it } from 'vitest'
+import { buildProgram } from '../../../../broker/cli/program.ts'
+import { unknownFlag } from '../../../../broker/cli/unknown-flag.ts'
+
+const messageOf = (line: string): string | undefined =>
+  unknownFlag(buildProgram('0', 'table'), line.split(' '))?.message
+
+it.each([
+  ['start --peer-tls-cafile x', '--peer-tls-cafile', '--peer-tls-ca-file'],
+  ['start --admin-token-fle=x', '--admin-token-fle', '--admin-token-file'],
+  ['start --port 0 --fromat json', '--fromat', '--format'],
+  ['token create --principl User:a', '--principl', '--principal'],
+  ['--format json token create --ttl 3d --principl User:a', '--principl', '--principal'],
+])('%s', (line, wrong, right) => {
+  expect(messageOf(line)).toBe(`unknown option '${wrong}'\n(Did you mean ${right}?)`)
+})
+
+it('suggests nothing without a similar option, and accepts known options', () => {
+  expect(messageOf('topic list --zzzzzz')).toBe("unknown option '--zzzzzz'")
+  expect(messageOf('topic list -q')).toBe("unknown option '-q'")
+  expect(messageOf('token create --ttl 3d')).toBeUndefined()
+  expect(messageOf('topic create x -- --partitins')).toBeUndefined()
+})

@@ -1,0 +1,39 @@
+// A node's membership view, as learned from the other nodes.
+
+import { expect, it } from 'vitest'
+import { type NodeDescription, Roster } from '../../../../broker/cluster/roster.ts'
+import type { Handler, Net } from '../../../../loglets/ports/net.ts'
+import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
+
+it('a node that announces its client URL is known by it immediately', async () => {
+  const describe = (node: string): NodeDescription => ({
+    node,
+    incarnation: `${node}-1`,
+    version: '1.0.0',
+    peers: {},
+  })
+  let handler: Handler | undefined
+  const net = {
+    self: 'n1',
+    handle: (_: string, given: Handler) => {
+      handler = given
+      return () => {}
+    },
+    call: () => Promise.reject(new Error('no response')),
+  } as unknown as Net
+  const roster = new Roster({
+    net,
+    clock: nodeClock,
+    links: { connected: () => new Map([['n2', 'n2-1']]), onChange: () => () => {} },
+    nodes: () => ['n1', 'n2'],
+    self: () => describe('n1'),
+    onChange: () => {},
+  })
+  const url = 'ws://127.0.0.1:5641'
+  await handler?.('n2', { ...describe('n2'), peers: {}, url })
+  expect(roster.members().map(member => member.url)).toEqual([undefined, url])
+  // A node cannot describe another node.
+  await handler?.('n3', { ...describe('n2'), peers: {}, url: 'ws://127.0.0.1:1' })
+  expect(roster.members()[1]?.url).toBe(url)
+  await roster.close()
+})

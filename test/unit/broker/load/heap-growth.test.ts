@@ -1,0 +1,12 @@
+// A small heap may grow quickly; for a large one, V8 decides.
+
+import { expect, it } from 'vitest'
+import { growthPercent } from '../../../../broker/load/heap-growth.ts'
+
+const mib = 1 << 20
+
+it('leaves the same headroom at any heap size, until V8 takes over', () => {
+  expect(growthPercent(20 * mib, 128 * mib)).toBe(640)
+  expect(growthPercent(128 * mib, 128 * mib)).toBe(100)
+  expect(growthPercent(400 * mib, 128 * mib)).toBe(0)
+})

@@ -1,0 +1,36 @@
+// The retry timing of a lane, on a connection whose responses and clock the test controls.
+
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import type { Connection } from '../../../../client/connection/connection.ts'
+import { RetryBudget } from '../../../../client/connection/retry-budget.ts'
+import { Lane } from '../../../../client/producer/lane.ts'
+import { type Frame, LogloomError } from '../../../../wire/index.ts'
+
+it('counts the wait for earlier writes toward retryAfterMs', async () => {
+  let nowMs = 0
+  const delays: number[] = []
+  const clock = {
+    nowMs: () => nowMs,
+    wallMs: () => nowMs,
+    random: () => 0,
+    schedule: (delayMs: number) => {
+      delays.push(delayMs)
+      return () => {}
+    },
+  }
+  const retries = new RetryBudget({ baseMs: 1, maxMs: 1 }, clock)
+  const connection = { clock, retries, link: { limits: { producerInFlightMax: 5 } } }
+  const lane = new Lane(connection as unknown as Connection, undefined, 't')
+  const responders: ((response: Frame | Promise<Frame>) => void)[] = []
+  const transmit = (): Promise<Frame> => new Promise(resolve => responders.push(resolve))
+  for (let i = 0; i < 2; i++)
+    lane.push({ count: 1, deadlineMs: 60_000, ready: true, transmit, succeed() {}, fail() {} })
+
+  responders[1]?.(Promise.reject(new LogloomError('THROTTLED', 'busy', { retryAfterMs: 1000 })))
+  await nextTurn()
+  nowMs = 900
+  responders[0]?.({})
+  await nextTurn()
+  expect(delays).toEqual([100])
+})
