@@ -16,6 +16,7 @@ import {
   type SessionOperation,
 } from './operations.ts'
 import type { SocketProtocol } from './protocol-detection.ts'
+import { type TransactionPart, transactionOperation } from './transaction.ts'
 
 export interface Application {
   /** Absent if it only uses the operations of others. */
@@ -33,6 +34,8 @@ export interface ApplicationService {
   readonly rules?: ServiceRules
   /** WebSocket operations, by name. */
   readonly operations?: Readonly<Record<string, ApplicationOperation>>
+  /** Its part of a client's transaction. The part's operation also accepts the parts of earlier applications. */
+  readonly transaction?: TransactionPart
   /** HTTP routes. They are listed in /openapi.json. */
   readonly routes?: readonly Route[]
   /** The OpenAPI schemas that its routes refer to, by name. */
@@ -68,7 +71,9 @@ export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse
 
 /** The services of all applications together. `operations` includes the built-in ones. */
 export interface Services
-  extends Required<Omit<ApplicationService, 'topics' | 'rules' | 'restorePage' | 'checkRestore'>> {
+  extends Required<
+    Omit<ApplicationService, 'topics' | 'rules' | 'transaction' | 'restorePage' | 'checkRestore'>
+  > {
   /** By the name of the state. */
   readonly restorers: ReadonlyMap<
     string | undefined,
@@ -86,7 +91,11 @@ export function startApplications(
 ): Services {
   const services = applications.map(application => application.start(context))
   const operations: Record<string, SessionOperation> = Object.fromEntries(builtInOperations)
-  for (const [name, operation] of services.flatMap(each => Object.entries(each.operations ?? {}))) {
+  const added = services.flatMap(each => Object.entries(each.operations ?? {}))
+  const parts = services.flatMap(({ transaction }) => transaction ?? [])
+  for (const [i, part] of parts.entries())
+    added.push([part.operation, transactionOperation(part, parts.slice(0, i))])
+  for (const [name, operation] of added) {
     if (name in operations) throw new Error(`the operation ${name} already exists`)
     operations[name] = operation as SessionOperation
     context.stats.operations.set(name, new Map([['ok', 0]]))

@@ -9,11 +9,13 @@ import { LogloomError } from '../../wire/errors.ts'
 import { at } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
-import type { Command, Decision } from '../state/commands.ts'
+import type { ServiceContext } from '../service/context.ts'
+import { type ProduceCommand, proposeRecords } from '../service/write/append.ts'
+import type { Decision } from '../state/commands.ts'
 
 interface Batch {
   readonly topic: string
-  readonly command: Command & { readonly type: 'produce' }
+  readonly command: ProduceCommand
 }
 
 interface FirstBatch {
@@ -42,20 +44,17 @@ export class FirstBatches {
     )
   }
 
-  propose(
-    proposer: { propose(command: Command): Promise<Decision> },
-    batch: Batch,
-  ): Promise<Decision> {
+  propose(context: ServiceContext, batch: Batch): Promise<Decision> {
     const { command } = batch
     const { baseSequence, kafka, producerId } = command.header
     const isFirst = baseSequence === 0 && producerId !== 0 && kafka?.transactional !== true
-    if (isFirst) return this.track(batchLane(batch), proposer.propose(command))
+    if (isFirst) return this.track(batchLane(batch), proposeRecords(context, command))
     const first = this.isEmpty ? undefined : this.tracked.get(batchLane(batch))
-    if (first === undefined) return proposer.propose(command)
+    if (first === undefined) return proposeRecords(context, command)
     // The client may resend the first batch to another broker, so the error must not last.
     if (--first.pipelined === 0) this.tracked.delete(batchLane(batch))
     // It has failed, unless both batches are in one request.
-    return first.decision.then(() => proposer.propose(command))
+    return first.decision.then(() => proposeRecords(context, command))
   }
 
   /** Call for a batch that fails before it is proposed. `records` is as the client sent it, and may be malformed. */

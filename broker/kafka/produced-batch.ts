@@ -8,7 +8,6 @@ import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   attribute,
-  declaredTimestamps,
   i64,
   kafkaCodecs,
   kafkaHeaderBytes,
@@ -16,9 +15,9 @@ import {
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'
-import { setMaxTimestamp, walkStored, wrapInPlace } from '../batches/stored-batch.ts'
+import { setMaxTimestamp, wrapInPlace } from '../batches/stored-batch.ts'
 import { withoutStack } from '../load/without-stack.ts'
-import { type TimestampRange, timestampError } from '../service/write/record-limits.ts'
+import type { WritePolicy } from '../service/write/write-policy.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 /** Smaller batches are copied, because a view would retain the socket's whole read buffer. */
@@ -30,20 +29,9 @@ const copyBelowBytes = 16 << 10
  */
 const trustedFromMs = 1e12
 
-export interface ValidationOptions {
-  readonly bytesMax: number
-  readonly tooLarge: (bytes: number) => LogloomError
-  /** Records get the broker's time (message.timestamp.type=LogAppendTime). */
-  readonly isAppendTime: boolean
-  readonly timestamps: TimestampRange
-  /** The topic sets a timestamp limit, so the header of a compressed batch is not trusted. */
-  readonly hasTimestampLimit: boolean
-  /** The topic is compacted. */
-  readonly needsKeys: boolean
-  /** An application requires that the records can be decoded. */
-  readonly needsDecoding: boolean
-  /** The remaining quota of record errors in the response, shared by all batches of a request. */
-  readonly recordErrors: { remaining: number }
+/** The remaining quota of record errors in the response, shared by all batches of a request. */
+export interface RecordErrors {
+  remaining: number
 }
 
 /** An invalid record, by its index in the batch. */
@@ -74,9 +62,11 @@ export interface ProducedBatch {
  */
 export function validateProduced(
   records: Uint8Array | null,
-  options: ValidationOptions,
+  policy: WritePolicy,
+  recordErrors: RecordErrors,
 ): ProducedBatch | Promise<ProducedBatch> {
-  const { bytesMax, isAppendTime, needsKeys, timestamps } = options
+  const { bytesMax, appendTime } = policy
+  const isAppendTime = appendTime !== undefined
   if (records === null || records.length < kafkaHeaderBytes)
     invalid(`${records?.length ?? 0} bytes are too few for a batch`)
   const view = viewOf(records)
@@ -87,7 +77,7 @@ export function validateProduced(
   if (length < records.length) invalid('more than one batch for a partition')
   const actual = records.length + wrapperBytes
   if (actual > bytesMax) {
-    const { hint, message } = options.tooLarge(actual)
+    const { hint, message } = policy.tooLarge(actual)
     throw new ApiError(kafkaError.messageTooLarge, `${message}: ${hint}`)
   }
   if (length > records.length)
@@ -112,52 +102,32 @@ export function validateProduced(
   const declared = { base: i64(view, at.baseTimestamp), max: i64(view, at.maxTimestamp) }
   let batch = wrapForLog(records)
   // Timestamp lookups rely on this field, which some producers leave at -1.
-  const max = isAppendTime
-    ? timestamps.now
-    : delta === undefined
-      ? declared.max
-      : declared.base + delta
+  const max = appendTime ?? (delta === undefined ? declared.max : declared.base + delta)
   if (isAppendTime || max !== declared.max) batch = setMaxTimestamp(batch, max)
   const header = readKafkaHeader(batch)
   const isSuspect =
     delta === undefined && !isAppendTime && (max < trustedFromMs || max < declared.base)
-  const mayBeOutOfRange =
-    timestamps.min > 0 ||
-    header.maxTimestamp > timestamps.max ||
-    (delta === undefined && options.hasTimestampLimit && timestamps.max < Number.MAX_SAFE_INTEGER)
-  const mustDecode = needsKeys || options.needsDecoding || isSuspect || mayBeOutOfRange
-  return mustDecode ? checkRecords(batch, options) : { batch, header }
+  if (!isSuspect && !policy.mustDecode(batch, header)) return { batch, header }
+  return checkRecords({ batch, header }, policy, recordErrors)
 }
 
 /** Validates each record and corrects the batch's max timestamp. @throws InvalidRecordsError, BATCH_CORRUPT */
 async function checkRecords(
-  unchecked: Uint8Array,
-  { needsKeys, recordErrors, timestamps }: ValidationOptions,
+  unchecked: ProducedBatch,
+  policy: WritePolicy,
+  recordErrors: RecordErrors,
 ): Promise<ProducedBatch> {
   const errors: RecordError[] = []
   let code: number = kafkaError.invalidRecord
   let invalidCount = 0
-  let max = 0
-  // As in Kafka, a record without a timestamp (-1, which is read as 0) is always accepted.
-  const mayBeUnset = declaredTimestamps(unchecked).base < 0
-  await walkStored(unchecked, {
-    from: 0,
-    recordBytesMax: Number.MAX_SAFE_INTEGER,
-    visit: ({ key, offsetDelta: batchIndex, timestamp }) => {
-      max = Math.max(max, timestamp)
-      const lacksKey = needsKeys && key === null
-      const isUnset = mayBeUnset && timestamp === 0
-      const message = lacksKey
-        ? keyMissing
-        : isUnset
-          ? undefined
-          : timestampError(timestamp, timestamps)
-      if (message === undefined) return true
-      if (!lacksKey) code = kafkaError.invalidTimestamp
+  const max = await policy.checkRecords(
+    unchecked.batch,
+    unchecked.header,
+    (batchIndex, field, message) => {
+      if (field === 'timestamp') code = kafkaError.invalidTimestamp
       if (invalidCount++ === 0 || recordErrors.remaining-- > 0) errors.push({ batchIndex, message })
-      return true
     },
-  })
+  )
   const [first] = errors
   if (first !== undefined) {
     const more = invalidCount > 1 ? ` (${invalidCount} records are invalid)` : ''
@@ -167,12 +137,12 @@ async function checkRecords(
       errors,
     )
   }
-  const batch =
-    max === readKafkaHeader(unchecked).maxTimestamp ? unchecked : setMaxTimestamp(unchecked, max)
-  return { batch, header: readKafkaHeader(batch) }
+  if (max === unchecked.header.maxTimestamp) return unchecked
+  const batch = setMaxTimestamp(unchecked.batch, max)
+  const header = readKafkaHeader(batch)
+  policy.checkMaxTimestamp(header, max)
+  return { batch, header }
 }
-
-const keyMissing = 'a compacted topic (cleanup.policy=compact) needs a key'
 
 /** Attributes, timestamp, offset, key, value and headers take at least one byte each. */
 const recordBytesMin = 6

@@ -9,6 +9,7 @@ import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Histogram } from '../load/stats.ts'
 import { rejectionError } from '../service/propose.ts'
+import { produceCommand, proposeRecords } from '../service/write/append.ts'
 
 /** Has a ten-minute retention: the records are not needed once they have been read back. */
 export const canaryTopic = '__canary'
@@ -60,8 +61,8 @@ async function probe(
   const value = `${nodeId}:${serial}`
   const batch = encodeBatch([{ key: nodeId, value }], { now: broker.now })
   const startedMs = clock.now()
-  const produce = { type: 'produce', topicId, partition: 0, batch } as const
-  const decision = await broker.propose({ ...produce, header: readBatchHeader(batch) })
+  const command = produceCommand(topicId, 0, batch, readBatchHeader(batch))
+  const decision = await proposeRecords({ broker }, command)
   if (!decision.ok) throw rejectionError(decision)
   const offset = decision.offsets?.[0]?.offset ?? 0
   const range = { topicId, partition: 0, from: offset, bytesMax: readBytesMax }

@@ -58,6 +58,8 @@ export interface PublishedRecord extends RecordInput, TopicRef {
 /** Records or client-encoded batches, optionally with an offset commit or acknowledgments in the same atomic write. */
 export interface PublishRequest extends Idempotent {
   readonly records?: readonly PublishedRecord[] | undefined
+  /** The topic of a record that the broker has added, which needs no permission. Clients cannot set it. */
+  readonly markerTopic?: string
   readonly batches?: readonly ProduceRequest[] | undefined
   readonly expect?: readonly (PartitionRef & { readonly offset: number })[] | undefined
   readonly commit?: CommitRequest | undefined

@@ -2,6 +2,7 @@
 // never reaches the log; apply repeats the checks that depend on the state.
 
 import type { StateView } from '../core/api.ts'
+import type { Access } from '../security/authorizer.ts'
 import type { TopicChange } from '../state/application.ts'
 import type { PartitionBatch } from '../state/commands.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -26,12 +27,21 @@ export interface TopicServiceHooks {
   checkSnapshot(): void
 }
 
+export interface EndUserRules {
+  /** Records must not have headers whose names start with these. */
+  readonly reservedHeaders: readonly string[]
+  /** If set, a grant with a key is denied, and this is the hint of the error. */
+  readonly keyGrantHint?: string
+}
+
 /** For an application that restricts changes, but owns no topics. A check throws the reason to reject the change. */
 export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
   checkLoglet?(spec: string): void | Promise<void>
   /** The settings that a new topic gets unless `given` has them. */
   defaultConfig?(given: TopicState['config']): TopicState['config']
+  /** Its restrictions on an end user who writes to this topic, if it has any. */
+  forEndUser?(topic: TopicState, access: Access): EndUserRules | undefined
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
   /** Called when a client starts to read a stream, and for each push of its records. */
@@ -78,12 +88,6 @@ export function checkTopicChange(
 /** See {@link ServiceRules.streamRead}. */
 export function reportStreamRead({ applications }: WithHooks, topic: TopicState): void {
   for (const rules of applications.rules) rules.streamRead?.(topic)
-}
-
-/** See {@link ServiceRules.needsDecoding}. */
-export function needsDecoding({ applications }: WithHooks, topic: TopicState): boolean {
-  for (const rules of applications.rules) if (rules.needsDecoding?.(topic) === true) return true
-  return false
 }
 
 /** {@link TopicServiceHooks.prepareBatches} for one batch, whose other fields are kept. */

@@ -5,7 +5,9 @@ import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-buil
 import { jobIdHeader, repeatHeader } from '../../../wire/jobs.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
-import { actionOf } from '../../service/write/publish.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { appendRecords } from '../../service/write/append.ts'
+import type { WritePolicy } from '../../service/write/write-policy.ts'
 import { commandOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -33,7 +35,7 @@ export class JobBatch {
   private builder: BatchBuilder
   private isFull = false
 
-  constructor(broker: BrokerCore, topic: TopicState, bytesMax: number, now = broker.time) {
+  constructor(broker: BrokerCore, { topic, bytesMax }: WritePolicy, now = broker.time) {
     this.now = now
     this.broker = broker
     this.topic = topic
@@ -65,11 +67,11 @@ export class JobBatch {
 }
 
 export function proposeWithBatches(
-  broker: BrokerCore,
+  context: ServiceContext,
   command: Exclude<JobPublishCommand, { readonly type: 'changeJobs' }>,
   batches: readonly PartitionBatch[],
 ): Promise<ProposalResult> {
   const rows = rowsPerJob * command.jobs.length
-  const action = actionOf({ command: commandOf(jobState, command, { rows }), batches })
-  return broker.propose({ type: 'publish', batches, expect: [], action })
+  const action = { command: commandOf(jobState, command, { rows }), batches }
+  return appendRecords(context, { action })
 }

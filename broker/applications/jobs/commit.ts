@@ -1,25 +1,22 @@
-// `commitJobs`: changes jobs atomically with anything that `commit` can do (protocol.md 17.2).
+// The changes to jobs in a transaction, which become the action of its command (protocol.md 17.2).
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, workersGroupName } from '../../../wire/jobs.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
 import { rows } from '../../gateway/parse/fields.ts'
+import type { TransactionPart, TransactionRequest } from '../../gateway/transaction.ts'
 import type { Access } from '../../security/authorizer.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
+import type { WriteAction } from '../../service/write/append.ts'
 import { sequenceReused } from '../../service/write/duplicates.ts'
-import type { ActionAddition } from '../../service/write/publish.ts'
-import { batchTooLarge, messageBytesMax } from '../../service/write/record-limits.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { commandOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import { jobsLevel } from '../../state/feature-level.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import { commitWith } from '../tables/commit.ts'
-import { mayCommitRows } from '../tables/permissions.ts'
-import { parseCommit, type TableCommitRequest } from '../tables/requests.ts'
 import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
 import { requireJobTopic } from './open.ts'
@@ -36,7 +33,7 @@ import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'
 
-interface JobCommitRequest extends TableCommitRequest {
+interface JobCommitRequest extends TransactionRequest {
   readonly jobs: readonly RequestedAction[]
 }
 
@@ -45,40 +42,30 @@ type Of<T extends RequestedAction['type']> = Extract<RequestedAction, { readonly
 /** Covers the keys, field names and overhead of a job's rows. */
 const jobOverheadBytes = 200
 
-export const commitJobsOperation = (
-  timeZones: TimeZoneCheck,
-): FrameOperation<JobCommitRequest, Caller> => ({
-  api: 'produce',
-  parse: frame => {
+export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitRequest> => ({
+  operation: 'commitJobs',
+  parse(frame) {
     const jobs = rows(frame, 'jobs', parseAction)
     checkJobLimit(jobs.length, 'changes to jobs in one request', 'jobActionsMax')
-    return { ...parseCommit({ tables: [], ...frame }), jobs }
+    return { jobs }
   },
-  rule: (access, request) => {
-    mayCommitRows(access, request)
-    for (const action of request.jobs) requirePermission(access, action)
+  authorize(access, { jobs }) {
+    for (const action of jobs) requirePermission(access, action)
   },
-  handle: (context, request, caller) => commitJobs(context, request, caller, timeZones),
+  check: ({ broker }) => broker.levels.require('jobs', jobsLevel),
+  prepare: async (context, request, caller) => ({
+    batches: [],
+    action: await prepare(context, request, caller),
+    respond({ result: { jobs } = {} }) {
+      // A duplicate has the result of the first command with its sequence, which may be of any kind.
+      if (!Array.isArray(jobs) || jobs.length !== request.jobs.length) throw sequenceReused()
+      for (const action of request.jobs) {
+        if (action.type === 'repeat') timeZones.check(action.repeat, context.broker.time)
+      }
+      return { jobs }
+    },
+  }),
 })
-
-async function commitJobs(
-  context: ServiceContext,
-  request: JobCommitRequest,
-  caller: Caller,
-  timeZones: TimeZoneCheck,
-): Promise<Frame> {
-  context.broker.levels.require('jobs', jobsLevel)
-  const response = await commitWith(context, request, caller, () =>
-    prepare(context, request, caller),
-  )
-  // A duplicate has the result of the first command with its sequence, which may be of any kind.
-  const { jobs } = response
-  if (!Array.isArray(jobs) || jobs.length !== request.jobs.length) throw sequenceReused()
-  for (const action of request.jobs) {
-    if (action.type === 'repeat') timeZones.check(action.repeat, context.broker.time)
-  }
-  return response
-}
 
 /** Adding and cancelling are writes. A worker needs what it needs to consume the job. */
 function requirePermission(access: Access, action: RequestedAction): void {
@@ -102,7 +89,7 @@ async function prepare(
   context: ServiceContext,
   request: JobCommitRequest,
   caller: Caller,
-): Promise<ActionAddition> {
+): Promise<WriteAction> {
   const topics = new Map<string, TopicState>()
   for (const { topic } of request.jobs)
     if (!topics.has(topic)) topics.set(topic, await existingTopic(context, topic))
@@ -113,7 +100,12 @@ async function prepare(
   const isBulk = request.jobs.some(({ type }) => type === 'add' || type === 'repeat')
   const options = { rows: rowsPerJob * actions.length, isBulk }
   const command = commandOf(jobState, { type: 'changeJobs', actions }, options)
-  return { command, batches: builder.batches }
+  const { batches } = builder
+  const appended = ({ jobs }: Frame): readonly PartitionBatch[] => {
+    const results = (jobs as readonly boolean[]).filter((_, i) => actions[i]?.type === 'append')
+    return batches.filter((_, i) => results[i])
+  }
+  return { command, batches, appended }
 }
 
 /** Turns the actions of one request into those of its command. */
@@ -192,11 +184,12 @@ class ActionBuilder {
   /** @throws if the topic would not accept the record now */
   private batchOf(schedule: Schedule, topic: TopicState): PartitionBatch {
     requireJobTopic(topic)
-    const bytesMax = messageBytesMax(this.context, topic)
-    const builder = new JobBatch(this.context.broker, topic, bytesMax)
+    const policy = new WritePolicy(this.context, topic, this.caller.access)
+    policy.checkRecord(schedule, 0)
+    const builder = new JobBatch(this.context.broker, policy)
     builder.tryAppend(recordOf(schedule))
     const batch = builder.build()[0] as PartitionBatch
-    if (batch.batch.length > bytesMax) throw batchTooLarge(this.context, topic, batch.batch.length)
+    if (batch.batch.length > policy.bytesMax) throw policy.tooLarge(batch.batch.length)
     return batch
   }
 

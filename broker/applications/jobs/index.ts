@@ -1,14 +1,23 @@
 // Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/reference/jobs.md,
 // protocol.md 17).
 
-import { jobsConfigKey, pausedConfigKey } from '../../../wire/jobs.ts'
+import {
+  failedTopicName,
+  failureHeaderPrefix,
+  jobIdHeader,
+  jobsConfigKey,
+  pausedConfigKey,
+  repeatHeader,
+  workersGroupName,
+} from '../../../wire/jobs.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { afterCorrection } from '../../engine/time/after-correction.ts'
 import type { Application } from '../../gateway/application.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
 import { jobsLevel } from '../../state/feature-level.ts'
-import { commitJobsOperation } from './commit.ts'
+import { jobsPart } from './commit.ts'
+import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'
 import { describeJobsOperation, listJobsOperation } from './list.ts'
 import { jobMetrics } from './metrics.ts'
@@ -25,13 +34,13 @@ export const jobs: Application = {
     return {
       operations: {
         openJobs: openJobsOperation,
-        commitJobs: commitJobsOperation(scheduler.timeZones),
         getJobs: getJobsOperation(context),
         describeJobs: describeJobsOperation,
         listJobs: listJobsOperation,
         retryJobs: resolveOperation(true),
         discardJobs: resolveOperation(false),
       },
+      transaction: jobsPart(scheduler.timeZones),
       rules: rulesOf(context.broker),
       restorePage: (_restore, page) => restorePage(context, page),
       tasks: [
@@ -63,6 +72,23 @@ export const jobs: Application = {
 
 function rulesOf(broker: BrokerCore): ServiceRules {
   return {
+    forEndUser(topic, access) {
+      const role = topic.config[jobsConfigKey]
+      // A topic that existed before its first worker lacks the setting.
+      if (role !== 'true' && role !== 'failed' && !failedTopicOf(broker, topic)) return undefined
+      const keyGrantHint =
+        'the topic holds jobs, whose handlers see no key: add the job from your backend'
+      const reservedHeaders = [jobIdHeader, repeatHeader]
+      if (role !== 'failed') return { keyGrantHint, reservedHeaders }
+      // A worker copies the headers of a job to its dead letter.
+      const queue = topic.name.slice(0, -failedTopicName('').length)
+      const isWorker =
+        access.may('topic', queue, 'read') && access.may('group', workersGroupName(queue), 'read')
+      return {
+        keyGrantHint,
+        reservedHeaders: isWorker ? [] : [...reservedHeaders, failureHeaderPrefix],
+      }
+    },
     checkChange(command, topic) {
       const key = [jobsConfigKey, pausedConfigKey].find(
         each => 'config' in command && each in command.config,

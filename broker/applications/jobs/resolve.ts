@@ -12,7 +12,7 @@ import type { ServiceContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
-import { batchTooLarge, messageBytesMax } from '../../service/write/record-limits.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
@@ -103,12 +103,11 @@ async function resolveJobs(
       jobs,
       isRetry,
     } as const
-    const decision = await proposeWithBatches(broker, command, batches)
+    const decision = await proposeWithBatches(context, command, batches)
     // Another request has resolved some of them, so there are fewer each time.
     if (!decision.ok && decision.code === 'CONFLICT') continue
     if (!decision.ok) throw rejectionError(decision)
-    for (const { header, batch } of batches) {
-      context.stats.produced(topic.name, header.count, batch.length)
+    for (const { batch } of batches) {
       chargeQuota(context, context.load.accounts.of(caller.principal), 'produce', batch.length)
     }
     const rest = next((records.at(-1) as JobRecord).offset + 1)
@@ -125,8 +124,8 @@ async function batchOf(
   readonly records: readonly JobRecord[]
   readonly batches: readonly PartitionBatch[]
 }> {
-  const bytesMax = messageBytesMax(context, topic)
-  const builder = new JobBatch(context.broker, topic, bytesMax)
+  const policy = new WritePolicy(context, topic)
+  const builder = new JobBatch(context.broker, policy)
   const records: JobRecord[] = []
   for (const letter of letters) {
     if (letter.isTooLarge && records.length === 0) throw tooLarge(letter)
@@ -136,11 +135,11 @@ async function batchOf(
     records.push(letter)
   }
   const [built] = builder.build()
-  if (built === undefined || built.batch.length <= bytesMax)
+  if (built === undefined || built.batch.length <= policy.bytesMax)
     return { records, batches: built ? [built] : [] }
   // Its producer may have compressed it.
   const batch = await compressBatch(built.batch, 'gzip')
-  if (batch.length > bytesMax) throw batchTooLarge(context, topic, batch.length)
+  if (batch.length > policy.bytesMax) throw policy.tooLarge(batch.length)
   return { records, batches: [{ ...built, batch, header: readBatchHeader(batch) }] }
 }
 

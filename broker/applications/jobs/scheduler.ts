@@ -13,7 +13,7 @@ import type { Principal } from '../../security/principal.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
-import { messageBytesMax } from '../../service/write/record-limits.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { commandOf } from '../../state/application.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { unpackTrusted } from '../../state/trusted-frame.ts'
@@ -129,7 +129,7 @@ export class Scheduler {
         if (nextAt !== slot.dueAt) {
           // One command each, because a job that was cancelled or delivered meanwhile rejects its command.
           const jobs = [{ ...slot, isSkipped: true, nextAt } as const]
-          moves.push(proposeWithBatches(broker, { type: 'deliverJobs', topicId, jobs }, []))
+          moves.push(proposeWithBatches(this.context, { type: 'deliverJobs', topicId, jobs }, []))
         }
         if (moves.length < batchJobsMax && !slicer.isOver) continue
         await Promise.all(moves.splice(0))
@@ -207,9 +207,9 @@ export class Scheduler {
   }
 
   private async deliver(topic: TopicState): Promise<void> {
-    const { broker, stats } = this.context
+    const { broker } = this.context
     const now = this.now
-    const batch = new JobBatch(broker, topic, messageBytesMax(this.context, topic), now)
+    const batch = new JobBatch(broker, new WritePolicy(this.context, topic), now)
     const slicer = new TimeSlicer(broker.clock)
     const planned: PlannedJob[] = []
     for (const [key, value] of this.dueRows(topic.id, now)) {
@@ -224,7 +224,7 @@ export class Scheduler {
     const batches = batch.build()
     const jobs = planned.map(({ job }) => job)
     const decision = await proposeWithBatches(
-      broker,
+      this.context,
       { type: 'deliverJobs', topicId: topic.id, jobs },
       batches,
     )
@@ -232,8 +232,6 @@ export class Scheduler {
       if (decision.code === 'CONFLICT' || decision.code === 'UNKNOWN_TOPIC') return
       throw rejectionError(decision)
     }
-    for (const { header, batch: bytes } of batches)
-      stats.produced(topic.name, header.count, bytes.length)
     const appendedAt = broker.time
     for (const { job, schedule, skipped } of planned) {
       if (!job.isSkipped) this.lateness.observe((appendedAt - job.dueAt) / 1000)

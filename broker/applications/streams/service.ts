@@ -15,8 +15,8 @@ import { checkTopicQuota, ownership } from '../../service/admin/topic-quota.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
 import { partitionOfStream, unknownStream } from '../../service/stream-directory.ts'
+import { appendRecords } from '../../service/write/append.ts'
 import { ownerName } from '../../service/write/producer-owner.ts'
-import { actionOf } from '../../service/write/publish.ts'
 import { commandOf } from '../../state/application.ts'
 import { streamsLevel } from '../../state/feature-level.ts'
 import { streamKeys, streamStateOf } from '../../state/topics/stream-topics.ts'
@@ -117,7 +117,7 @@ export function appendToStream(
 }
 
 async function propose(
-  { broker, stats }: ServiceContext,
+  context: ServiceContext,
   { id: topicId, name }: TopicState,
   { close, reason, writer, seq }: Append,
   built: ReturnType<typeof buildBatches>,
@@ -125,7 +125,7 @@ async function propose(
 ): Promise<AppendResult> {
   const fields: AppendStream = {
     type: 'appendStream',
-    now: broker.now,
+    now: context.broker.now,
     topicId,
     batches: built.length,
     isInitial,
@@ -135,14 +135,13 @@ async function propose(
     seq: seq ?? null,
   }
   const batches = built.map(batch => ({ topicId, ...batch }))
-  const action = actionOf({ command: commandOf(streamState, fields, { rows: 2 }), batches })
-  const decision = await broker.propose({ type: 'publish', batches, expect: [], action })
+  const command = commandOf(streamState, fields, { rows: 2 })
+  const decision = await appendRecords(context, {
+    action: { command, batches, appended: ({ duplicate }) => (duplicate ? [] : batches) },
+  })
   if (!decision.ok)
     throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
-  const result = decision.result as AppendResult
-  if (!result.duplicate)
-    for (const { header, batch } of batches) stats.produced(name, header.count, batch.length)
-  return result
+  return decision.result as AppendResult
 }
 
 export async function deleteStream(context: ServiceContext, { id }: TopicState): Promise<void> {

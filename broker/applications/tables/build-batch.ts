@@ -7,8 +7,9 @@ import {
   type RecordInput,
 } from '../../../wire/batches/batch-builder.ts'
 import { expiresHeader, leaseHeader } from '../../../wire/tables.ts'
+import type { AtomicWrite } from '../../service/write/append.ts'
 import { conditionsOf } from '../../state/application.ts'
-import type { Command, PartitionBatch } from '../../state/commands.ts'
+import type { PartitionBatch } from '../../state/commands.ts'
 import { requireLimit } from './limits.ts'
 import type { Write } from './requests.ts'
 import type { Conditions } from './state/conditions.ts'
@@ -37,16 +38,16 @@ export function tableBatch(
   return { topicId, partition: 0, batch, header: readBatchHeader(batch) }
 }
 
-/** A command that appends the batch only if none of the rows has changed, even if they are overdue. */
+/** A write that appends the batch only if none of the rows has changed, even if they are overdue. */
 export function replaceRows(
   rows: readonly Pick<Row, 'key' | 'revision'>[],
   batch: PartitionBatch,
-): Command {
+): AtomicWrite {
   const checks = rows.map(({ key, revision }) => ({ key, revision }))
   const tables = [{ topicId: batch.topicId, checks }]
   const value: Conditions = { tables, leases: [], ignoresExpiry: true }
   const conditions = conditionsOf(tableState, value, rows.length)
-  return { type: 'publish', batches: [batch], expect: [], conditions, usesHeadroom: true }
+  return { batches: [batch], conditions, isMaintenance: true }
 }
 
 function recordOf(write: RowWrite, now: number): RecordInput {

@@ -1,19 +1,16 @@
-// `commit`: checks and writes rows atomically, together with anything that `publish` can do (protocol.md 14.3). It
-// becomes one `publish` command, with a batch for each table and with conditions that apply tests.
+// The rows of a transaction (protocol.md 14.3): a batch for each table, and conditions that apply tests.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
 import {
-  type ActionAddition,
-  type PublishAddition,
-  publishWith,
-} from '../../service/write/publish.ts'
-import { messageBytesMax } from '../../service/write/record-limits.ts'
+  type PreparedPart,
+  type TransactionPart,
+  transactionOperation,
+} from '../../gateway/transaction.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
 import { conditionsOf } from '../../state/application.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
+import type { PartitionBatch, PartitionOffset } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { tableBatch } from './build-batch.ts'
 import { tableNamed } from './find-table.ts'
@@ -31,51 +28,35 @@ import { tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 import { UnexpiredRows } from './unexpired-rows.ts'
 
-export const commitOperation: FrameOperation<TableCommitRequest, Caller> = {
-  api: 'produce',
+export const rowsPart: TransactionPart<TableCommitRequest> = {
+  operation: 'commit',
+  hasByteStrings: true,
   parse: parseCommit,
-  rule: mayCommitRows,
-  hasByteStrings: () => true,
-  // Checks take space in the log too, so they count toward the produce quota.
-  hasRecords: isLogged,
-  handle: commit,
+  authorize: mayCommitRows,
+  check: (_, request) => checkRequest(request),
+  async prepare(context, request) {
+    if (!request.tables.every(element => isKnown(context, element))) await context.broker.fresh()
+    const topics = request.tables.map(element => topicOf(context, element))
+    const conditions = conditionsFor(request, topics)
+    if (conditions !== undefined) {
+      await new UnexpiredRows(context.broker).deleteCovered(conditions.tables)
+    }
+    return prepare(context, request, topics, conditions)
+  },
+  readOnly: {
+    applies: ({ tables }) => tables.every(({ writes = [] }) => writes.length === 0),
+    respond: testOnly,
+  },
 }
 
-/** The caller has checked {@link mayCommitRows}. */
-export function commit(
-  context: ServiceContext,
-  request: TableCommitRequest,
-  caller: Caller,
-): Promise<Frame> {
-  return commitWith(context, request, caller)
-}
+/** For the HTTP routes. */
+export const commitOperation = transactionOperation(rowsPart)
 
-/** Like {@link commit}. With `act`, the response also has the fields of that action's result. */
-export async function commitWith(
-  context: ServiceContext,
-  request: TableCommitRequest,
-  caller: Caller,
-  act?: () => Promise<ActionAddition>,
-): Promise<Frame> {
-  const { tables, batches = [], expect, commit: consumed, ack, producer } = request
-  checkRequest(request)
-  if (act === undefined && !isLogged(request)) return testOnly(context, request)
-  let topics: readonly TopicState[] = []
-  const { response, added, result } = await publishWith(
-    context,
-    { batches, expect, commit: consumed, ack, producer },
-    caller,
-    async () => {
-      if (!tables.every(element => isKnown(context, element))) await context.broker.fresh()
-      topics = tables.map(element => topicOf(context, element))
-      const conditions = conditionsFor(request, topics)
-      if (conditions !== undefined)
-        await new UnexpiredRows(context.broker).deleteCovered(conditions.tables)
-      if (act === undefined) return prepare(context, request, topics, conditions)
-      const action = await act()
-      return { ...prepare(context, request, topics, conditions), action, onlyDeletes: false }
-    },
-  )
+function respond(
+  { tables }: TableCommitRequest,
+  topics: readonly TopicState[],
+  added: readonly PartitionOffset[],
+): Frame {
   const bases = new Map(added.map(({ topicId, offset }) => [topicId, offset]))
   // The writes to one table share a batch, in the order of the request.
   const revisions = tables.map(({ writes = [] }, i) => {
@@ -85,7 +66,7 @@ export async function commitWith(
     bases.set(id, revision + writes.length)
     return revision
   })
-  return { revisions, topicIds: topics.map(({ id }) => id), ...response, ...result }
+  return { revisions, topicIds: topics.map(({ id }) => id) }
 }
 
 /** Answers a commit that writes nothing, like a lookup. */
@@ -102,13 +83,6 @@ async function testOnly(context: ServiceContext, request: TableCommitRequest): P
     revisions: topics.map(() => null),
     topicIds: topics.map(({ id }) => id),
   }
-}
-
-/** Also true without writes if it has a sequence number, since a lane has no gaps, or `expect`, which apply tests. */
-function isLogged(request: TableCommitRequest): boolean {
-  const { tables, batches = [], expect = [], commit, ack, producer } = request
-  if ((producer ?? commit ?? ack) !== undefined || expect.length > 0) return true
-  return batches.length > 0 || tables.some(({ writes = [] }) => writes.length > 0)
 }
 
 function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
@@ -149,7 +123,7 @@ function prepare(
   request: TableCommitRequest,
   topics: readonly TopicState[],
   conditions: Conditions | undefined,
-): PublishAddition {
+): PreparedPart {
   const writesByTopic = new Map<TopicState, readonly Write[]>()
   request.tables.forEach(({ writes = [] }, i) => {
     const topic = topics[i] as TopicState
@@ -169,6 +143,7 @@ function prepare(
       writes.every(w => w.value === undefined),
     ),
     conditions: conditions && conditionsOf(tableState, conditions, checkedRows(conditions)),
+    respond: ({ added }) => respond(request, topics, added),
   }
 }
 
@@ -190,7 +165,7 @@ function conditionsFor(
 }
 
 function checkMessageBytes(context: ServiceContext, topic: TopicState, actual: number): void {
-  const limit = messageBytesMax(context, topic)
+  const limit = new WritePolicy(context, topic).bytesMax
   if (actual <= limit) return
   const name = limit === context.settings.batchBytesMax ? 'batchBytesMax' : 'max.message.bytes'
   const message = `${actual} bytes of writes to ${topic.name}, the limit is ${limit} (${name})`

@@ -8,6 +8,7 @@ import type { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { Task } from '../../host/background-tasks.ts'
 import { rejectionError } from '../../service/propose.ts'
+import { appendRecords } from '../../service/write/append.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { postponeExpiry } from './corrected-expiry.ts'
 import type { RowHead } from './state/row-format.ts'
@@ -91,7 +92,7 @@ async function proposeTombstones(
   if (rows.length === 0) return
   const tombstones = rows.map(({ key }) => ({ key }))
   const batch = tableBatch(topicId, tombstones, broker.now)
-  const decision = await broker.propose(replaceRows(rows, batch))
+  const decision = await appendRecords({ broker }, replaceRows(rows, batch))
   if (decision.ok) expiredRows.set(broker, (expiredRows.get(broker) ?? 0) + rows.length)
   if (decision.ok || decision.code === 'UNKNOWN_TOPIC') return
   if (decision.code !== 'CONFLICT') throw rejectionError(decision)

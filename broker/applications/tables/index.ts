@@ -2,7 +2,7 @@
 
 import type { Application } from '../../gateway/application.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
-import { commitOperation } from './commit.ts'
+import { rowsPart } from './commit.ts'
 import { expiryCorrectionTask } from './corrected-expiry.ts'
 import { rowExpiryTask } from './expiry.ts'
 import { tableRoutes, tableSchemas } from './http/routes.ts'
@@ -24,9 +24,9 @@ export const tables: Application = {
         createTable: createTableOperation,
         listTables: listTablesOperation,
         lookup: lookupOperation,
-        commit: commitOperation,
         watch: watchOperation(watchers),
       },
+      transaction: rowsPart,
       routes: tableRoutes((http, table) => streamRows(http, table, watchers)),
       schemas: tableSchemas,
       topics: tableTopicHooks(context),

@@ -5,7 +5,7 @@ import { compareKeys, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../
 import type { Access } from '../../security/authorizer.ts'
 import { type Grant, splitRowName } from '../../security/grant.ts'
 import { grantedKeys } from '../../security/record-key.ts'
-import { mayPublish, type Rule } from '../../service/permissions.ts'
+import type { Rule } from '../../service/permissions.ts'
 import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
 
 export const mayLookup: Rule<LookupRequest> = (access, { table, key, range = allKeys }) =>
@@ -18,7 +18,6 @@ export const mayCommitRows: Rule<TableCommitRequest> = (access, request) => {
       requireRows(access, table, 'key' in check ? check.key : check, 'read')
     for (const { key } of writes) requireRows(access, table, key, 'write')
   }
-  mayPublish(access, request)
 }
 
 /**

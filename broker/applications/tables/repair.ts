@@ -15,6 +15,7 @@ import type { BrokerCore } from '../../core/api.ts'
 import type { Task } from '../../host/background-tasks.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
+import { type AtomicWrite, appendRecords } from '../../service/write/append.ts'
 import { commandOf } from '../../state/application.ts'
 import type { Command } from '../../state/commands.ts'
 import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
@@ -124,12 +125,13 @@ async function rewrite(broker: BrokerCore, topic: TopicState, signal: AbortSigna
 /** Waits while the broker is overloaded. @returns false if a row has changed, or the table was deleted */
 export async function tryPropose(
   broker: BrokerCore,
-  command: Command,
+  change: Command | AtomicWrite,
   signal?: AbortSignal,
 ): Promise<boolean> {
   for (;;)
     try {
-      return acceptedOrThrow(await broker.propose(command)).ok
+      const proposed = 'type' in change ? broker.propose(change) : appendRecords({ broker }, change)
+      return acceptedOrThrow(await proposed).ok
     } catch (error) {
       const { code } = error as LogloomError
       if (code === 'CONFLICT' || code === 'UNKNOWN_TOPIC') return false

@@ -6,10 +6,7 @@ import { optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frame
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { intersectRanges, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
 import { invalid, optRows, optStrings, producerOf, rows } from '../../gateway/parse/fields.ts'
-import { commit } from '../../gateway/parse/groups.ts'
-import { expectations, publishedBatches } from '../../gateway/parse/records.ts'
-import { acknowledge } from '../../gateway/parse/share-groups.ts'
-import type { CreateTopicRequest, PublishRequest } from '../../service/requests.ts'
+import type { CreateTopicRequest } from '../../service/requests.ts'
 import type { Check } from './state/conditions.ts'
 
 export interface CreateTableRequest
@@ -46,8 +43,7 @@ export interface TableCommit extends TableRef {
   readonly writes?: readonly Write[] | undefined
 }
 
-export interface TableCommitRequest
-  extends Pick<PublishRequest, 'batches' | 'expect' | 'commit' | 'ack' | 'producer'> {
+export interface TableCommitRequest {
   readonly tables: readonly TableCommit[]
   readonly leases?: readonly string[] | undefined
 }
@@ -89,21 +85,9 @@ function parseRange(frame: Frame): KeyRange | undefined {
   return intersectRanges(rangeOfPrefix(prefix), { from, to })
 }
 
-export function parseCommit(frame: Frame): TableCommitRequest {
-  const commitFields = optMap(frame, 'commit')
-  const ackFields = optMap(frame, 'ack')
-  // Ignoring this field of `publish` would lose records.
-  if ((frame['records'] ?? null) !== null)
-    throw invalid(frame, 'field records is not supported', 'records')
-  return {
-    tables: rows(frame, 'tables', parseTableCommit),
-    leases: optStrings(frame, 'leases'),
-    batches: publishedBatches(frame),
-    expect: expectations(frame),
-    commit: commitFields === undefined ? undefined : commit({ op: 'commit', ...commitFields }),
-    ack: ackFields === undefined ? undefined : acknowledge({ op: 'commit', ...ackFields }),
-    producer: producerOf(frame),
-  }
+export function parseCommit(frame: Frame, isRequired: boolean): TableCommitRequest {
+  const tables = (isRequired ? rows : optRows)(frame, 'tables', parseTableCommit) ?? []
+  return { tables, leases: optStrings(frame, 'leases') }
 }
 
 function parseTableCommit(row: Frame): TableCommit {

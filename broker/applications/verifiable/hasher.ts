@@ -10,6 +10,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
+import { appendRecords } from '../../service/write/append.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import {
   isHidden,
@@ -132,7 +133,7 @@ export class Hasher {
     if (batches.length > 0) {
       const expect = [{ topicId: store.id, partition: 0, offset: size }]
       acceptedOrThrow(
-        await this.broker.propose({ type: 'publish', batches, expect, usesHeadroom: true }),
+        await appendRecords({ broker: this.broker }, { batches, expect, isMaintenance: true }),
       )
       this.reader.remember(tree, frontier)
       this.hashed += frontier.size - size

@@ -47,7 +47,7 @@ export function produce(frame: Frame): ProduceRequest {
   }
 }
 
-export function expectations(frame: Frame): PublishRequest['expect'] {
+function expectations(frame: Frame): PublishRequest['expect'] {
   return optRows(frame, 'expect', row => ({
     topic: str(row, 'topic'),
     partition: uint(row, 'partition'),
@@ -56,21 +56,27 @@ export function expectations(frame: Frame): PublishRequest['expect'] {
 }
 
 export function publish(frame: Frame): PublishRequest {
+  const fields = transactionFields(frame, 'publish')
+  // Absent and nil mean the same. One of the two fields is required.
+  return fields.batches === undefined
+    ? Object.assign(fields, { records: recordsOf(frame) })
+    : fields
+}
+
+/** The fields of a `publish` except `records`. Errors name the operation `op`. */
+export function transactionFields(frame: Frame, op: string): PublishRequest {
   const commitFields = optMap(frame, 'commit')
   const ackFields = optMap(frame, 'ack')
-  const batches = publishedBatches(frame)
   return {
-    batches,
-    // Absent and nil mean the same. One of the two fields is required.
-    records: batches === undefined ? recordsOf(frame) : undefined,
+    batches: publishedBatches(frame),
     expect: expectations(frame),
-    commit: commitFields === undefined ? undefined : commit({ op: 'publish', ...commitFields }),
-    ack: ackFields === undefined ? undefined : acknowledge({ op: 'publish', ...ackFields }),
+    commit: commitFields === undefined ? undefined : commit({ op, ...commitFields }),
+    ack: ackFields === undefined ? undefined : acknowledge({ op, ...ackFields }),
     producer: producerOf(frame),
   }
 }
 
-export function publishedBatches(frame: Frame): PublishRequest['batches'] {
+function publishedBatches(frame: Frame): PublishRequest['batches'] {
   return optRows(frame, 'batches', row => ({
     topic: str(row, 'topic'),
     partition: uint(row, 'partition'),

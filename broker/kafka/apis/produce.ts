@@ -7,23 +7,12 @@ import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-sl
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
-import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
+import { requireWrite } from '../../security/record-key.ts'
 import { rejectionError } from '../../service/propose.ts'
-import {
-  hooksOf,
-  needsDecoding,
-  prepareBatch,
-  type TopicServiceHooks,
-} from '../../service/topic-hooks.ts'
-import {
-  batchTooLarge,
-  checkAllowedKeys,
-  hasTimestampLimit,
-  messageBytesMax,
-  timestampRange,
-} from '../../service/write/record-limits.ts'
-import type { Command, Decision } from '../../state/commands.ts'
-import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
+import { prepareBatch, type TopicServiceHooks } from '../../service/topic-hooks.ts'
+import { type ProduceCommand, produceCommand } from '../../service/write/append.ts'
+import { WritePolicy } from '../../service/write/write-policy.ts'
+import type { Decision } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
@@ -32,7 +21,7 @@ import { ensureProducerOwner } from '../expired-producer.ts'
 import {
   InvalidRecordsError,
   type ProducedBatch,
-  type ValidationOptions,
+  type RecordErrors,
   validateProduced,
 } from '../produced-batch.ts'
 
@@ -41,7 +30,6 @@ type Topic = Request['topics'][number]
 type Partition = Topic['partitions'][number]
 type TopicResult = ResponseOf<typeof api>['topics'][number]
 type PartitionResult = TopicResult['partitions'][number]
-type RecordErrors = ValidationOptions['recordErrors']
 
 const abortableSince = 11
 /** From this version, producing adds the partition to the transaction implicitly (KIP-890). */
@@ -49,11 +37,9 @@ const implicitAddSince = 12
 /** Maximum number of record errors in one response, in addition to the first of each batch. */
 const recordErrorsMax = 100_000
 
-type Produce = Command & { readonly type: 'produce' }
-
 /** A validated batch, ready to be proposed. */
 interface ValidBatch {
-  readonly command: Produce
+  readonly command: ProduceCommand
   readonly topic: string
   /** Of the application that owns the topic. */
   readonly hooks: TopicServiceHooks | undefined
@@ -173,9 +159,6 @@ async function validateAfterCatchUp(
   }
 }
 
-/** Kafka's default for `message.timestamp.after.max.ms`. */
-const timestampAfterMsDefault = 3_600_000
-
 /** Validates a batch for a partition that exists. */
 function validate(
   ctx: RequestContext,
@@ -184,40 +167,20 @@ function validate(
   recordErrors: RecordErrors,
 ): Prepared | Promise<Prepared> {
   const { start } = ctx.context.topics.partition(topic, index)
-  const bytesMax = messageBytesMax(ctx.context, topic)
-  const now = ctx.context.broker.clockGuard.clientTime
-  const isAppendTime = topic.config['message.timestamp.type'] === 'LogAppendTime'
-  const hooks = hooksOf(ctx.context, topic)
-  // An application checks each record itself.
-  const needsKeys = hooks === undefined && cleanupPolicy(topic).compact
-  const accept = ({ batch, header }: ProducedBatch): ValidBatch | Promise<ValidBatch> => {
-    const { producerEpoch, producerId } = header
-    const plain: Produce = { type: 'produce', topicId: topic.id, partition: index, batch, header }
-    const joins = ctx.version >= implicitAddSince && header.kafka?.transactional === true
-    const command = joins ? { ...plain, joins } : plain
-    const valid = {
-      command,
-      topic: topic.name,
-      hooks,
-      start,
-      logAppendTimeMs: isAppendTime ? now : -1,
-    }
-    const check = producerId === 0 ? undefined : ensureProducerOwner(ctx, producerId, producerEpoch)
-    return check === undefined ? valid : check.then(() => valid)
-  }
   try {
-    const keys = requireWrite(ctx.caller.access, topic.name)
-    const read = validateProduced(records, {
-      bytesMax,
-      tooLarge: actual => batchTooLarge(ctx.context, topic, actual),
-      isAppendTime,
-      timestamps: timestampRange(topic, now, timestampAfterMsDefault),
-      hasTimestampLimit: hasTimestampLimit(topic),
-      needsKeys,
-      needsDecoding: needsDecoding(ctx.context, topic),
-      recordErrors,
-    })
-    const checked = keys === undefined ? read : withAllowedKeys(keys, read)
+    const policy = new WritePolicy(ctx.context, topic, ctx.caller.access, 'kafka')
+    const { hooks, appendTime: logAppendTimeMs = -1 } = policy
+    const accept = ({ batch, header }: ProducedBatch): ValidBatch | Promise<ValidBatch> => {
+      const { producerEpoch, producerId } = header
+      const command = produceCommand(topic.id, index, batch, header)
+      if (ctx.version >= implicitAddSince && header.kafka?.transactional === true)
+        command.joins = true
+      const accepted = { command, topic: topic.name, hooks, start, logAppendTimeMs }
+      const check =
+        producerId === 0 ? undefined : ensureProducerOwner(ctx, producerId, producerEpoch)
+      return check === undefined ? accepted : check.then(() => accepted)
+    }
+    const checked = validateProduced(records, policy, recordErrors)
     const valid = checked instanceof Promise ? checked.then(accept) : accept(checked)
     if (!(valid instanceof Promise)) return valid
     return valid.catch(error => {
@@ -227,15 +190,6 @@ function validate(
   } catch (error) {
     return failureResult(ctx, index, error, start)
   }
-}
-
-async function withAllowedKeys(
-  keys: AllowedKeys,
-  read: ProducedBatch | Promise<ProducedBatch>,
-): Promise<ProducedBatch> {
-  const produced = await read
-  await checkAllowedKeys(keys, produced.batch)
-  return produced
 }
 
 /**
@@ -268,7 +222,7 @@ async function appendOwned(
 }
 
 function append(ctx: RequestContext, batch: ValidBatch): Promise<PartitionResult> {
-  return ctx.caller.firstBatches.propose(ctx.context.broker, batch).then(
+  return ctx.caller.firstBatches.propose(ctx.context, batch).then(
     decision => decisionResult(ctx, batch, decision),
     error => appendFailure(ctx, batch, error),
   )
@@ -280,9 +234,7 @@ function decisionResult(
   decision: Decision,
 ): PartitionResult {
   if (!decision.ok) return appendFailure(ctx, batch, rejectionError(decision))
-  const { command, logAppendTimeMs, start, topic } = batch
-  if (decision.duplicate !== true)
-    ctx.context.stats.produced(topic, command.header.count, command.batch.length)
+  const { command, logAppendTimeMs, start } = batch
   const baseOffset = decision.offsets?.[0]?.offset ?? 0
   return {
     index: command.partition,

@@ -141,7 +141,7 @@ export class IdempotentPublisher {
       try {
         const reply = await publish(
           this.context,
-          { ...request, records: [...records, marker], expect },
+          { ...request, records: [...records, marker], markerTopic: topic.name, expect },
           caller,
         )
         const offsets = (reply['offsets'] as readonly unknown[]).slice(0, -1)

@@ -9,17 +9,13 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
-import { requireWrite } from '../../security/record-key.ts'
 import type {
-  ApplicationCommand,
   Conditions,
   Expectation,
   PartitionBatch,
   PartitionMap,
   PartitionOffset,
-  PublishAction,
 } from '../../state/commands.ts'
-import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
@@ -29,21 +25,13 @@ import type { ProduceRequest, PublishedRecord, PublishRequest } from '../request
 import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
 import type { Creator } from '../topic-directory.ts'
-import { hooksOf, needsDecoding, prepareOwned } from '../topic-hooks.ts'
+import { prepareOwned } from '../topic-hooks.ts'
+import { appendRecords, type WriteAction } from './append.ts'
 import { hasStaleTopic, offsetsOf } from './duplicates.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
-import { checkKeys, checkPartitions, keyMissing, sealedAndRetried } from './produce.ts'
+import { checkPartitions, sealedAndRetried } from './produce.ts'
 import { checkProducerOwner } from './producer-owner.ts'
-import {
-  batchTooLarge,
-  checkAllowedKeys,
-  checkBatchFor,
-  checkDecodable,
-  checkTimestamps,
-  messageBytesMax,
-  requireTimestamp,
-  timestampRange,
-} from './record-limits.ts'
+import { WritePolicy } from './write-policy.ts'
 
 interface Target {
   readonly topic: TopicState
@@ -69,14 +57,8 @@ export interface PublishAddition {
   /** The batches have only tombstones. */
   readonly onlyDeletes?: boolean
   readonly batches: readonly PartitionBatch[]
-  readonly conditions: Conditions | undefined
-  readonly action?: ActionAddition | undefined
-}
-
-/** A command for `ApplicationMachine.prepare`, and the batches that it may append. */
-export interface ActionAddition {
-  readonly command: ApplicationCommand
-  readonly batches: readonly PartitionBatch[]
+  readonly conditions?: Conditions | undefined
+  readonly action?: WriteAction | undefined
 }
 
 export interface Published {
@@ -89,7 +71,7 @@ export interface Published {
 
 type Add = () => PublishAddition | Promise<PublishAddition>
 
-const noAddition: PublishAddition = { batches: [], conditions: undefined }
+const noAddition: PublishAddition = { batches: [] }
 const utf8 = new TextEncoder()
 /** Keyless records of one request and topic go to the same partition, which rotates with every request. */
 const rotations = new WeakMap<ServiceContext, number>()
@@ -151,11 +133,10 @@ async function publishInSlot(
     if (first !== undefined) throw tooManyDelays(context, first)
   }
   const propose = ({ batches: partitionBatches, maps }: PreparedPublish): Promise<ProposalResult> =>
-    context.broker.propose({
-      type: 'publish',
-      batches: partitionBatches.concat(added, action?.batches ?? []),
+    appendRecords(context, {
+      batches: partitionBatches.concat(added),
       expect,
-      ...(action === undefined ? {} : { action: actionOf(action) }),
+      action,
       ...(conditions === undefined ? {} : { conditions }),
       ...(onlyDeletes === true && partitionBatches.length === 0 ? { usesHeadroom: true } : {}),
       ...(producer === undefined ? {} : { producer }),
@@ -185,12 +166,6 @@ async function publishInSlot(
   }
   const written = prepared.batches.concat(added)
   const offsets = offsetsOf(context, decision, written, isRecords, action !== undefined)
-  // A duplicate has written nothing new.
-  if (decision.duplicate !== true)
-    for (const { topicId, header, batch } of written) {
-      const topic = context.broker.topicById(topicId)
-      if (topic !== undefined) context.stats.produced(topic.name, header.count, batch.length)
-    }
   const response = {
     lsn: decision.lsn,
     timestamp: decision.timestamp,
@@ -204,11 +179,6 @@ async function publishInSlot(
   return { response, added: offsets.slice(prepared.batches.length), result: decision.result }
 }
 
-/** The `action` of a publish whose last batches are those of the addition. */
-export function actionOf({ command, batches }: ActionAddition): PublishAction {
-  return { ...command, batches: batches.length }
-}
-
 async function withOwnedPrepared(
   context: ServiceContext,
   prepared: PreparedPublish,
@@ -220,7 +190,7 @@ async function withOwnedPrepared(
 /** With `appliedAt`, records are partitioned as they were for the attempt that took effect at that position. */
 async function prepareRecords(
   context: ServiceContext,
-  { records = [], producer }: PublishRequest,
+  { records = [], markerTopic, producer }: PublishRequest,
   creator: Creator,
   appliedAt = Number.POSITIVE_INFINITY,
 ): Promise<PreparedPublish> {
@@ -235,12 +205,16 @@ async function prepareRecords(
       `publish: ${records.length} records, the limit is ${limit} (recordsPerPublishMax)`,
       { limit, actual: records.length },
     )
-  const topics = new Map<string, TopicState>()
+  const policies = new Map<string, WritePolicy>()
   for (const { topic: name, partition } of records) {
     await yieldIfNeeded()
-    if (!topics.has(name)) topics.set(name, await context.topics.find(name, creator))
-    if (partition !== undefined)
-      await context.topics.findPartition(topics.get(name) as TopicState, partition)
+    let policy = policies.get(name)
+    if (policy === undefined) {
+      const topic = await context.topics.find(name, creator)
+      policy = new WritePolicy(context, topic, name === markerTopic ? undefined : creator.access)
+      policies.set(name, policy)
+    }
+    if (partition !== undefined) await context.topics.findPartition(policy.topic, partition)
   }
   // A retry must form the same batches on any broker, because its cached response has one offset per batch.
   const round = producer === undefined ? nextRound(context) : producer.id + producer.sequence
@@ -250,29 +224,28 @@ async function prepareRecords(
   const maps = new Map<number, number>()
   // Synchronous, so that all partitions are chosen from the same partition counts.
   const chosen = records.map((record, i) => {
-    const topic = topics.get(record.topic) as TopicState
+    const policy = policies.get(record.topic) as WritePolicy
+    policy.checkRecord(record, i)
+    const { topic } = policy
     const hasKey = (record.key ?? null) !== null
-    if (!hasKey && cleanupPolicy(topic).compact) throw keyMissing(topic.name, i)
-    if (record.timestamp !== undefined)
-      requireTimestamp(topic, i, record.timestamp, timestampRange(topic, now))
     const epoch = topic.epochs.findLast(({ lsn }) => lsn < appliedAt)
     const partition = choosePartition(epoch?.partitions ?? topic.partitions.length, record, round)
     context.topics.partition(topic, partition)
     if (hasKey && record.partition === undefined) maps.set(topic.id, topic.partitions.length)
-    return { record, topic, partition }
+    return { record, policy, topic, partition }
   })
-  const results = await mapSliced(chosen, ({ record, topic, partition }) => {
+  const results = await mapSliced(chosen, ({ record, policy, topic, partition }) => {
     const name = `${topic.id}/${partition}`
     let at = pendingIndex.get(name)
     if (at === undefined || !(pending[at] as PendingBatch).builder.tryAppend(record)) {
       // A record whose timestamp is too old for its batch starts a new one.
       at = pending.length
-      const builder = new BatchBuilder({ bytesMax: messageBytesMax(context, topic), now })
+      const builder = new BatchBuilder({ bytesMax: policy.bytesMax, now })
       try {
         builder.tryAppend(record)
       } catch (error) {
         if (!(error instanceof LogloomError && error.code === 'MESSAGE_TOO_LARGE')) throw error
-        throw batchTooLarge(context, topic, Number(error.details['actual']))
+        throw policy.tooLarge(Number(error.details['actual']))
       }
       pending.push({ topic, partition, builder })
       pendingIndex.set(name, at)
@@ -304,13 +277,10 @@ async function prepareBatches(
         topic.id,
         checkPartitions(context, partitionCount),
       ])
-    const header = checkBatchFor(context, topic, batch)
     // The connection may have another token by now, which must allow the write by itself.
-    const keys = requireWrite(access, name)
-    if (keys !== undefined) await checkAllowedKeys(keys, batch)
-    if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
-    if (needsDecoding(context, topic)) await checkDecodable(batch)
-    await checkTimestamps(topic, header, batch, context.broker.clockGuard)
+    const policy = new WritePolicy(context, topic, access)
+    const header = policy.checkHeader(batch)
+    await policy.checkBody(batch, header)
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })
   }

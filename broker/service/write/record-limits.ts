@@ -1,10 +1,6 @@
-// The limits on batch size, record timestamps and record keys, for all protocols.
+// The limits on batch size and record timestamps, from the settings of the broker and the topic.
 
-import { type BatchHeader, checkBatch, walkBatch } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { wireLimits } from '../../../wire/limits.ts'
-import { walkStored } from '../../batches/stored-batch.ts'
-import type { AllowedKeys } from '../../security/record-key.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { limitOf } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -43,17 +39,6 @@ export function batchTooLarge(
   return new LogloomError('MESSAGE_TOO_LARGE', message, { limit, actual }, { hint })
 }
 
-/** {@link checkBatch} with the topic's size limit. */
-export function checkBatchFor(
-  context: ServiceContext,
-  topic: TopicState,
-  batch: Uint8Array,
-): BatchHeader {
-  const bytesMax = messageBytesMax(context, topic)
-  if (batch.length > bytesMax) throw batchTooLarge(context, topic, batch.length)
-  return checkBatch(batch, { bytesMax })
-}
-
 /** The format for reading this topic. */
 export function forTopic(
   context: ServiceContext,
@@ -80,8 +65,6 @@ export function timestampRange(
   now: number,
   afterMsDefault = Number.POSITIVE_INFINITY,
 ): TimestampRange {
-  if (topic.config['message.timestamp.type'] === 'LogAppendTime')
-    return { now, min: 0, max: Number.POSITIVE_INFINITY }
   const min = Math.max(0, now - (limitOf(topic, beforeKey, 0) ?? now))
   const afterMs = limitOf(topic, afterKey, 0) ?? afterMsDefault
   return { now, min, max: Math.min(now + afterMs, Number.MAX_SAFE_INTEGER) }
@@ -103,60 +86,4 @@ export function timestampError(
   const [ms, side, key] =
     timestamp > max ? [max - now, 'ahead of', afterKey] : [now - min, 'behind', beforeKey]
   return `timestamp ${timestamp} is more than ${ms} ms ${side} the broker's time ${now} (${key})`
-}
-
-/**
- * Checks a native batch against the limits that the topic sets. It is decoded only if the bounds in its header are out
- * of range. @throws INVALID_RECORD
- */
-export function checkTimestamps(
-  topic: TopicState,
-  header: BatchHeader,
-  batch: Uint8Array,
-  clock: { readonly clientTime: number },
-): Promise<void> | undefined {
-  if (!hasTimestampLimit(topic)) return undefined
-  const range = timestampRange(topic, clock.clientTime)
-  if (header.baseTimestamp >= range.min && header.maxTimestamp <= range.max) return undefined
-  return walkBatch(batch, {
-    from: 0,
-    recordBytesMax: 0,
-    visit: ({ offsetDelta, timestamp }) => {
-      requireTimestamp(topic, offsetDelta, timestamp, range)
-      return true
-    },
-  })
-}
-
-/** @throws BATCH_CORRUPT */
-export function checkDecodable(batch: Uint8Array): Promise<void> {
-  return walkBatch(batch, { from: 0, recordBytesMax: 0, visit: () => true })
-}
-
-/**
- * Checks the key of each record in a batch of either format. Like all decompression, it is limited to
- * `batchRawBytesMax`, and waits for its memory. @throws AUTHORIZATION_FAILED, BATCH_CORRUPT, UNSUPPORTED_CODEC
- */
-export function checkAllowedKeys(keys: AllowedKeys, batch: Uint8Array): Promise<void> {
-  return walkStored(batch, {
-    from: 0,
-    recordBytesMax: wireLimits.batchRawBytesMax,
-    visit: ({ key }) => {
-      keys.require(key)
-      return true
-    },
-  })
-}
-
-/** @throws INVALID_RECORD */
-export function requireTimestamp(
-  { name: topic }: TopicState,
-  index: number,
-  timestamp: number,
-  range: TimestampRange,
-): void {
-  const error = timestampError(timestamp, range)
-  if (error === undefined) return
-  const hint = `correct the timestamp or the producer's clock, or raise the limit of topic ${topic}`
-  throw new LogloomError('INVALID_RECORD', `record ${index}: ${error}`, { topic, index }, { hint })
 }

@@ -9,7 +9,7 @@ import { invalid } from '../../../gateway/http/http-error.ts'
 import { type BodyLimit, type HttpRequest, respond } from '../../../gateway/http/request.ts'
 import { parseQuery } from '../../../gateway/query.ts'
 import type { Handler } from '../../../service/operations.ts'
-import { commit, commitOperation } from '../commit.ts'
+import { commitOperation } from '../commit.ts'
 import { type LookupResponse, lookup, lookupOperation } from '../lookup.ts'
 import type { TableCommitRequest, Write } from '../requests.ts'
 import {
@@ -85,7 +85,7 @@ async function commitRow(
   const { key, value } = write
   // The handler sets the revision; the check is there already so that the caller needs the read permission.
   const tables = [{ table, checks: preconditions && [{ key, revision: null }], writes: [write] }]
-  const handle = preconditions ? commitIf(preconditions, table, write) : commit
+  const handle = preconditions ? commitIf(preconditions, table, write) : commitOperation.handle
   const bytes = key.length + (value?.length ?? 0)
   const reply = await http.send('commit', { ...commitOperation, handle }, { tables }, bytes)
   const { topicIds, revisions } = reply as Record<'topicIds' | 'revisions', readonly [number]>
@@ -109,7 +109,7 @@ function commitIf(
       if (failed !== undefined) throw conflict(table, failed, current)
       const tables = [{ table, topicId, checks: [{ key, revision }], writes: [write] }]
       try {
-        return await commit(context, { tables }, caller)
+        return await commitOperation.handle(context, { tables }, caller, call)
       } catch (error) {
         // The preconditions may hold for the newer row too, as `If-Match: *` does.
         if (!(error instanceof LogloomError && error.code === 'CONFLICT')) throw error

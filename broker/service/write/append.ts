@@ -1,0 +1,70 @@
+// The only module that builds and proposes the commands that append records, and that counts those records.
+// The records of a client MUST have passed its `WritePolicy`.
+
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { ProposalResult } from '../../engine/proposer.ts'
+import type { ApplicationCommand, Command, PartitionBatch } from '../../state/commands.ts'
+import type { ServiceContext } from '../context.ts'
+
+/** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
+export type Mutable<T> = { -readonly [K in keyof T]: T[K] }
+export type ProduceCommand = Mutable<Extract<Command, { type: 'produce' }>>
+type PublishCommand = Extract<Command, { type: 'publish' }>
+
+/** Without `stats`, nothing is counted. */
+type Target = Pick<ServiceContext, 'broker'> & Partial<Pick<ServiceContext, 'stats'>>
+
+/** A command for `ApplicationMachine.prepare`, and the batches that it may append. */
+export interface WriteAction {
+  readonly command: ApplicationCommand
+  readonly batches: readonly PartitionBatch[]
+  /** The batches that it has appended, given its result. Default: all. */
+  readonly appended?: (result: Frame) => readonly PartitionBatch[]
+}
+
+export interface AtomicWrite extends Partial<Omit<PublishCommand, 'type' | 'action' | 'inline'>> {
+  readonly action?: WriteAction | undefined
+  /** The broker's own records, such as tombstones. They are accepted while the log is full, and are not counted. */
+  readonly isMaintenance?: boolean
+}
+
+export function produceCommand(
+  topicId: number,
+  partition: number,
+  batch: Uint8Array,
+  header: PartitionBatch['header'],
+): ProduceCommand {
+  return { type: 'produce', topicId, partition, batch, header }
+}
+
+/** Appends batches atomically. A rejection by apply is returned. @throws like `Broker.propose` */
+export function appendRecords(target: Target, write: AtomicWrite): Promise<ProposalResult> {
+  const { batches = [], expect = [], action, isMaintenance, ...fields } = write
+  const command: Mutable<PublishCommand> = { type: 'publish', batches, expect, ...fields }
+  if (action !== undefined) {
+    command.batches = batches.concat(action.batches)
+    command.action = { ...action.command, batches: action.batches.length }
+  }
+  if (isMaintenance === true) command.usesHeadroom = true
+  return proposeRecords(target, command, write)
+}
+
+/** Proposes synchronously, and counts the records unless the command is rejected or a duplicate. */
+export function proposeRecords(
+  { broker, stats }: Target,
+  command: ProduceCommand | PublishCommand,
+  write?: AtomicWrite,
+): Promise<ProposalResult> {
+  const proposed = broker.propose(command)
+  if (stats === undefined || write?.isMaintenance === true) return proposed
+  return proposed.then(decision => {
+    if (!decision.ok || decision.duplicate === true) return decision
+    const all = command.type === 'produce' ? [command] : command.batches
+    const appended = write?.action?.appended?.(decision.result ?? {}).concat(write.batches ?? [])
+    for (const { topicId, header, batch } of appended ?? all) {
+      const name = broker.topicById(topicId)?.name
+      if (name !== undefined) stats.produced(name, header.count, batch.length)
+    }
+    return decision
+  })
+}

@@ -1,0 +1,228 @@
+// The rules of a write, derived from the topic and the caller (docs/reference/writes.md). All protocols use them.
+//
+// Decoding would dominate the cost of a write, so a batch is decoded only if its header cannot show that the rules
+// hold. The header of an end user's batch is never trusted.
+
+import { type BatchHeader, checkBatch, findKeyless } from '../../../wire/batches/batch.ts'
+import { corrupt } from '../../../wire/batches/batch-body.ts'
+import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { declaredTimestamps, type StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
+import { wireLimits } from '../../../wire/limits.ts'
+import { walkStored } from '../../batches/stored-batch.ts'
+import type { Access } from '../../security/authorizer.ts'
+import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
+import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import type { ServiceContext } from '../context.ts'
+import { type EndUserRules, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
+import {
+  batchTooLarge,
+  hasTimestampLimit,
+  messageBytesMax,
+  type TimestampRange,
+  timestampError,
+  timestampRange,
+} from './record-limits.ts'
+
+/** Receives each record that breaks a rule. */
+export type OnInvalid = (index: number, field: 'key' | 'timestamp', reason: string) => void
+
+/** Kafka's default for `message.timestamp.after.max.ms`. */
+const kafkaAfterMs = 3_600_000
+/** The default for end users, whose devices may be set to the wrong time zone. */
+const endUserAfterMs = 86_400_000
+const anyTimestamp: TimestampRange = { now: 0, min: 0, max: Number.MAX_SAFE_INTEGER }
+/** In either format. */
+const recordBytesMin = 5
+const keyMissing = 'a compacted topic (cleanup.policy=compact) needs a key'
+
+export class WritePolicy {
+  readonly topic: TopicState
+  /** The size limit of a batch. */
+  readonly bytesMax: number
+  /** The hooks of the application that owns the topic. */
+  readonly hooks: TopicServiceHooks | undefined
+  /** The time that replaces the records' timestamps. Only Kafka's format supports `LogAppendTime`. */
+  readonly appendTime: number | undefined
+  private readonly context: ServiceContext
+  private readonly access: Access | undefined
+  private readonly keys: AllowedKeys | undefined
+  /** Defined if the caller is an end user: its token has a subject, or is limited to some keys. */
+  private readonly endUserRules: readonly EndUserRules[] | undefined
+  private readonly timestamps: TimestampRange = anyTimestamp
+
+  /** Without `access`, only the rules of the topic apply. @throws AUTHORIZATION_FAILED */
+  constructor(context: ServiceContext, topic: TopicState, access?: Access, format?: 'kafka') {
+    this.context = context
+    this.topic = topic
+    this.access = access
+    this.keys = requireWrite(access, topic.name)
+    this.bytesMax = messageBytesMax(context, topic)
+    this.hooks = hooksOf(context, topic)
+    if (access !== undefined && (this.keys ?? access.principal.subject) !== undefined) {
+      this.endUserRules = context.applications.rules.flatMap(
+        each => each.forEndUser?.(topic, access) ?? [],
+      )
+      for (const { keyGrantHint: hint } of this.endUserRules) {
+        if (this.keys !== undefined && hint !== undefined) this.deny('its grant has a key', hint)
+      }
+    }
+    const afterMs = format === 'kafka' ? kafkaAfterMs : this.endUserRules && endUserAfterMs
+    if (afterMs === undefined && !hasTimestampLimit(topic)) return
+    const now = context.broker.clockGuard.clientTime
+    if (topic.config['message.timestamp.type'] !== 'LogAppendTime') {
+      this.timestamps = timestampRange(topic, now, afterMs)
+    } else if (format === 'kafka') this.appendTime = now
+    else if (afterMs !== undefined)
+      this.timestamps = { ...timestampRange(topic, now, afterMs), min: 0 }
+  }
+
+  /** The error for a batch that exceeds {@link bytesMax}. */
+  tooLarge(bytes: number): LogloomError {
+    return batchTooLarge(this.context, this.topic, bytes)
+  }
+
+  /** Checks a record that the broker will encode. @throws AUTHORIZATION_FAILED, INVALID_RECORD */
+  checkRecord(record: RecordInput, index: number): void {
+    const { key = null, timestamp } = record
+    this.authorize(record)
+    if (key === null && cleanupPolicy(this.topic).compact) this.reject(index, 'key', keyMissing)
+    const error = timestamp === undefined ? undefined : timestampError(timestamp, this.timestamps)
+    if (error !== undefined) this.reject(index, 'timestamp', error)
+  }
+
+  /**
+   * Checks the size, header and CRC of a native batch. {@link checkBody} MUST follow.
+   * @throws MESSAGE_TOO_LARGE, BATCH_CORRUPT, UNSUPPORTED_CODEC, INVALID_RECORD
+   */
+  checkHeader(batch: Uint8Array): BatchHeader {
+    if (batch.length > this.bytesMax) throw this.tooLarge(batch.length)
+    const header = checkBatch(batch, this)
+    const { count, span } = header
+    // Compaction keeps the span of a batch, so the copy of a compacted one is within the limit on records.
+    const limit = this.endUserRules === undefined ? wireLimits.batchElementsMax : count
+    if (span <= limit) return header
+    throw new LogloomError(
+      'INVALID_RECORD',
+      `a sparse batch of ${count} records spans ${span} offsets, the limit for this writer is ${limit}`,
+      { topic: this.topic.name, limit, actual: span },
+      { hint: 'encode the records without offset deltas' },
+    )
+  }
+
+  /**
+   * Checks the records of a native batch. Returns undefined if its header suffices.
+   * @throws AUTHORIZATION_FAILED, INVALID_RECORD, BATCH_CORRUPT, UNSUPPORTED_CODEC
+   */
+  checkBody(batch: Uint8Array, header: BatchHeader): Promise<void> | undefined {
+    if (this.endUserRules !== undefined || header.keyed || !this.needsKeys)
+      return this.decodeIfNeeded(batch, header)
+    return findKeyless(batch, header).then(index => {
+      if (index >= 0) this.reject(index, 'key', keyMissing)
+      return this.decodeIfNeeded(batch, header)
+    })
+  }
+
+  /** Whether a batch of either format needs {@link checkRecords}. */
+  mustDecode(batch: Uint8Array, header: StoredHeader): boolean {
+    const { min, max } = this.timestamps
+    const isCompressed = header.codec !== 'none'
+    const countMax = isCompressed ? wireLimits.batchElementsMax : batch.length / recordBytesMin
+    if (this.endUserRules !== undefined || header.count > countMax || header.maxTimestamp > max)
+      return true
+    for (const rules of this.context.applications.rules) {
+      if (rules.needsDecoding?.(this.topic) === true) return true
+    }
+    if (header.kafka === undefined) return header.baseTimestamp < min
+    // Kafka's header has neither a flag for keys nor a lower bound for timestamps.
+    if (this.needsKeys || min > 0) return true
+    return isCompressed && max < Number.MAX_SAFE_INTEGER && hasTimestampLimit(this.topic)
+  }
+
+  /**
+   * Decodes a batch of either format, which verifies its count and offsets, and checks each record.
+   * @returns the largest timestamp
+   * @throws AUTHORIZATION_FAILED, BATCH_CORRUPT, UNSUPPORTED_CODEC
+   */
+  async checkRecords(
+    batch: Uint8Array,
+    { kafka }: StoredHeader,
+    onInvalid: OnInvalid,
+  ): Promise<number> {
+    // The fields of a large native batch would be copied, so they are read only for end users.
+    const readsFields = kafka !== undefined || this.endUserRules !== undefined
+    const needsKeys = readsFields && this.needsKeys
+    // As in Kafka, a record without a timestamp (-1, which is read as 0) is always accepted.
+    const mayBeUnset = kafka !== undefined && declaredTimestamps(batch).base < 0
+    let max = 0
+    await walkStored(batch, {
+      from: 0,
+      recordBytesMax: readsFields ? wireLimits.batchRawBytesMax : 0,
+      visit: record => {
+        const { key, offsetDelta, timestamp } = record
+        this.authorize(record)
+        max = Math.max(max, timestamp)
+        const error =
+          mayBeUnset && timestamp === 0 ? undefined : timestampError(timestamp, this.timestamps)
+        if (needsKeys && key === null) onInvalid(offsetDelta, 'key', keyMissing)
+        else if (error !== undefined) onInvalid(offsetDelta, 'timestamp', error)
+        return true
+      },
+    })
+    return max
+  }
+
+  /** The time index stores the header's maximum. `actual` is that of the records. @throws BATCH_CORRUPT */
+  checkMaxTimestamp({ maxTimestamp }: StoredHeader, actual: number): void {
+    const isTooLow = maxTimestamp < actual && this.endUserRules !== undefined
+    if (isTooLow || maxTimestamp > this.timestamps.max) {
+      corrupt(`the largest timestamp of the records is ${actual}, the header says ${maxTimestamp}`)
+    }
+  }
+
+  private decodeIfNeeded(batch: Uint8Array, header: BatchHeader): Promise<void> | undefined {
+    if (!this.mustDecode(batch, header)) return undefined
+    const checked = this.checkRecords(batch, header, this.reject.bind(this))
+    return checked.then(max => this.checkMaxTimestamp(header, max))
+  }
+
+  /** An application checks the keys in the batches of its own topics. */
+  private get needsKeys(): boolean {
+    return this.hooks === undefined && cleanupPolicy(this.topic).compact
+  }
+
+  private authorize({ key, headers }: RecordInput): void {
+    this.keys?.require(key)
+    if (this.endUserRules === undefined || headers === undefined) return
+    for (const { reservedHeaders } of this.endUserRules) {
+      for (const [name] of Array.isArray(headers) ? headers : Object.entries(headers)) {
+        const prefix = reservedHeaders.find(each => name.startsWith(each))
+        if (prefix !== undefined)
+          this.deny(`the headers ${prefix}* are reserved`, 'remove them from the record')
+      }
+    }
+  }
+
+  private deny(reason: string, hint: string): never {
+    const { message, details } = (this.access as Access).denial('topic', this.topic.name, 'write')
+    throw new LogloomError('AUTHORIZATION_FAILED', `${message}: ${reason}`, details, { hint })
+  }
+
+  private reject(...[index, field, reason]: Parameters<OnInvalid>): never {
+    const topic = this.topic.name
+    if (field === 'timestamp') {
+      const hint = `correct the timestamp or the producer's clock, or raise the limit of topic ${topic}`
+      throw new LogloomError(
+        'INVALID_RECORD',
+        `record ${index}: ${reason}`,
+        { topic, index },
+        { hint },
+      )
+    }
+    const message =
+      `record ${index} has no key: ${topic} is compacted (cleanup.policy=compact), ` +
+      'which keeps the last record of each key'
+    throw new LogloomError('INVALID_RECORD', message, { topic, index })
+  }
+}
