@@ -13,8 +13,6 @@ import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/i
 import { jobLimits } from '../../wire/jobs.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { asLogloomError, notSentError } from '../base/failures.ts'
-import type { Connection } from '../connection/connection.ts'
-import { rowsOf } from '../connection/validate-response.ts'
 import {
   type CommitRequest,
   commitOp,
@@ -24,7 +22,9 @@ import {
   mergeWrites,
   responseSplitter,
   writtenBytes,
-} from '../table/commit-request.ts'
+} from '../commit/commit-request.ts'
+import type { Connection } from '../connection/connection.ts'
+import { rowsOf } from '../connection/validate-response.ts'
 import type { CommandLane, CommandOptions } from './command-lane.ts'
 
 /** The fields of a `publish` with batches (protocol.md 3), or with `tables` those of a `commit` (protocol.md 14). */

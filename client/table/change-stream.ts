@@ -7,10 +7,10 @@ import { type Frame, LogloomError, onAbort, type WireError } from '../../wire/in
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
+import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CreditWindow } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
-import { explainUnknownOp } from './lookup.ts'
 import type { Row } from './row.ts'
 
 /** A row as on the wire, or a delete if `value` is null. */

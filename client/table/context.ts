@@ -1,7 +1,7 @@
 // What a table handle shares with transactions, watches and locks, and hides from applications.
 
+import type { Committer } from '../commit/committer.ts'
 import type { Connection } from '../connection/connection.ts'
-import type { Committer } from './committer.ts'
 import type { Leases } from './lease.ts'
 import type { RowCodec } from './row.ts'
 import type { UpdateQueue } from './update-queue.ts'

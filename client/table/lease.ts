@@ -9,8 +9,8 @@ import { tableLimits } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { asLogloomError, closedError } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
+import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
-import { explainUnknownOp } from './lookup.ts'
 
 export interface LeaseOptions {
   /** The lease ends after this long without a renewal: from 2,000 to 3,600,000. Default: 10,000. */

@@ -12,11 +12,12 @@ import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
+import { quoteKey } from '../commit/commit-request.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { type Requirement, requirements, type TableContext } from './context.ts'
 import { Lease } from './lease.ts'
 import { lookup } from './lookup.ts'
-import { encodeKey, quoteKey, RowCodec } from './row.ts'
+import { encodeKey, RowCodec } from './row.ts'
 import { watchRows } from './watch.ts'
 
 /** A lock while it is held. Pass it to `tx.require` to fence a transaction. */

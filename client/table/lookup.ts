@@ -1,6 +1,6 @@
 // Reads rows from the broker (protocol.md 14). Each page is linearizable, and is retried across reconnects.
 
-import { type Frame, LogloomError } from '../../wire/index.ts'
+import type { Frame } from '../../wire/index.ts'
 import {
   compareKeys,
   intersectRanges,
@@ -11,6 +11,7 @@ import {
 } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
+import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
 import { binOf, rowsOf, uintOf } from '../connection/validate-response.ts'
 import { encodeBound, type RawRow } from './row.ts'
@@ -70,13 +71,6 @@ export async function lookup(
     rows: rows as readonly unknown[] as readonly RawRow[],
     more: response['more'] === true,
   }
-}
-
-/** Rethrows the error, with a clearer message if it comes from a broker that predates tables. */
-export function explainUnknownOp(cause: unknown): never {
-  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
-  const hint = 'upgrade the broker to Logloom 0.6 or later'
-  throw new LogloomError('UNKNOWN_OP', 'this broker does not support tables', {}, { cause, hint })
 }
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */

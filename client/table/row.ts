@@ -3,7 +3,6 @@
 // Values are decoded as for `client.read`, and encoded so that the same table handle reads back what it wrote. Unlike
 // in a record, `null` is not a tombstone. Bytes are copied in both directions.
 
-import { LogloomError } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
@@ -17,6 +16,7 @@ import {
   writeBackChecks,
 } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
+import { checkLimit, quoteKey } from '../commit/commit-request.ts'
 import { type DecodeOptions, type Decoder, decoderOf, decodingError } from '../reader/decoder.ts'
 import { roundedNumber } from './lossy-numbers.ts'
 
@@ -58,19 +58,6 @@ export function encodeBound(field: string, key: unknown): Uint8Array {
   const isSuccessor = field !== 'key' && bytes.length === tableLimits.rowKeyBytesMax + 1
   if (!isSuccessor) checkLimit('rowKeyBytesMax', bytes.length, `bytes in ${field}`)
   return bytes
-}
-
-/** A key as it appears in error messages. */
-export function quoteKey(key: Uint8Array): string {
-  return JSON.stringify(new TextDecoder().decode(key))
-}
-
-/** @throws LIMIT_EXCEEDED naming the limit */
-export function checkLimit(name: keyof typeof tableLimits, actual: number, what: string): void {
-  const limit = tableLimits[name]
-  if (actual <= limit) return
-  const message = `${actual} ${what}, the limit is ${limit} (${name})`
-  throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual })
 }
 
 /** Encodes and decodes the rows of one table handle. */

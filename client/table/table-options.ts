@@ -3,8 +3,8 @@
 import type { KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
+import type { ExpiryOptions } from '../commit/commit-request.ts'
 import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'
-import type { ExpiryOptions } from './commit-request.ts'
 import type { Requirement, TableContext } from './context.ts'
 import { type RowRange, rowRangeOptions } from './lookup.ts'
 

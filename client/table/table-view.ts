@@ -7,10 +7,11 @@
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { compareKeys, type KeyRange, keyText } from '../../wire/tables.ts'
 import { invalidRequest } from '../base/failures.ts'
-import type { Check, TableCommit, Write } from './commit-request.ts'
+import type { Check, TableCommit, Write } from '../commit/commit-request.ts'
+import { checkLimit, quoteKey } from '../commit/commit-request.ts'
 import type { Requirement } from './context.ts'
 import { isInRange, type Page, pagesOf, type Scan, splitAfter } from './lookup.ts'
-import { checkLimit, quoteKey, type RawRow, type Row } from './row.ts'
+import type { RawRow, Row } from './row.ts'
 
 /** A row in a transaction. One that the transaction has written has no revision yet. */
 export interface TransactionRow<V, K = string> extends Omit<Row<V, K>, 'revision'> {

@@ -6,9 +6,14 @@ import { invalidRequest } from '../base/failures.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import { typeName } from '../base/values.ts'
+import {
+  type CommitRequest,
+  putOf,
+  type TableCommit,
+  type Write,
+} from '../commit/commit-request.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { retryOnConflict } from './attempt.ts'
-import { type CommitRequest, putOf, type TableCommit, type Write } from './commit-request.ts'
 import { type TableContext, tableContexts } from './context.ts'
 import {
   type Lock,

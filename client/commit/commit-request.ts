@@ -1,11 +1,11 @@
-// The table fields of a `commit` request (protocol.md 14), their limits and errors, and how requests are merged.
+// The request of a transaction (protocol.md 14.3, 17.2), its limits and errors, and how requests are merged.
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
+import { tableLimits } from '../../wire/tables.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'
-import { checkLimit, quoteKey } from './row.ts'
 
 /** A row's revision (null if there is no row), or a range's row count and highest revision. */
 export type Check =
@@ -164,4 +164,24 @@ export function responseSplitter(
     }
     return { revisions, topicIds }
   }
+}
+
+/** Rethrows the error, with a clearer message if it comes from a broker that predates tables. */
+export function explainUnknownOp(cause: unknown): never {
+  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
+  const hint = 'upgrade the broker to Logloom 0.6 or later'
+  throw new LogloomError('UNKNOWN_OP', 'this broker does not support tables', {}, { cause, hint })
+}
+
+/** A key as it appears in error messages. */
+export function quoteKey(key: Uint8Array): string {
+  return JSON.stringify(new TextDecoder().decode(key))
+}
+
+/** @throws LIMIT_EXCEEDED naming the limit */
+export function checkLimit(name: keyof typeof tableLimits, actual: number, what: string): void {
+  const limit = tableLimits[name]
+  if (actual <= limit) return
+  const message = `${actual} ${what}, the limit is ${limit} (${name})`
+  throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual })
 }

@@ -1,4 +1,4 @@
-// Sends a client's table commits, each exactly once across retries and reconnects.
+// Sends a client's commits of rows and jobs, each exactly once across retries and reconnects.
 //
 // Unconditional writes share one lane, so they take effect in call order, and are merged while others are in flight.
 // Conditional commits cannot be merged, and a lane allows only five requests in flight, so they use a pool of lanes
@@ -18,11 +18,11 @@ import {
   checkCommitLimits,
   commitOp,
   explainConflict,
+  explainUnknownOp,
   isConditional,
   jobBytes,
   writtenBytes,
 } from './commit-request.ts'
-import { explainUnknownOp } from './lookup.ts'
 
 const poolLanesMax = 16
 const windowBytesMax = 32 << 20
