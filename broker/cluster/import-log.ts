@@ -31,6 +31,7 @@ import type { Disk } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { BrokerCore } from '../core/api.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -38,6 +39,7 @@ import { baseLevel, lowestLevel, nodesBelow, scaleOutLevel } from '../state/feat
 import type { ClusterConfig } from './cluster-settings.ts'
 import { forgetCluster } from './metastore-kind.ts'
 import type { Roster } from './roster.ts'
+import type { PeerList } from './rpc/peer-list.ts'
 import { ownChainOf, type StandaloneLog } from './standalone-log.ts'
 
 export interface LogImportOptions {
@@ -106,8 +108,10 @@ export class LogImport {
   }
 
   /** Call it once this node's broker is open: until then, a restart must find the import unfinished. */
-  async finish(): Promise<void> {
+  async finish(broker: Pick<BrokerCore, 'endSessions'>, peers: PeerList): Promise<void> {
     const { standaloneLog, config, logger } = this.options
+    // The standalone broker had another node id, and would remain maintenance leader and coordinator until its timeout.
+    await broker.endSessions(node => !peers.all.has(node))
     await forgetChain(standaloneLog.from)
     logger.info({ register: config.metastore }, 'the log was imported into the cluster')
   }

@@ -93,7 +93,7 @@ export async function startLogServer({
     }
     let closing: Promise<void> | undefined
     const close = (): Promise<void> => (closing ??= stop())
-    node.removed.then(close).then(onRemoved, onFatal)
+    node.membership.removed.then(close).then(onRemoved, onFatal)
     return {
       url,
       node: nodeId,

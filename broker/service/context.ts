@@ -54,10 +54,12 @@ export type Cordon = (dir: string, node: string | undefined) => Promise<Cordoned
 
 /** Adds and removes nodes, and reports lost replicas. */
 export interface ClusterChanges {
-  addNode(node: string, peerUrl: string): Promise<void>
-  drain(node: string, action: 'drain' | 'cancel' | 'describe'): Promise<DrainStatus>
-  removeNode(node: string, force: boolean): Promise<readonly SegmentLoss[]>
-  degradedSegments(): readonly LostSegmentCopies[]
+  readonly membership: {
+    addNode(node: string, peerUrl: string): Promise<void>
+    drain(node: string, action: 'drain' | 'cancel' | 'describe'): Promise<DrainStatus>
+    removeNode(node: string, force: boolean): Promise<readonly SegmentLoss[]>
+    degradedSegments(): readonly LostSegmentCopies[]
+  }
   readonly replication: {
     laggingSegments(): readonly LaggingReplicas[]
     /** Reads each replica, and lists the ranges that are not intact. */

@@ -77,7 +77,7 @@ export async function awaitLevel(
 ): Promise<void> {
   const reminder = new LogThrottle(nodeClock)
   while (!levels.has(remoteStateLevel)) {
-    const behind = cluster.memberLevels().filter(({ level }) => level < remoteStateLevel)
+    const behind = cluster.levels.others().filter(({ level }) => level < remoteStateLevel)
     if (behind.some(({ level }) => level > 0)) levels.require('storage', remoteStateLevel)
     const nodes = behind.map(({ node }) => node)
     if (nodes.length > 0 && reminder.isDue)

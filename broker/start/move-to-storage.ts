@@ -170,7 +170,7 @@ class Move {
         await awaitLevel(core, cluster, this.options.logger)
         await this.handOver(cluster.metaStore, core)
         // The other nodes register in the bucket before this one looks for them there.
-        await cluster.notifyChain(Number.MAX_SAFE_INTEGER, followTimeoutMs)
+        await cluster.chainNotifier.notify(Number.MAX_SAFE_INTEGER, followTimeoutMs)
       })
     } catch (error) {
       // Another node has moved the log in the meantime.

@@ -208,7 +208,7 @@ export async function openCore(
   cleanups.splice(-2, 2, () => broker.close())
   if (cluster !== undefined) broker.startJob(backendCheck(broker, backends))
   await cluster?.finishImport(broker)
-  void cluster?.endDeadSessions(broker)
+  void cluster?.membership.endDeadSessions(broker, cluster.roster)
   if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
   const logParts = { log, logDirs, logDirStatus, cordon, monitor }
   return { ...logParts, broker, cluster, nodeId, logStats, gatewayStats }
@@ -224,9 +224,9 @@ export function clusterOptionsOf(
   return {
     checkpoints,
     replayStart,
-    members: () => cluster.memberLevels(),
-    clockSource: cluster.clockSource,
-    isGone: node => cluster.isGone(node),
+    members: () => cluster.levels.others(),
+    clockSource: cluster.roster,
+    isGone: node => cluster.membership.isGone(node),
     ...(fence && { fence }),
   }
 }

@@ -184,7 +184,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     return (await openStandaloneLog(standalone)).log
   })
   // The stored formats depend on the level, and an empty directory does not know it.
-  options.directory?.raiseLevel(cluster.registeredLevel)
+  options.directory?.raiseLevel(cluster.levels.registered)
   const log = await openWithRetry(
     {
       metaStore: metastore,
@@ -193,7 +193,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       scope: 'cluster',
       onEvent: event => {
         reportEvent(event, observer, logger)
-        if (opened !== undefined) cluster.onLogEvent(event, opened.chain)
+        if (opened !== undefined) cluster.chainNotifier.onLogEvent(event, opened.chain)
       },
     },
     check,
@@ -208,7 +208,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   opened = log
   await cluster.serve(log, spec => registry.place(spec))
   const probe = async (spec: string): Promise<void> => {
-    rejectLocalSpec({ storage: cluster.movedTo ?? settings.storage }, spec)
+    rejectLocalSpec({ storage: cluster.membership.movedTo ?? settings.storage }, spec)
     registry.validate(spec)
     if (backendOf(spec) === undefined) return
     log.requireOwnership(spec)

@@ -299,7 +299,7 @@ async function start(
       return new KafkaAdapter(context)
     },
     ...(certificate === undefined ? {} : { certificate }),
-    ...(cluster === undefined ? {} : { nodes: () => cluster.nodes(), cluster }),
+    ...(cluster === undefined ? {} : { nodes: () => cluster.membership.nodes(), cluster }),
     // A single broker lets clients keep the address that they connected to.
     brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers.live() ?? [])),
     metrics: async names => {
@@ -362,7 +362,7 @@ async function start(
     })()
     return closing
   }
-  cluster?.removed.then(close).then(onRemoved, onFatal)
+  cluster?.membership.removed.then(close).then(onRemoved, onFatal)
   const stopFenced = (): void => {
     if (closing === undefined) void close().finally(() => onFatal(fence?.signal.reason as Error))
   }

@@ -2,6 +2,7 @@
 
 import type { Broker } from '../broker.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
+import { canWrite } from '../cluster/node/node-health.ts'
 import { quorumLossSignal } from '../cluster/quorum-loss.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 
@@ -25,7 +26,7 @@ export async function stopBroker(
   const closed = new AbortController()
   // All clients have their responses. Only internal writes remain, so stop waiting for them if the quorum is lost.
   const hopeless =
-    cluster && quorumLossSignal(() => cluster.canWrite(), broker.clock, closed.signal)
+    cluster && quorumLossSignal(() => canWrite(cluster.membership), broker.clock, closed.signal)
   await broker.close({ drainMs, ...(hopeless && { hopeless }) })
   closed.abort()
 }

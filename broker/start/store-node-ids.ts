@@ -19,8 +19,8 @@ export async function storeNodeIds(
   const logThrottle = new LogThrottle(broker.clock)
   if (cluster === undefined) return
   while (!signal.aborted) {
-    const nodes = cluster.nodes().map(({ node }) => node)
-    const others = cluster.memberLevels().filter(({ node }) => node !== cluster.self)
+    const nodes = cluster.membership.nodes().map(({ node }) => node)
+    const others = cluster.levels.others().filter(({ node }) => node !== cluster.self)
     // Older brokers ignore the stored ids, and all brokers must report the same ones.
     const isSupported = broker.levels.has(operationsLevel) || lowestLevel(others) >= operationsLevel
     if (isSupported && withNodeIds(log.chain, nodes) !== log.chain)

@@ -16,7 +16,6 @@ export async function findLogDirLosses(
   const surveyed = await replication.survey()
   const dirs = await readReplicaDirs(disk)
   const leaves = surveyed.filter(({ id }) => ids.includes(dirs.get(id) ?? ''))
-  const [members, nodes] = [cluster.members(), new Set(cluster.nodes().map(({ node }) => node))]
-  const view = { members: () => members, nodes: () => nodes }
+  const { view } = cluster.membership
   return findLosses({ ...view, leaves, hasInventories: replication.isTracking }, cluster.self)
 }

@@ -102,7 +102,7 @@ export async function verifyLog(context: ServiceContext): Promise<ServiceRespons
 
 /** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */
 export function describeCluster(context: ServiceContext): ServiceResponse<'describeCluster'> {
-  const lost = context.cluster?.degradedSegments() ?? []
+  const lost = context.cluster?.membership.degradedSegments() ?? []
   const lagging = context.cluster?.replication.laggingSegments() ?? []
   return {
     nodes: context.nodes().map(node => ({ ...node })),
@@ -148,10 +148,10 @@ export async function removeNode(
 /** @throws as mapped by {@link operatorError} */
 function onCluster<T>(
   { cluster }: ServiceContext,
-  work: (cluster: ClusterChanges) => Promise<T>,
+  work: (cluster: ClusterChanges['membership']) => Promise<T>,
 ): Promise<T> {
   if (cluster !== undefined)
-    return work(cluster).catch(error => Promise.reject(operatorError(error)))
+    return work(cluster.membership).catch(error => Promise.reject(operatorError(error)))
   throw new LogloomError(
     'INVALID_REQUEST',
     'this is a standalone broker, not part of a cluster',

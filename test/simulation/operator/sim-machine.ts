@@ -181,7 +181,7 @@ export class SimMachine {
       ),
       directory: undefined,
       brokers: () => cluster.brokers.live(),
-      nodes: () => cluster.nodes(),
+      nodes: () => cluster.membership.nodes(),
       cluster,
     })
     cluster.announce(`ws://${name}`, broker, node.gateway)
@@ -196,7 +196,7 @@ export class SimMachine {
     this.node = node
     this.shutDown = shutDown
     this.onExit = node.onCrash
-    cluster.removed.then(shutDown).catch(onFatal)
+    cluster.membership.removed.then(shutDown).catch(onFatal)
   }
 }
 

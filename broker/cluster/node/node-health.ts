@@ -1,0 +1,69 @@
+// Whether a node can write, and its findings for `health`, from its current view of the cluster.
+
+import { type Finding, noted } from '../../host/health.ts'
+import { clusterFindings } from '../cluster-health.ts'
+import type { PeerNetwork } from '../node-ports.ts'
+import { possibleServers } from '../placement-monitor.ts'
+import type { Replication } from '../repair/replication.ts'
+import { describeMissingQuorum } from '../segment-replicas.ts'
+import { votesOf } from '../votes.ts'
+import type { NodeMembership } from './node-membership.ts'
+
+interface HealthSources {
+  readonly membership: NodeMembership
+  readonly replication: Replication
+  readonly net: PeerNetwork
+  readonly isReplayable: boolean
+}
+
+/** Whether enough nodes are up to write: a quorum of metastore voters, and of the open segment's log servers. */
+export function canWrite(membership: NodeMembership): boolean {
+  const { discovery, metaStore } = membership
+  if (discovery?.fence.signal.aborted === true) return false
+  const votes = votesOf(metaStore.members, membership.members())
+  if (metaStore.isVoted && votes.up.length < votes.needed) return false
+  return missingQuorum(membership) === undefined
+}
+
+/** Describes the problem if too few of the open segment's log servers are up. */
+export function missingQuorum({ log, view }: NodeMembership): string | undefined {
+  const open = log?.chain.segments.at(-1)
+  return open && describeMissingQuorum(view, open)
+}
+
+/** The findings about nodes, quorums and replicas. */
+export function membershipFindings(
+  { membership, replication, net, isReplayable }: HealthSources,
+  place: (spec: string) => readonly string[] | undefined,
+): readonly Finding[] {
+  const { config, log, discovery, metaStore, notMemberError } = membership
+  const segments = log?.chain.segments ?? []
+  // A log has few specs, but may have thousands of segments.
+  const bySpec = new Map(segments.map(segment => [segment.spec, segment]))
+  const possible = new Map([...bySpec].map(([spec, s]) => [spec, possibleServers(place, s)]))
+  return clusterFindings({
+    self: config.self,
+    // Discovery reports the brokers that are not connected.
+    nodes: membership.nodes().filter(({ up }) => up || discovery === undefined),
+    members: membership.members(),
+    segments,
+    possible: ({ spec }) => possible.get(spec) ?? [],
+    lagging: replication.canRepair ? replication.laggingSegments() : undefined,
+    isReplayable,
+    voters: metaStore.isVoted ? metaStore.members : undefined,
+    metaStoreError: metaStore.trouble,
+    rejections: net.rejections(),
+    notMemberError,
+  })
+}
+
+/** The findings about draining nodes, discovery, and a move to a bucket. */
+export function changeFindings(membership: NodeMembership): readonly Finding[] {
+  const { decommission, discovery, movedTo } = membership
+  const found = [...(decommission?.findings() ?? []), ...(discovery?.findings() ?? [])]
+  if (movedTo === undefined) return found
+  return [
+    ...found,
+    noted(`restart this node with --storage '${movedTo}': the cluster has moved there`),
+  ]
+}
