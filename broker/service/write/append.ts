@@ -57,14 +57,16 @@ export function proposeRecords(
 ): Promise<ProposalResult> {
   const proposed = broker.propose(command)
   if (stats === undefined || write?.isMaintenance === true) return proposed
-  return proposed.then(decision => {
-    if (!decision.ok || decision.duplicate === true) return decision
+  const count = (decision: ProposalResult): void => {
+    if (!decision.ok || decision.duplicate === true) return
     const all = command.type === 'produce' ? [command] : command.batches
     const appended = write?.action?.appended?.(decision.result ?? {}).concat(write.batches ?? [])
     for (const { topicId, header, batch } of appended ?? all) {
       const name = broker.topicById(topicId)?.name
       if (name !== undefined) stats.produced(name, header.count, batch.length)
     }
-    return decision
-  })
+  }
+  // The caller handles the error. It awaits the proposal itself, so counting does not delay its response.
+  proposed.then(count, () => {})
+  return proposed
 }
