@@ -2,6 +2,7 @@
 // imports it; the other layers use the interfaces of core/api.ts. It extends `StateView` instead of forwarding 45
 // accessors to it.
 
+import type { SpecProperties } from '../loglets/durability.ts'
 import type { Clock, Random } from '../loglets/ports/ports.ts'
 import type { SwitchCheck } from '../wire/responses/log.ts'
 import type { BrokerCore } from './core/api.ts'
@@ -190,6 +191,10 @@ export class Broker extends StateView implements BrokerCore {
 
   describeLog(): LogDescription {
     return this.admin.describeLog()
+  }
+
+  describeLoglet(spec: string, placement?: readonly string[]): SpecProperties {
+    return this.admin.describeLoglet(spec, placement)
   }
 
   switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {

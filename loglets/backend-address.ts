@@ -62,6 +62,9 @@ export function parseAddress(kind: string, address: string, rules: AddressRules)
   return { hosts, path, options: parseOptions(query, rules.options ?? [], invalid) }
 }
 
+/** For `LogletProperties.location`, if no option selects other data. */
+export const withoutOptions = (address = ''): string => address.replace(/\/?(\?.*)?$/s, '')
+
 function parseOptions(
   query: string | undefined,
   known: readonly string[],

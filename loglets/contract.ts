@@ -236,6 +236,26 @@ export interface Inspection {
   readonly absence?: 'deleted' | 'unknown' | undefined
 }
 
+/** What a provider declares about a loglet. The broker decides by these, never by the kind. */
+export interface LogletProperties {
+  /** The durability guarantee for operators: a sentence without the final period. */
+  readonly durability?: string
+  /** How long an acked entry may stay unsynced; `Infinity` without a bound. Default 0: acks wait for the sync. */
+  readonly unsyncedMs?: number | undefined
+  /** The replication factor. Default 1, or unknown for an addressed kind. */
+  readonly replicas?: number | undefined
+  /** The store's own stripes; `auto` if it chooses them, and then has one inside `striped`. Default 1. */
+  readonly stripes?: number | 'auto'
+  /** Requests are billed, so brokers avoid heartbeats and merge small blocks. Default false. */
+  readonly metered?: boolean
+  /** The storage backend holds too little for checkpoints. Default false. */
+  readonly lowCapacity?: boolean
+  /** Equal for all addresses of this kind that share their loglet ids. Default: the address. */
+  readonly location?: string
+  /** The feature level that the cluster must have reached before it uses the spec. */
+  readonly featureLevel?: number
+}
+
 /** Creates and opens the loglets of one kind. Constructors do no I/O. */
 export interface LogletProvider {
   readonly kind: string
@@ -246,6 +266,8 @@ export interface LogletProvider {
   readonly addressed?: boolean
   /** Called before anything is created or sealed. @throws {LogletSpecError} on unknown or invalid options */
   validate(params: LogletParams): void
+  /** Does no I/O. `params` may lack the placement. @throws {LogletSpecError} as `validate` does */
+  properties?(params: LogletParams): LogletProperties
   /**
    * Checks that this process can use the storage backend: it is reachable, accepts this process's credentials, and
    * supports the operations that a loglet needs. Called on every member before anything is created or sealed. Absent

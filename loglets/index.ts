@@ -35,6 +35,7 @@ export {
   LogletFailedError,
   LogletLostError,
   type LogletParams,
+  type LogletProperties,
   type LogletProvider,
   LogletRefusedError,
   LogletSealedError,

@@ -15,6 +15,7 @@ import {
   type PlaceRequest,
   type Scope,
 } from './contract.ts'
+import { combineProperties, type SpecProperties } from './durability.ts'
 import {
   formatSpec,
   isAuto,
@@ -88,18 +89,28 @@ export class LogletRegistry {
     return (known ?? this.providerOf(leafOf(parseSpec(specText)))).volatile
   }
 
+  /** The properties of the whole loglet; the defaults for an unknown kind. @throws {LogletSpecError} */
+  properties(specText: string, placement: Placement = []): SpecProperties {
+    const spec = parseSpec(specText)
+    const leaf = leafOf(spec)
+    const provider = this.providers.has(leaf.kind) ? this.providerOf(leaf) : undefined
+    const leaves = Array.from(
+      { length: placement.length || leavesOf(spec) },
+      (_, i) => provider?.properties?.(paramsOf(leaf, placement.slice(i))) ?? {},
+    )
+    return combineProperties(leaf, provider?.volatile === true, leaves)
+  }
+
   /**
    * Chooses the nodes for each leaf of a new loglet; undefined for kinds without placement.
    * @throws {LogletError} if too few nodes are available
    */
   place(specText: string): Placement | undefined {
     const spec = this.validated(specText)
-    const leaf = leafOf(spec)
-    const provider = this.providerOf(leaf)
+    const [provider, params] = this.resolve(specText)
     if (provider.place === undefined) return undefined
     const leaves = this.leaves(specText)
     const servers = serversOf(spec)
-    const params = paramsOf(leaf, undefined)
     const placement = Array.from(
       { length: leaves },
       (_, i) => provider.place?.(params, { leaf: i, leaves, servers }) ?? '',
@@ -112,21 +123,21 @@ export class LogletRegistry {
     const spec = this.validated(specText)
     if (!isAuto(spec)) return leavesOf(spec)
     const leaf = leafOf(spec)
-    const width = this.providerOf(leaf).width?.(paramsOf(leaf, undefined)) ?? 1
+    const width = this.providerOf(leaf).width?.(paramsOf(leaf)) ?? 1
     // With a width of 0, `place` reports what is missing.
     return Math.min(Math.max(width, 1), stripesMax)
   }
 
   /** Checks that this process can use the spec's storage backend; see {@link LogletProvider.prove}. */
   async prove(specText: string): Promise<void> {
-    const leaf = leafOf(this.validated(specText))
-    await this.providerOf(leaf).prove?.(paramsOf(leaf, undefined))
+    const [provider, params] = this.resolve(specText)
+    await provider.prove?.(params)
   }
 
   /** See {@link LogletProvider.list}; empty for a provider that cannot list. */
   async list(specText: string): Promise<readonly string[]> {
-    const leaf = leafOf(this.validated(specText))
-    return (await this.providerOf(leaf).list?.(paramsOf(leaf, undefined))) ?? []
+    const [provider, params] = this.resolve(specText)
+    return (await provider.list?.(params)) ?? []
   }
 
   canInspect(specText: string): boolean {
@@ -140,28 +151,17 @@ export class LogletRegistry {
     signal?: AbortSignal,
   ): Promise<Inspection | undefined> {
     if (!this.canInspect(source.spec)) return undefined
-    const inspectTree = async (
-      id: string,
-      spec: LogletSpec,
-      below: number,
-    ): Promise<Inspection> => {
+    const whole = withLeaves(this.validated(source.spec), source.placement?.length)
+    const [provider, params] = this.resolve(source.spec)
+    const visit = async (id: string, spec: LogletSpec, below: number): Promise<Inspection> => {
       if (!isStriped(spec))
-        return this.providerOf(spec).inspect?.(
-          id,
-          paramsOf(spec, undefined),
-          below,
-          signal,
-        ) as Promise<Inspection>
+        return (await provider.inspect?.(id, params, below, signal)) as Inspection
       const stripes = stripeIds(id, spec.stripes).map((stripe, i) =>
-        inspectTree(stripe, spec.inner, localBelow(i, below, spec.stripes)),
+        visit(stripe, spec.inner, localBelow(i, below, spec.stripes)),
       )
       return combineInspections(await Promise.all(stripes))
     }
-    return inspectTree(
-      source.id,
-      withLeaves(this.validated(source.spec), source.placement?.length),
-      written,
-    )
+    return visit(source.id, whole, written)
   }
 
   /** See {@link LogletProvider.markSuccessor}. The first leaf has the marker. */
@@ -170,19 +170,18 @@ export class LogletRegistry {
     successor: string,
   ): Promise<void> {
     const [leaf, [leafId = id]] = [leafOf(parseSpec(spec)), leafIdsOf(id, spec, placement)]
-    await this.providerOf(leaf).markSuccessor?.(leafId, paramsOf(leaf, undefined), successor)
+    await this.providerOf(leaf).markSuccessor?.(leafId, paramsOf(leaf), successor)
   }
 
   async readSuccessor({ id, spec, placement = [] }: LogletSource): Promise<string | undefined> {
     const [leaf, [leafId = id]] = [leafOf(parseSpec(spec)), leafIdsOf(id, spec, placement)]
-    return this.providerOf(leaf).readSuccessor?.(leafId, paramsOf(leaf, undefined))
+    return this.providerOf(leaf).readSuccessor?.(leafId, paramsOf(leaf))
   }
 
   /** See {@link LogletProvider.fence}. */
   async fence({ id, spec, placement = [] }: LogletSource): Promise<void> {
-    const leaf = leafOf(this.validated(spec))
-    for (const leafId of leafIdsOf(id, spec, placement))
-      await this.providerOf(leaf).fence?.(leafId, paramsOf(leaf, undefined))
+    const [provider, params] = this.resolve(spec)
+    for (const leafId of leafIdsOf(id, spec, placement)) await provider.fence?.(leafId, params)
   }
 
   /** Creates every leaf, then opens the whole loglet. If a leaf fails, the others are removed. */
@@ -213,6 +212,11 @@ export class LogletRegistry {
     await this.removeTree(id, withLeaves(parseSpec(specText), placement?.length), placement)
   }
 
+  private resolve(specText: string): readonly [LogletProvider, LogletParams] {
+    const leaf = leafOf(this.validated(specText))
+    return [this.providerOf(leaf), paramsOf(leaf)]
+  }
+
   private validated(specText: string): LogletSpec {
     const spec = parseSpec(specText)
     this.validateTree(spec)
@@ -221,7 +225,7 @@ export class LogletRegistry {
 
   private validateTree(spec: LogletSpec): void {
     if (!isStriped(spec)) {
-      this.providerOf(spec).validate(paramsOf(spec, undefined))
+      this.providerOf(spec).validate(paramsOf(spec))
       return
     }
     const provider = this.providerOf(leafOf(spec))
@@ -333,10 +337,7 @@ export class LogletRegistry {
   }
 }
 
-function paramsOf(
-  { kind, options, address }: LeafSpec,
-  placement: Placement | undefined,
-): LogletParams {
+function paramsOf({ kind, options, address }: LeafSpec, placement?: Placement): LogletParams {
   const [first] = placement ?? []
   return {
     kind,

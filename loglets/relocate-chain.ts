@@ -2,7 +2,7 @@
 // The chain records where it belongs (`location`), which shows that it is a copy, and which loglets were copied too.
 
 import type { Chain } from './chain.ts'
-import { locationOf } from './durability.ts'
+import { locationOf } from './s3/s3-address.ts'
 import { formatSpec, isStriped, type LogletSpec, parseSpec } from './spec.ts'
 
 /** Whether a chain that was read from the metastore at `storage` was written somewhere else. */

@@ -1,6 +1,6 @@
 // The etcd backend: `etcd://` loglets and the cluster metastore, using this broker's credentials.
 
-import type { BackendAddress } from '../../loglets/backend-address.ts'
+import { type BackendAddress, withoutOptions } from '../../loglets/backend-address.ts'
 import { parseEtcdAddress } from '../../loglets/etcd/address.ts'
 import { EtcdMetaStore } from '../../loglets/etcd/etcd-metastore.ts'
 import { openEtcdStore } from '../../loglets/etcd/etcd-store.ts'
@@ -24,6 +24,11 @@ export function etcdBackend(settings: Settings, policy: WritePolicy): Backend {
       kind: 'etcd',
       policy,
       parse: parseEtcdAddress,
+      properties: ({ address }) => ({
+        durability: 'acked records are on the disks of a majority of the etcd servers',
+        lowCapacity: true,
+        location: withoutOptions(address),
+      }),
       nameOf: ({ hosts }) => `etcd at ${hosts.join(', ')}`,
       open: address => openEtcdStore(optionsOf(address)),
     }),

@@ -1,12 +1,15 @@
 // The Kafka backend: `kafka://` loglets, using this broker's credentials. The client is loaded on first use.
 
+import { withoutOptions } from '../../loglets/backend-address.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import { parseKafkaAddress } from '../../loglets/kafka/address.ts'
 import type { KafkaClient, KafkaLogletProvider } from '../../loglets/kafka/kafka-provider.ts'
+import { majority } from '../../loglets/majority.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Settings } from '../config/settings.ts'
 import { degraded } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { remoteStateLevel } from '../state/feature-level.ts'
 import type { Backend } from './backend.ts'
 import { type BackendStatus, outageFindings } from './backend-monitor.ts'
 import { readAuth, readTls } from './credentials.ts'
@@ -41,6 +44,17 @@ export function kafkaBackend(settings: Settings, logger: BrokerLogger): Backend 
     volatile: false,
     addressed: true,
     validate: ({ address = '' }) => void parseKafkaAddress(address),
+    properties: ({ address = '' }) => {
+      const { replicas, partitions: stripes = 'auto' } = parseKafkaAddress(address)
+      const durability =
+        replicas === 1
+          ? 'acked records are in the memory of one Kafka node, which does not sync them: ' +
+            'a power failure there loses the latest ones, and a disk failure all'
+          : `acked records are in the memory of at least ${majority(replicas)} of ${replicas} Kafka replicas, ` +
+            'which do not sync them: a simultaneous power failure on those loses the latest ones'
+      const [location, featureLevel] = [withoutOptions(address), remoteStateLevel]
+      return { durability, replicas, stripes, location, featureLevel, unsyncedMs: Infinity }
+    },
     prove: async params => (await loaded()).prove(params),
     list: async params => (await loaded()).list(params),
     create: async (id, params) => (await loaded()).create(id, params),

@@ -14,11 +14,11 @@ import { withFence } from './fenced-store.ts'
 export type ProbeableStore = BlockStore & { probe(): Promise<void>; close(): Promise<void> }
 
 export interface ObjectStoreBackendOptions<T>
-  extends Pick<BlockProviderOptions<T>, 'flushMsOf' | 'writesHeads'> {
-  readonly kind: string
+  extends Pick<
+    BlockProviderOptions<T>,
+    'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads'
+  > {
   readonly policy: WritePolicy
-  /** @throws {LogletSpecError} */
-  readonly parse: (address: string) => T
   /** The store's name in operator-facing messages. */
   readonly nameOf: (address: T) => string
   readonly open: (address: T) => ProbeableStore
@@ -29,7 +29,6 @@ export interface ObjectStoreBackendOptions<T>
 export function objectStoreBackend<T>({
   kind,
   policy,
-  parse,
   nameOf,
   open,
   cached = (_, store) => store,
@@ -43,7 +42,6 @@ export function objectStoreBackend<T>({
         ...blockOptions,
         kind,
         scope: 'cluster',
-        parse,
         open: address => {
           const name = nameOf(address)
           const monitor = new BackendMonitor(name, nodeClock)

@@ -6,15 +6,22 @@ import type { BlockStore } from '../../loglets/block/block-store.ts'
 import { CachedFiles } from '../../loglets/block/cached-files.ts'
 import { openDiskCache } from '../../loglets/block/disk-cache.ts'
 import { isBlockKey } from '../../loglets/block/keys.ts'
-import { backendOf, leafSpecOf, locationOf } from '../../loglets/durability.ts'
+import { leafSpecOf } from '../../loglets/durability.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
-import { parseS3Address, withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
+import {
+  isInBucket,
+  locationOf,
+  parseS3Address,
+  s3LocationOf,
+  withoutWriteOptions,
+} from '../../loglets/s3/s3-address.ts'
 import type { S3Options } from '../../loglets/s3/s3-client.ts'
 import { S3MetaStore } from '../../loglets/s3/s3-metastore.ts'
 import { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import { openS3Store } from '../../loglets/s3/s3-store.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { remoteStateLevel } from '../state/feature-level.ts'
 import { AwsEnvironment } from './aws-environment.ts'
 import type { Backend, WritePolicy } from './backend.ts'
 import { objectStoreBackend, type ProbeableStore } from './object-store-backend.ts'
@@ -54,6 +61,13 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
         parseS3Address(address)
         return address
       },
+      properties: ({ address = '' }) => ({
+        durability: 'acked records are in the bucket, as durable as its provider guarantees',
+        metered: true,
+        location: s3LocationOf(address),
+        featureLevel:
+          address.includes('=') && withoutWriteOptions(address) !== address ? remoteStateLevel : 0,
+      }),
       nameOf: address => `s3://${address}`,
       open: address => openS3Store(s3OptionsOf(address)),
       cached: diskCaches(options),
@@ -62,7 +76,7 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
     }),
     stats,
     quotaStore: spec => {
-      if (backendOf(spec) !== 's3' || options.policy.isReadOnly()) return undefined
+      if (!isInBucket(spec) || options.policy.isReadOnly()) return undefined
       const address = leafSpecOf(spec).slice('s3://'.length)
       if (!/[?&]endpoint=/.test(address)) return undefined
       const store = quotaStores.get(locationOf(spec)) ?? openS3Store(s3OptionsOf(address))

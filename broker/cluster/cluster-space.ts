@@ -1,10 +1,9 @@
 // How much space a `native` segment has left: the log is full once one of its stripes has no quorum of log servers
 // above their watermarks. A full minority is tolerated like a minority that is down.
 
-import { backendOf } from '../../loglets/durability.ts'
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { majority } from '../../loglets/majority.ts'
-import { decodePlacement } from '../../loglets/native/placement.ts'
+import { nativePlacements } from '../../loglets/native/placement.ts'
 import { bySpace, type LogSpace, type SpaceSource, spaceOf } from '../host/log-space.ts'
 import type { NodeDescription } from './roster.ts'
 
@@ -40,8 +39,7 @@ export function clusterSpace(
 
     let limit: LogSpace | undefined
     let hasLowReplica = isRepairRejected()
-    for (const leaf of backendOf(spec) === undefined ? placement : []) {
-      const { servers } = decodePlacement(leaf)
+    for (const { servers } of nativePlacements({ spec, placement })) {
       const known = servers.flatMap(({ node }) => spaces.get(node) ?? []).sort(bySpace)
       const last = known.slice(0, majority(servers.length)).at(-1)
       if (last !== undefined && (limit === undefined || bySpace(last, limit) > 0)) limit = last

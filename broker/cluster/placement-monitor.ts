@@ -7,9 +7,8 @@
 // It never acts on a loss that the loglet tolerates while no better placement is available.
 
 import type { Segment } from '../../loglets/chain.ts'
-import { backendOf } from '../../loglets/durability.ts'
 import { preferConnected } from '../../loglets/native/native-provider.ts'
-import { decodePlacement } from '../../loglets/native/placement.ts'
+import { decodePlacement, nativePlacements } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
@@ -219,9 +218,8 @@ export function possibleServers(
   place: PlacementMonitorOptions['place'],
   { spec }: Segment,
 ): readonly number[] {
-  if (backendOf(spec) !== undefined) return []
   try {
-    return (place(spec) ?? []).map(text => decodePlacement(text).servers.length)
+    return nativePlacements({ spec, placement: place(spec) ?? [] }).map(leaf => leaf.servers.length)
   } catch {
     return []
   }

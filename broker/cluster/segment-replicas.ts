@@ -5,9 +5,8 @@
 // removed, or came back with a different disk or without the replica's log directory, has lost it permanently.
 
 import type { Segment } from '../../loglets/chain.ts'
-import { backendOf } from '../../loglets/durability.ts'
 import { majority } from '../../loglets/majority.ts'
-import { decodePlacement, type LogServerId } from '../../loglets/native/placement.ts'
+import { type LogServerId, nativePlacements } from '../../loglets/native/placement.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { leafIdsOf } from '../../loglets/registry.ts'
 import type { NodeDescription } from './roster.ts'
@@ -37,11 +36,6 @@ export interface UnderReplicatedSegment {
   readonly gone: readonly NodeId[]
 }
 
-/** Empty for a segment on a storage backend, which handles its own replication. */
-function placementsOf({ spec, placement = [] }: Segment): readonly string[] {
-  return backendOf(spec) === undefined ? placement : []
-}
-
 /** The replicas of each leaf; empty for a segment that is not stored on log servers. */
 export function leafReplicas(
   { members, nodes }: MembershipView,
@@ -50,11 +44,9 @@ export function leafReplicas(
   const stores = new Map(members().map(({ node, store }) => [node, store]))
   const clusterNodes = nodes()
   const lost = new Map(members().map(({ node, lostReplicas = [] }) => [node, lostReplicas]))
-  const placements = placementsOf(segment)
   const hasLosses = [...lost.values()].some(ids => ids.length > 0)
-  const leafIds = hasLosses ? leafIdsOf(segment.id, segment.spec, placements) : []
-  return placements.map((text, leaf) => {
-    const { sequencer, servers } = decodePlacement(text)
+  const leafIds = hasLosses ? leafIdsOf(segment.id, segment.spec, segment.placement ?? []) : []
+  return nativePlacements(segment).map(({ sequencer, servers }, leaf) => {
     const hasReplica = ({ node, store }: LogServerId): boolean =>
       stores.get(node) === store && lost.get(node)?.includes(leafIds[leaf] ?? '') !== true
     return {
@@ -74,7 +66,7 @@ export function leafReplicas(
  * leaf. It compares averages: leaves on disjoint servers differ in size, and `striped:auto` changes their number.
  */
 export function hasFewerReplicas(segment: Segment, possible: readonly number[]): boolean {
-  const counts = placementsOf(segment).map(text => decodePlacement(text).servers.length)
+  const counts = nativePlacements(segment).map(({ servers }) => servers.length)
   return sum(counts) * possible.length < sum(possible) * counts.length
 }
 

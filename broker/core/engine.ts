@@ -100,6 +100,7 @@ export class Engine {
     this.machine = machine
     this.levels = new LevelGate({
       machine,
+      registry: options.log.registry,
       node: options.nodeId,
       sessions: () => this.peers(),
       members: options.members ?? (() => []),

@@ -1,7 +1,6 @@
 // Starts and stops an engine: replay, the session, the background loops, and the graceful shutdown.
 
 import { acceptedLossEndOf, lastSegment } from '../../loglets/chain.ts'
-import { backendOf } from '../../loglets/durability.ts'
 import { abortable, sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
@@ -119,7 +118,8 @@ export class Lifecycle {
 
   /** Whether the log's storage charges for each write. */
   private get isMetered(): boolean {
-    return backendOf(lastSegment(this.engine.options.log.chain).spec) === 's3'
+    const { chain, registry } = this.engine.options.log
+    return registry.properties(lastSegment(chain).spec).metered === true
   }
 
   /** Cleans up after a failed `open`. The log and the store stay open. */

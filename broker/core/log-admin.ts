@@ -1,5 +1,6 @@
 // The operator's commands on the log.
 
+import type { SpecProperties } from '../../loglets/durability.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
 import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
 import { runWithApplyPaused } from '../engine/paused-scan.ts'
@@ -26,6 +27,15 @@ export class LogAdmin {
     )
   }
 
+  /** What the spec's provider declares. @throws INVALID_SPEC */
+  describeLoglet(spec: string, placement?: readonly string[]): SpecProperties {
+    try {
+      return this.engine.options.log.registry.properties(spec, placement)
+    } catch (error) {
+      throw operatorError(error)
+    }
+  }
+
   switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
     return this.ifWritable(() => this.engine.logOperations.switchTo(spec, expectedIndex))
   }
@@ -41,7 +51,7 @@ export class LogAdmin {
   moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
     return this.ifWritable(async () => {
       // The operator may shut the old backend down once the last segment has left it.
-      const moved = await this.engine.logOperations.moveSegment(index, spec, options)
+      const moved = await this.engine.logOperations.segmentMoves.move(index, spec, options)
       await this.engine.uploader.follow()
       return moved
     })

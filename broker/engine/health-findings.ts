@@ -1,6 +1,6 @@
 // The broker core's findings for `health`.
 
-import { describeDurability, unsyncedMsOf } from '../../loglets/durability.ts'
+import { lastSegment } from '../../loglets/chain.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import { degraded, type Finding, noted, storageFull, unavailable } from '../host/health.ts'
@@ -37,9 +37,9 @@ export function stallFindings(applier: Applier, proposer: Proposer): readonly Fi
 /** Reports foreign ownership, weak durability, and volatile or lost segments. */
 export function logFindings(log: VirtualLog, durableSpec: string | undefined): readonly Finding[] {
   const findings = [...ownershipFindings(log.ownershipProblem)]
-  const open = log.chain.segments.at(-1)
-  if (open !== undefined && unsyncedMsOf(open.spec) !== undefined)
-    findings.push(noted(`the log is ${open.spec}: ${describeDurability(open.spec)}`))
+  const open = lastSegment(log.chain).spec
+  const { unsyncedMs: ms, durability } = log.registry.properties(open)
+  if (ms > 0 && ms < Infinity) findings.push(noted(`the log is ${open}: ${durability}`))
   const lost = log.lostSegments()
   const volatile = log.volatileSegments()
   for (const segment of volatile) {

@@ -2,24 +2,30 @@
 //
 // A member that is down blocks finalization, because it may restart with the previous release.
 
+import { backendOf, type SpecProperties } from '../../loglets/durability.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
+import { isAuto, parseSpec } from '../../loglets/spec.ts'
 import { type Finding, noted } from '../host/health.ts'
 import { atLevel, levelOf, withoutLeaderEpochs } from '../state/command-levels.ts'
 import type { Command } from '../state/commands.ts'
 import {
+  backendsLevel,
   baseLevel,
   featureLevel,
   integrityLevel,
-  levelOfSpec,
   lowestLevel,
   type NodeLevel,
   nodesBelow,
   notFinalized,
-  requireSpecLevel,
+  scaleOutLevel,
+  syncIntervalLevel,
+  tooOld,
 } from '../state/feature-level.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 
 export interface LevelGateOptions {
   readonly machine: StateMachine
+  readonly registry: LogletRegistry
   /** This broker's node. */
   readonly node: string
   /** Live sessions of the other brokers. */
@@ -32,6 +38,13 @@ export interface LevelGateOptions {
 
 /** Interval at which a cluster checks whether a higher level can be finalized. */
 export const finalizeCheckMs = 200
+
+/** The level that a broker needs to open a loglet of this spec. */
+function levelOfSpec(spec: string, { featureLevel = 0, unsyncedMs }: SpecProperties): number {
+  if (isAuto(parseSpec(spec))) return Math.max(featureLevel, scaleOutLevel)
+  if (backendOf(spec) !== undefined) return Math.max(featureLevel, backendsLevel)
+  return Math.max(featureLevel, unsyncedMs > 0 ? syncIntervalLevel : 0)
+}
 
 export class LevelGate {
   private readonly options: LevelGateOptions
@@ -67,9 +80,10 @@ export class LevelGate {
 
   /** @throws UNSUPPORTED_VERSION if a member could not open a loglet of this spec; LogletSpecError */
   requireSpec(spec: string): void {
-    const needed = levelOfSpec(spec)
-    if (needed <= baseLevel) requireSpecLevel(spec, this.options.sessions())
-    else this.require(`the loglet ${spec}`, needed)
+    const needed = levelOfSpec(spec, this.options.registry.properties(spec))
+    const outdated = [...this.options.sessions()].filter(({ level }) => level < needed)
+    if (needed > baseLevel) this.require(`the loglet ${spec}`, needed)
+    else if (outdated.length > 0) throw tooOld(`the loglet ${spec}`, needed, outdated)
   }
 
   /** Returns the command in a form that all members can read. @throws UNSUPPORTED_VERSION if there is none */

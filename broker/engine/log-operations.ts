@@ -4,7 +4,7 @@
 import { ChainConflictError, lastSegment, type Segment } from '../../loglets/chain.ts'
 import type { CheckpointRecord } from '../../loglets/checkpoint-record.ts'
 import { LogletRefusedError, LogletSpecError } from '../../loglets/contract.ts'
-import { describeDurability, durabilityLosses } from '../../loglets/durability.ts'
+import { durabilityLosses } from '../../loglets/durability.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { ChainFullError } from '../../loglets/virtual-log/chain-capacity.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
@@ -17,7 +17,7 @@ import type { BrokerLogger } from '../host/logger.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { notOwner } from './not-owner.ts'
 import { isDiskFull } from './persister.ts'
-import { type MovedSegment, type MoveOptions, SegmentMoves } from './segment-moves.ts'
+import { SegmentMoves } from './segment-moves.ts'
 import { asUnavailable, isBacklog } from './unavailable.ts'
 
 export interface SegmentDescription {
@@ -86,8 +86,8 @@ const firstResponseWaitMs = 5000
 const relocationsWaitMs = 5000
 
 export class LogOperations {
+  readonly segmentMoves: SegmentMoves
   private readonly options: LogOperationsOptions
-  private readonly segmentMoves: SegmentMoves
   private readonly stopping = new AbortController()
   private background: Promise<void> = Promise.resolve()
   private copying = false
@@ -100,13 +100,6 @@ export class LogOperations {
   constructor(options: LogOperationsOptions) {
     this.options = options
     this.segmentMoves = new SegmentMoves(options.log, spec => this.checkSpec(spec))
-  }
-
-  /** Moves a sealed segment into a loglet of `spec`; see {@link SegmentMoves}. */
-  moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
-    return this.segmentMoves.move(index, spec, options).catch((error: unknown) => {
-      throw operatorError(error)
-    })
   }
 
   describe(tail: number, isTiered: (segment: Segment) => boolean): LogDescription {
@@ -174,17 +167,15 @@ export class LogOperations {
   /** Checks a spec as {@link switchTo} would, without creating or sealing anything. */
   async checkSwitch(spec: string): Promise<SwitchCheck> {
     const { log, durableSpec } = this.options
-    const placement = await withSpecErrors(async () => {
-      await this.options.checkSpec(spec)
-      return log.place(spec)
-    })
+    await this.checkSpec(spec)
     const open = lastSegment(log.chain)
-    const isCopied = durableSpec !== undefined && log.isVolatile(spec)
+    const target = log.registry.properties(spec, log.place(spec))
+    const isCopied = durableSpec !== undefined && target.volatile
     return {
       from: open.spec,
       to: spec,
-      promise: describeDurability(spec),
-      weaker: durabilityLosses(open, { spec, placement }),
+      promise: target.durability,
+      weaker: durabilityLosses(log.registry.properties(open.spec, open.placement), target),
       afterwards: isCopied
         ? `records written to ${spec} are copied to ${durableSpec}, and are lost if the broker stops first`
         : `records written to ${spec} stay there until they are trimmed, or moved with \`logloom log move\``,
@@ -212,7 +203,7 @@ export class LogOperations {
 
   /** Checks that all brokers can use the spec. @throws UNSUPPORTED_VERSION, LOG_UNAVAILABLE, INVALID_SPEC */
   checkSpec(spec: string): Promise<void> {
-    return withSpecErrors(() => this.options.checkSpec(spec))
+    return this.options.checkSpec(spec).catch(error => Promise.reject(operatorError(error)))
   }
 
   private async switchNow(spec: string | undefined, expectedIndex?: number): Promise<SwitchResult> {
@@ -253,7 +244,7 @@ export class LogOperations {
             index: result.opened.index,
             start: result.opened.start,
             spec: result.opened.spec,
-            promise: describeDurability(result.opened.spec),
+            promise: log.registry.properties(result.opened.spec).durability,
           },
         }
       } catch (error) {
@@ -264,8 +255,6 @@ export class LogOperations {
             { expected: index },
             { cause: error },
           )
-        if (error instanceof LogletSpecError)
-          throw new LogloomError('INVALID_SPEC', error.message, {}, { cause: error })
         throw operatorError(error)
       } finally {
         if (this.pause === watch) this.pause = undefined
@@ -329,17 +318,9 @@ export class LogOperations {
   }
 }
 
-async function withSpecErrors<T>(check: () => Promise<T>): Promise<T> {
-  try {
-    return await check()
-  } catch (error) {
-    if (error instanceof LogletSpecError) throw new LogloomError('INVALID_SPEC', error.message)
-    throw operatorError(error)
-  }
-}
-
 /** Maps a storage error to a protocol error, so that the operator sees the cause instead of INTERNAL. */
 export function operatorError(error: unknown): unknown {
+  if (error instanceof LogletSpecError) return new LogloomError('INVALID_SPEC', error.message)
   if (error instanceof NotOwnerError) return notOwner(error)
   if (error instanceof ChainFullError) {
     const { limit, used: actual } = error.usage

@@ -73,8 +73,6 @@ export class SegmentMoves {
         { index },
       )
     } catch (error) {
-      if (error instanceof LogletSpecError)
-        throw new LogloomError('INVALID_SPEC', error.message, {}, { cause: error })
       if (error instanceof LogletLostError)
         throw new LogloomError('LOG_LOST', error.message, { index }, { cause: error })
       if (error instanceof ChainConflictError)

@@ -6,7 +6,6 @@
 import type { Segment } from '../../loglets/chain.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import type { LogletRegistry } from '../../loglets/registry.ts'
 import { stripesMax } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
@@ -15,7 +14,6 @@ import type { BrokerLogger } from '../host/logger.ts'
 
 export interface LogDirMonitorOptions {
   readonly log: VirtualLog
-  readonly registry: LogletRegistry
   readonly dirs: LogDirs
   readonly clock: Clock
   readonly logger: BrokerLogger
@@ -55,22 +53,19 @@ export async function monitorLogDirs(
 }
 
 /** A log keeps its spec when directories are added, and earlier releases created it with two stripes. */
-function describeUnused(
-  { dirs, registry }: LogDirMonitorOptions,
-  open: Segment,
-): string | undefined {
+function describeUnused({ dirs, log }: LogDirMonitorOptions, open: Segment): string | undefined {
   if (dirIdsOf(open).length === 0) return undefined
-  const [leaves, usable] = [registry.leaves(open.spec), dirs.usable().length]
+  const [leaves, usable] = [log.registry.leaves(open.spec), dirs.usable().length]
   if (leaves >= Math.min(usable, stripesMax)) return undefined
   return `${open.spec} writes to only ${leaves} of ${usable} log directories at a time`
 }
 
-function misplacement({ dirs, registry }: LogDirMonitorOptions, open: Segment): string | undefined {
+function misplacement({ dirs, log }: LogDirMonitorOptions, open: Segment): string | undefined {
   const current = dirIdsOf(open)
   const usable = dirs.usable()
   if (current.length === 0 || usable.length === 0) return undefined
   const unusable = dirs.all.find(({ id, state }) => current.includes(id) && state !== 'online')
   if (unusable !== undefined) return `the log directory ${unusable.path} is ${unusable.state}`
-  const possible = Math.min(usable.length, registry.leaves(open.spec))
+  const possible = Math.min(usable.length, log.registry.leaves(open.spec))
   return possible > current.length ? `the log can use ${possible} log directories` : undefined
 }

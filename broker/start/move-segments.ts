@@ -2,8 +2,9 @@
 // bucket's address, and the feature level that stores checkpoints there.
 
 import { type Chain, lastSegment, type Segment } from '../../loglets/chain.ts'
-import { backendOf, locationOf } from '../../loglets/durability.ts'
+import { backendOf } from '../../loglets/durability.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import { isInBucket, locationOf } from '../../loglets/s3/s3-address.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
@@ -16,7 +17,7 @@ import type { Core } from './open-core.ts'
 const levelPollMs = 50
 
 /** Segments in other buckets, such as tiered ones, can stay there. */
-const isOnS3 = ({ spec }: Segment): boolean => backendOf(spec) === 's3'
+const isOnS3 = ({ spec }: Segment): boolean => isInBucket(spec)
 
 /** Switches a standalone broker's log to the bucket, and moves what is left. @throws LOG_LOST, LOG_UNAVAILABLE */
 export async function moveSegments(

@@ -9,7 +9,7 @@
 // chain (forwarding-metastore.ts), and when they are restarted, only step 6 is left.
 
 import { type Chain, decodeChain, logletsOf } from '../../loglets/chain.ts'
-import { backendOf, locationOf } from '../../loglets/durability.ts'
+import { backendOf } from '../../loglets/durability.ts'
 import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import {
@@ -22,6 +22,7 @@ import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
+import { locationOf } from '../../loglets/s3/s3-address.ts'
 import { findLogAt } from '../../loglets/virtual-log/occupied.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'

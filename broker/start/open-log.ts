@@ -4,7 +4,7 @@
 import { StoreError } from '../../loglets/block/block-store.ts'
 import { type Chain, decodeChain } from '../../loglets/chain.ts'
 import { type LogletProvider, LogletUnavailableError } from '../../loglets/contract.ts'
-import { backendOf, locationOf } from '../../loglets/durability.ts'
+import { backendOf } from '../../loglets/durability.ts'
 import { logletsRoot } from '../../loglets/file/log-dir.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
@@ -12,9 +12,11 @@ import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
+import { isNative } from '../../loglets/native/placement.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
+import { locationOf } from '../../loglets/s3/s3-address.ts'
 import type { Loss } from '../../loglets/virtual-log/accept-loss.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { VirtualLog, type VirtualLogOptions } from '../../loglets/virtual-log/virtual-log.ts'
@@ -155,7 +157,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
       capacity: spec => dirs.capacity(registry.leaves(spec)),
     }
   }
-  const monitored = { log, registry, dirs, clock: nodeClock, logger }
+  const monitored = { log, dirs, clock: nodeClock, logger }
   return { log, probe, cordon, monitor: signal => monitorLogDirs(monitored, signal) }
 }
 
@@ -210,7 +212,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   const probe = async (spec: string): Promise<void> => {
     rejectLocalSpec({ storage: cluster.membership.movedTo ?? settings.storage }, spec)
     registry.validate(spec)
-    if (backendOf(spec) === undefined) return
+    if (isNative(spec)) return
     log.requireOwnership(spec)
     const brokers = cluster.members().filter(({ url }) => url !== undefined)
     await checkBackendOnAllBrokers(

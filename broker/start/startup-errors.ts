@@ -10,6 +10,7 @@ import {
 import { isIoError } from '../../loglets/file/io-monitor.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import { isInBucket } from '../../loglets/s3/s3-address.ts'
 import { ForeignSealError } from '../../loglets/virtual-log/foreign-seal.ts'
 import { AddressOccupiedError } from '../../loglets/virtual-log/occupied.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
@@ -48,7 +49,7 @@ export function toLogloomError(cause: unknown): unknown {
   const translate = (code: ErrorCode, hint?: string): LogloomError =>
     new LogloomError(code, (cause as Error).message, {}, { cause, ...(hint && { hint }) })
   const { notice } = cause instanceof LogElsewhereError ? cause : {}
-  if (notice?.notice === 'left' && notice.to.startsWith('s3://'))
+  if (notice?.notice === 'left' && isInBucket(notice.to))
     return translate('DATA_DIR_FOREIGN', `pass --storage '${notice.to}'`)
   for (const [type, code, hint] of translations)
     if (cause instanceof type) return translate(code, hint)

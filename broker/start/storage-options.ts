@@ -1,7 +1,7 @@
 // Applies changed options of `storage`, such as encryption or the flush interval. Options belong to a segment's spec,
 // so they take effect with a new segment.
 
-import { locationOf } from '../../loglets/durability.ts'
+import { locationOf } from '../../loglets/s3/s3-address.ts'
 import { formatSpec, isStriped, parseSpec } from '../../loglets/spec.ts'
 import type { Broker } from '../broker.ts'
 import type { BrokerLogger } from '../host/logger.ts'

@@ -8,9 +8,6 @@
 //
 // A release with such changes increments `featureLevel` and adds its commands to command-levels.ts.
 
-import { unsyncedMsOf } from '../../loglets/durability.ts'
-import { withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
-import { isAuto, leafOf, parseSpec } from '../../loglets/spec.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { featureLevel, firstFeatureLevel } from '../host/release-level.ts'
 import type { Command, CommandType } from './commands.ts'
@@ -36,9 +33,9 @@ const batchedRebalanceLevel = 9
 /** Kafka-format batches, transactions, and Kafka consumer groups. */
 export const kafkaLevel = 10
 /** Loglets that ack before they sync. Their specs are in the chain, so all brokers must be able to parse them. */
-const syncIntervalLevel = kafkaLevel
+export const syncIntervalLevel = kafkaLevel
 /** Loglets on storage backends (`zookeeper://`, `etcd://`, `s3://`). */
-const backendsLevel = 11
+export const backendsLevel = 11
 /** The finalized level of a log without a `finalizeLevel` command: that of release 0.2.0. */
 export const baseLevel = backendsLevel
 /** Release 0.3.0: UPGRADING.md lists what it adds. */
@@ -76,25 +73,6 @@ export const longRunLevel = 24
 export interface NodeLevel {
   readonly node: string
   readonly level: number
-}
-
-/** The level that a broker needs to open a loglet of this spec. @throws {LogletSpecError} */
-export function levelOfSpec(spec: string): number {
-  const parsed = parseSpec(spec)
-  const { kind, address } = leafOf(parsed)
-  if (kind === 'kafka') return remoteStateLevel
-  if (kind === 's3' && address?.includes('=') && withoutWriteOptions(address) !== address)
-    return remoteStateLevel
-  if (isAuto(parsed)) return scaleOutLevel
-  if (address !== undefined) return backendsLevel
-  return unsyncedMsOf(spec) === undefined ? firstFeatureLevel : syncIntervalLevel
-}
-
-/** @throws UNSUPPORTED_VERSION when a peer could not open a loglet of this spec; LogletSpecError */
-export function requireSpecLevel(spec: string, peers: Iterable<NodeLevel>): void {
-  const needed = levelOfSpec(spec)
-  const outdated = [...peers].filter(({ level }) => level < needed)
-  if (outdated.length > 0) throw tooOld(`the loglet ${spec}`, needed, outdated)
 }
 
 /** The error for a feature that some live brokers do not support. */

@@ -7,6 +7,7 @@ import {
   type Loglet,
   LogletLostError,
   type LogletParams,
+  type LogletProperties,
   type LogletProvider,
   LogletSpecError,
   LogletUnavailableError,
@@ -27,9 +28,8 @@ import { type Sequencing, SequencingServer } from './sequencing.ts'
 
 export type OpenStore = BlockStore & { close?(): Promise<void> }
 
-export interface BlockProviderOptions<T> {
-  readonly kind: string
-  readonly scope: LogletProvider['scope']
+export interface BlockProviderOptions<T>
+  extends Pick<LogletProvider, 'kind' | 'scope' | 'properties'> {
   /** @throws {LogletSpecError} */
   readonly parse: (address: string) => T
   readonly open: (address: T) => OpenStore
@@ -104,6 +104,10 @@ export class BlockLogletProvider<T> implements LogletProvider {
     this.options.parse(addressOf(params))
     const [option] = Object.keys(params.options)
     if (option !== undefined) throw new LogletSpecError(`${this.kind} has no option ${option}`)
+  }
+
+  properties(params: LogletParams): LogletProperties {
+    return this.options.properties?.(params) ?? {}
   }
 
   async prove(params: LogletParams): Promise<void> {

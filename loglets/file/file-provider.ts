@@ -6,6 +6,7 @@ import {
   type LogletFailedError,
   LogletLostError,
   type LogletParams,
+  type LogletProperties,
   type LogletProvider,
   LogletSpecError,
   type Position,
@@ -77,6 +78,10 @@ export class FileLogletProvider implements LogletProvider {
 
   validate(params: LogletParams): void {
     parseSettings(params)
+  }
+
+  properties(params: LogletParams): LogletProperties {
+    return { unsyncedMs: syncIntervalOf(params) }
   }
 
   async create(id: string, params: LogletParams): Promise<FileLoglet> {

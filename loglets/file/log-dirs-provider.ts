@@ -5,6 +5,7 @@
 import {
   LogletLostError,
   type LogletParams,
+  type LogletProperties,
   type LogletProvider,
   LogletUnavailableError,
   type PlaceRequest,
@@ -37,6 +38,10 @@ export class LogDirsProvider implements LogletProvider {
 
   validate(params: LogletParams): void {
     this.filesOf(this.dirs.data).validate(params)
+  }
+
+  properties(params: LogletParams): LogletProperties {
+    return this.filesOf(this.dirs.data).properties(params)
   }
 
   width(): number {

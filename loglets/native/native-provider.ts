@@ -10,6 +10,7 @@ import {
   LogletExistsError,
   LogletLostError,
   type LogletParams,
+  type LogletProperties,
   type LogletProvider,
   LogletSpecError,
   LogletUnavailableError,
@@ -86,6 +87,18 @@ export class NativeLogletProvider implements LogletProvider {
     for (const key of Object.keys(params.options))
       if (!optionNames.includes(key))
         throw new LogletSpecError(`native has no option ${key}: use ${optionNames.join(', ')}`)
+  }
+
+  properties({ options, placement }: LogletParams): LogletProperties {
+    const ms = syncIntervalOf({ options })
+    const replicas = placement === undefined ? undefined : decodePlacement(placement).servers.length
+    const durability =
+      ms === undefined
+        ? 'acked records are on the disks of a majority of their log servers'
+        : `acked records are in the memory of a majority of their log servers and on disk within ${ms} ms: ` +
+          'a power failure on one node loses none, ' +
+          `a simultaneous power failure on a majority loses up to the last ${ms} ms`
+    return { durability, replicas, unsyncedMs: ms }
   }
 
   width(): number {

@@ -2,8 +2,10 @@
 // Written into the chain when the loglet is created. While it is open, a different sequencer or different servers need
 // a new loglet. Once the chain has ended it, a server can be replaced by one that has fetched its entries.
 
+import type { LogletSource } from '../chain.ts'
 import { LogletSpecError } from '../contract.ts'
 import { type NodeId, nodeIdPattern } from '../ports/net.ts'
+import { leafKindOf } from '../spec.ts'
 
 /**
  * A log server. `store` is the id of its data directory: a node that lost its disk returns with a different id, and
@@ -61,4 +63,11 @@ function decodePair(text: string): readonly [string, string] | undefined {
   const [node = '', token = '', ...more] = text.split('@')
   const valid = more.length === 0 && nodeIdPattern.test(node) && tokenPattern.test(token)
   return valid ? [node, token] : undefined
+}
+
+export const isNative = (spec: string): boolean => leafKindOf(spec) === 'native'
+
+/** One for each leaf; empty for a loglet that is not on log servers. */
+export function nativePlacements(loglet: Omit<LogletSource, 'id'>): readonly NativePlacement[] {
+  return isNative(loglet.spec) ? (loglet.placement ?? []).map(decodePlacement) : []
 }

@@ -6,6 +6,7 @@
 import { parseAddress } from '../backend-address.ts'
 import { parseFlushInterval } from '../block/flush-interval.ts'
 import { LogletSpecError } from '../contract.ts'
+import { formatSpec, leafKindOf, leafOf, parseSpec } from '../spec.ts'
 import { type PutOptions, parsePutOptions, putOptionNames } from './put-options.ts'
 
 export interface S3Address extends PutOptions {
@@ -85,6 +86,15 @@ export function targetOf({ bucket, endpoint, pathStyle }: S3Address, region: str
     host: pathStyle ? url.host : `${bucket}.${url.host}`,
     path: pathStyle ? `${path}/${bucket}` : path,
   }
+}
+
+/** Whether the leaves of a spec are in a bucket, as `storage` requires. */
+export const isInBucket = (spec: string): boolean => leafKindOf(spec) === 's3'
+
+/** `Chain.location` for a spec in a bucket; any other spec yields its leaf. @throws {LogletSpecError} */
+export function locationOf(spec: string): string {
+  const leaf = leafOf(parseSpec(spec))
+  return isInBucket(spec) ? `s3://${s3LocationOf(leaf.address ?? '')}` : formatSpec(leaf)
 }
 
 /** Equal for all addresses of the same objects. @throws {LogletSpecError} */

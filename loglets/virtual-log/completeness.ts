@@ -18,9 +18,10 @@ import {
 } from '../chain.ts'
 import type { CheckpointRecord } from '../checkpoint-record.ts'
 import { type Inspection, LogletUnavailableError, type MissingObjects } from '../contract.ts'
-import { leafSpecOf, locationOf } from '../durability.ts'
+import { leafSpecOf } from '../durability.ts'
 import type { Clock } from '../ports/ports.ts'
 import { type LogletRegistry, segmentIdOf } from '../registry.ts'
+import { locationOf } from '../s3/s3-address.ts'
 import { extentEnd } from './checkpoint-loglet.ts'
 import { hasEntries, segmentIdPattern } from './occupied.ts'
 
@@ -167,7 +168,7 @@ class Pass {
       })
     const failures = new Map<string, Error>()
     await forEachConcurrentDrained(sealed.reverse(), concurrentSegmentsMax, async segment => {
-      const location = locationOf(segment.spec)
+      const { location } = registry.properties(segment.spec)
       const isReplayed = (segment.end ?? 0) > this.applied
       try {
         if (failures.has(location)) throw failures.get(location)
@@ -213,7 +214,8 @@ class Pass {
 
   /** Whether the loglet is in the store of the open segment. */
   private isPrimary({ spec }: LogletSource): boolean {
-    return locationOf(spec) === locationOf(lastSegment(this.chain).spec)
+    const locate = (text: string): string => this.options.registry.properties(text).location
+    return locate(spec) === locate(lastSegment(this.chain).spec)
   }
 
   private async findState(): Promise<number> {

@@ -3,20 +3,16 @@
 
 import type { Chain, Segment } from '../chain.ts'
 import { LogletUnavailableError } from '../contract.ts'
-import { decodePlacement } from '../native/placement.ts'
+import { nativePlacements } from '../native/placement.ts'
 import type { NodeId } from '../ports/net.ts'
-import { leafKindOf } from '../spec.ts'
 
 /** Whether the node has a replica of the segment, or orders its appends. */
-export function usesNode({ spec, placement = [], end }: Segment, node: NodeId): boolean {
-  if (leafKindOf(spec) !== 'native') return false
-  return placement
-    .map(decodePlacement)
-    .some(
-      ({ sequencer, servers }) =>
-        servers.some(server => server.node === node) ||
-        (end === undefined && sequencer.node === node),
-    )
+export function usesNode(segment: Segment, node: NodeId): boolean {
+  return nativePlacements(segment).some(
+    ({ sequencer, servers }) =>
+      servers.some(server => server.node === node) ||
+      (segment.end === undefined && sequencer.node === node),
+  )
 }
 
 /** Returns the same chain if the list is unchanged. */

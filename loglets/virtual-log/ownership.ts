@@ -12,7 +12,7 @@
 
 import { type Chain, ChainInvalidError, logletsOf, withEpoch } from '../chain.ts'
 import { LogletExistsError, LogletLostError } from '../contract.ts'
-import { backendOf, leafSpecOf, locationOf } from '../durability.ts'
+import { backendOf, leafSpecOf } from '../durability.ts'
 import type { LogletRegistry } from '../registry.ts'
 
 /** The part of `ChainView` that is needed here. */
@@ -135,7 +135,8 @@ export class Ownership {
   private addresses(): readonly string[] {
     const specs = new Set(logletsOf(this.view.chain).map(({ spec }) => spec))
     const remote = [...specs].filter(spec => backendOf(spec) !== undefined)
-    return [...new Map(remote.map(spec => [locationOf(spec), leafSpecOf(spec)])).values()]
+    const locate = (spec: string): string => this.view.options.registry.properties(spec).location
+    return [...new Map(remote.map(spec => [locate(spec), leafSpecOf(spec)])).values()]
   }
 
   private markerOf(epoch: number): string {

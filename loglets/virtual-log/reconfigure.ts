@@ -17,7 +17,6 @@ import {
   segmentByIndex,
 } from '../chain.ts'
 import { type Loglet, LogletLostError, type Lsn, type Scope, type TailState } from '../contract.ts'
-import { locationOf } from '../durability.ts'
 import { findOverflow, requireBelowLimits } from './chain-capacity.ts'
 import type { ChainView } from './chain-view.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
@@ -111,7 +110,7 @@ export async function reconfigure(
     if (
       !request.isAlone &&
       registry.canInspect(last.spec) &&
-      locationOf(last.spec) !== locationOf(spec)
+      registry.properties(last.spec).location !== registry.properties(spec).location
     )
       await registry
         .markSuccessor(last, created.source.id)

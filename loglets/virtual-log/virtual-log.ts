@@ -81,12 +81,12 @@ const sealTakeoverMsDefault = 1000
 export class VirtualLog {
   /** The checkpoints on a storage backend. */
   readonly checkpoints: CheckpointStore
+  readonly registry: LogletRegistry
   private readonly view: ChainView
   private readonly lifecycle: LogletLifecycle
   private readonly follower: Follower
   private readonly scope: Scope
   private readonly isAlone: boolean
-  private readonly volatileSpec: (spec: string) => boolean
   private readonly tasks = new Set<Promise<unknown>>()
   private trimmed: Lsn = lsn(0)
   private reconfiguring = 0
@@ -98,7 +98,7 @@ export class VirtualLog {
     const onEvent = options.onEvent ?? (() => {})
     this.scope = options.scope ?? 'process'
     this.isAlone = options.isAlone ?? false
-    this.volatileSpec = spec => registry.volatile(spec)
+    this.registry = registry
     this.view = new ChainView({ metaStore, registry, clock, random, onEvent, ownership })
     this.lifecycle = new LogletLifecycle(this.view)
     this.checkpoints = new CheckpointStore(this.view, this.lifecycle)
@@ -391,8 +391,8 @@ export class VirtualLog {
 
   /** Looks for missing objects, given a state at `applied`; undefined if no segment is on an object store. */
   async checkCompleteness(applied: number): Promise<Completeness | undefined> {
-    const { view, isAlone } = this
-    const { registry, clock } = view.options
+    const { view, isAlone, registry } = this
+    const { clock } = view.options
     if (!this.chain.segments.some(({ spec }) => registry.canInspect(spec))) return undefined
     const readChain = (): Promise<Chain> => this.refresh()
     const checked = checkCompleteness({ readChain, registry, clock, applied, isAlone })
@@ -456,19 +456,18 @@ export class VirtualLog {
    * @throws {LogletSpecError} if this log cannot use the spec, {LogletError} if too few nodes are available
    */
   place(spec: string): readonly string[] | undefined {
-    const { registry } = this.view.options
-    registry.validate(spec, this.scope)
-    return registry.place(spec)
+    this.registry.validate(spec, this.scope)
+    return this.registry.place(spec)
   }
 
   /** Whether a process restart loses the content of a loglet with this spec. @throws {LogletSpecError} */
   isVolatile(spec: string): boolean {
-    return this.volatileSpec(spec)
+    return this.registry.volatile(spec)
   }
 
   /** Segments whose content is lost when the process restarts. */
   volatileSegments(): readonly Segment[] {
-    return this.chain.segments.filter(s => this.volatileSpec(s.spec))
+    return this.chain.segments.filter(s => this.registry.volatile(s.spec))
   }
 
   /** Segments whose store is missing; they read as `lost`. */

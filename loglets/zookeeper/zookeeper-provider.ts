@@ -1,11 +1,17 @@
 // Creates, opens and removes loglets on ZooKeeper: `zookeeper://HOST[:PORT][,HOST[:PORT]]*[/PATH]`.
 
 import { withTimeout } from '../../wire/async/abortable.ts'
-import { type AddressRules, type BackendAddress, parseAddress } from '../backend-address.ts'
+import {
+  type AddressRules,
+  type BackendAddress,
+  parseAddress,
+  withoutOptions,
+} from '../backend-address.ts'
 import {
   type Loglet,
   LogletExistsError,
   type LogletParams,
+  type LogletProperties,
   type LogletProvider,
   LogletSpecError,
   LogletUnavailableError,
@@ -54,6 +60,11 @@ export class ZooKeeperLogletProvider implements LogletProvider {
 
   validate(params: LogletParams): void {
     addressOf(params)
+  }
+
+  properties({ address }: LogletParams): LogletProperties {
+    const durability = 'acked records are on the disks of a majority of the ZooKeeper servers'
+    return { durability, lowCapacity: true, location: withoutOptions(address) }
   }
 
   async prove(params: LogletParams): Promise<void> {

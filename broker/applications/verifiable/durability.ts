@@ -2,36 +2,26 @@
 // would then contradict the earlier one, which auditors cannot tell from fraud. So trees grow and are signed only on
 // loglets that sync.
 
-import { LogletSpecError } from '../../../loglets/contract.ts'
-import { describeDurability, unsyncedMsOf } from '../../../loglets/durability.ts'
-import { leafKindOf } from '../../../loglets/spec.ts'
+import { type SpecProperties } from '../../../loglets/durability.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
 
 export const durableHint =
   'switch the log to a loglet that syncs before it acknowledges, such as file or native'
 
-/** False for a malformed spec, which the switch itself rejects. */
-export function mayForget(spec: string): boolean {
-  try {
-    return ['memory', 'kafka'].includes(leafKindOf(spec)) || unsyncedMsOf(spec) !== undefined
-  } catch (error) {
-    if (error instanceof LogletSpecError) return false
-    throw error
-  }
-}
+export const mayForget = (loglet: SpecProperties): boolean =>
+  loglet.volatile || loglet.unsyncedMs > 0
 
 /** Why the log cannot hold verifiable topics now; undefined if it can. */
 export function durabilityProblem(broker: BrokerCore): string | undefined {
   const { segments } = broker.describeLog()
   // A sealed segment is synced, unless it is still in memory.
   const found = segments.findLast(({ spec, state, volatile }) =>
-    state === 'open' ? mayForget(spec) : state === 'sealed' && volatile,
+    state === 'open' ? mayForget(broker.describeLoglet(spec)) : state === 'sealed' && volatile,
   )
-  return (
-    found &&
-    `segment ${found.index} of the log is on ${found.spec}, where ${describeDurability(found.spec)}`
-  )
+  if (found === undefined) return undefined
+  const { durability } = broker.describeLoglet(found.spec)
+  return `segment ${found.index} of the log is on ${found.spec}, where ${durability}`
 }
 
 /** @throws INVALID_CONFIG */

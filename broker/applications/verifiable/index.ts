@@ -3,7 +3,6 @@
 // Produce and apply hash nothing. A task follows the partitions and stores their Merkle trees in internal topics, and
 // any broker signs the newest applied root on request.
 
-import { describeDurability } from '../../../loglets/durability.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { Application } from '../../gateway/application.ts'
@@ -77,10 +76,11 @@ function rulesOf(broker: BrokerCore, signing: Signing): ServiceRules {
     needsDecoding: topic => machine.sources.has(topic),
     checkLoglet(spec) {
       const [first] = machine.sources
-      if (first === undefined || !mayForget(spec)) return
+      const loglet = broker.describeLoglet(spec)
+      if (first === undefined || !mayForget(loglet)) return
       throw new LogloomError(
         'INVALID_SPEC',
-        `the verifiable topic ${first.name} needs a durable log, but on ${spec} ${describeDurability(spec)}`,
+        `the verifiable topic ${first.name} needs a durable log, but on ${spec} ${loglet.durability}`,
         { spec, topic: first.name },
         { hint: 'use a loglet that syncs before it acknowledges, or delete the verifiable topics' },
       )

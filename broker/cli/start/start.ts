@@ -62,7 +62,7 @@ export async function start(
     ...settings,
     onCertificates: reloadCertificates => reloadWith({ reloadCertificates }),
     // A memory loglet uses a data directory only if one was set explicitly.
-    ...(hasExplicitData || !isMemory(settings.loglet) ? { data } : {}),
+    ...(hasExplicitData ? { data } : {}),
     logger,
     onFatal,
     onRemoved,
@@ -75,10 +75,6 @@ export async function start(
   await stopped
   await running.close()
   await logger.flush()
-}
-
-function isMemory(spec: string): boolean {
-  return spec.split(',')[0] === 'memory'
 }
 
 function announce(running: RunningBroker, format: Format): Promise<void> {

@@ -1,9 +1,9 @@
 // The native loglets that make up a segment, and the positions that each must hold according to the chain.
 
 import { lostEndOf, type Segment } from '../../../loglets/chain.ts'
-import { decodePlacement, type NativePlacement } from '../../../loglets/native/placement.ts'
+import { type NativePlacement, nativePlacements } from '../../../loglets/native/placement.ts'
 import { leafIdsOf } from '../../../loglets/registry.ts'
-import { isStriped, leafKindOf, parseSpec, withLeaves } from '../../../loglets/spec.ts'
+import { isStriped, parseSpec, withLeaves } from '../../../loglets/spec.ts'
 import { globalOf, localBelow } from '../../../loglets/striped/stripe-map.ts'
 
 export interface Leaf extends NativePlacement {
@@ -32,7 +32,8 @@ export function nativeLeaves(segment: Segment): readonly Leaf[] {
 
 function findLeaves(segment: Segment): readonly Leaf[] {
   const { spec, placement = [], start, end } = segment
-  if (placement.length === 0 || leafKindOf(spec) !== 'native') return []
+  const placements = nativePlacements(segment)
+  if (placements.length === 0) return []
   const widths: number[] = []
   for (let at = withLeaves(parseSpec(spec), placement.length); isStriped(at); at = at.inner)
     widths.push(at.stripes)
@@ -46,7 +47,7 @@ function findLeaves(segment: Segment): readonly Leaf[] {
     const toPosition = (lsn: number): number =>
       localBelow(stripe, Math.min(lsn, end ?? lsn) - start, placement.length)
     return {
-      ...decodePlacement(placement[leaf]),
+      ...(placements[leaf] as NativePlacement),
       segment,
       leaf,
       id,

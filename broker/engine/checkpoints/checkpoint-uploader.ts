@@ -36,8 +36,6 @@ export interface CheckpointUploaderOptions
   readonly sync: () => Promise<void>
 }
 
-/** These backends hold too little for checkpoints. */
-const smallBackends: ReadonlySet<string | undefined> = new Set(['zookeeper', 'etcd'])
 /** A checkpoint is stored after this much log, which bounds the replay at full load. */
 const intervalBytesMax = 256 << 20
 /** The log between two checkpoints is at least this multiple of `reclaimBytesMin`, and of the smallest upload. */
@@ -75,9 +73,9 @@ export class CheckpointUploader {
     const { log, machine, settings } = this.options
     if (machine.level < remoteStateLevel) return undefined
     const open = lastSegment(log.chain).spec
-    const spec = smallBackends.has(backendOf(open)) ? settings.storage || settings.tierTo : open
-    const backend = spec === '' ? undefined : backendOf(spec)
-    return backend === undefined || smallBackends.has(backend) ? undefined : leafSpecOf(spec)
+    const isSmall = (spec: string): boolean => log.registry.properties(spec).lowCapacity === true
+    const spec = isSmall(open) ? settings.storage || settings.tierTo : open
+    return spec !== '' && backendOf(spec) && !isSmall(spec) ? leafSpecOf(spec) : undefined
   }
 
   /** Size of the log that a broker with an empty directory would replay; undefined if the brokers keep checkpoints. */

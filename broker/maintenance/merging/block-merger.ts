@@ -8,7 +8,6 @@
 // leader.
 
 import { lastSegment, type Segment, segmentByIndex } from '../../../loglets/chain.ts'
-import { backendOf } from '../../../loglets/durability.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../../wire/async/abortable.ts'
@@ -98,8 +97,8 @@ export class BlockMerger {
 
   private isCandidate(segment: Segment): boolean {
     const { isMerged, isTrimmed, spec } = segment
-    if (isMerged === true || isTrimmed === true) return false
-    return backendOf(spec) === 's3' && !this.options.isTiered(segment)
+    if (isMerged === true || isTrimmed === true || this.options.isTiered(segment)) return false
+    return this.options.log.registry.properties(spec).metered === true
   }
 
   private async seal(open: Segment, state: SegmentState, signal: AbortSignal): Promise<boolean> {

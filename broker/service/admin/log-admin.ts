@@ -1,5 +1,7 @@
 // Admin operations on the log and the cluster (protocol.md 7.1).
 
+import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
+import { nativePlacements } from '../../../loglets/native/placement.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../engine/log-operations.ts'
@@ -9,7 +11,6 @@ import type { Caller } from '../caller.ts'
 import type { ClusterChanges, ServiceContext } from '../context.ts'
 import type { Requests } from '../requests.ts'
 import type { ServiceRules } from '../topic-hooks.ts'
-import { locationOf } from './segment-location.ts'
 
 /** Bounded so that the response fits in a frame. */
 const degradedSegmentsListedMax = 1000
@@ -21,7 +22,19 @@ export async function describeLog(
   const describe = (): ServiceResponse<'describeLog'> => {
     const log = context.broker.describeLog()
     const dirs = context.logDirs()
-    return { ...log, segments: log.segments.map(each => ({ ...each, ...locationOf(each, dirs) })) }
+    // Operators know paths and node names, not the ids in a placement.
+    const segments = log.segments.map(segment => {
+      const { stripes } = context.broker.describeLoglet(segment.spec, segment.placement)
+      const paths = dirIdsOf(segment).map(id => dirs.find(dir => dir.id === id)?.path ?? id)
+      const servers = nativePlacements(segment).flatMap(leaf => leaf.servers)
+      return {
+        ...segment,
+        ...(typeof stripes === 'number' && { stripes }),
+        ...(paths.length > 0 && { directories: paths.sort() }),
+        ...(servers.length > 0 && { nodes: [...new Set(servers.map(({ node }) => node))].sort() }),
+      }
+    })
+    return { ...log, segments }
   }
   try {
     await context.broker.fresh()

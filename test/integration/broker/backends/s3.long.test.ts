@@ -3,8 +3,7 @@
 import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { levelOfSpec, remoteStateLevel } from '../../../../broker/state/feature-level.ts'
-import { locationOf } from '../../../../loglets/durability.ts'
+import { locationOf } from '../../../../loglets/s3/s3-address.ts'
 import { useSnapshotFixture } from '../../../support/broker/snapshot/fixture.ts'
 import { read, startBucket, write } from '../../../support/broker/start/bucket.ts'
 import { runCli } from '../../../support/broker-process.ts'
@@ -38,17 +37,6 @@ describe('write options', () => {
     expect(
       new Set(inClass.map(({ key, body }) => body.length > 200_000 || key.split('/')[1])),
     ).toEqual(new Set(['prove', true]))
-  })
-
-  it('need the newest feature level', () => {
-    const specs = ['s3://logs', 's3://logs/a?', 's3://logs?region=a&endpoint=http://b/?']
-    for (const spec of specs) expect(levelOfSpec(spec)).toBeLessThan(remoteStateLevel)
-    for (const spec of [
-      's3://logs?sse=AES256',
-      'striped:2:s3://logs?region=a&kms-key=b',
-      'kafka://a/b',
-    ])
-      expect(levelOfSpec(spec)).toBe(remoteStateLevel)
   })
 
   it('are not part of the location', () => {

@@ -6,7 +6,7 @@ import { encodeSealBlock } from '../../../../loglets/block/format.ts'
 import { blockKey, blockPrefix, isBlockKey } from '../../../../loglets/block/keys.ts'
 import { encodeChain, lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
-import { locationOf } from '../../../../loglets/durability.ts'
+import { locationOf } from '../../../../loglets/s3/s3-address.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import {
   accessDenied,

@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Loglet } from '../../../../loglets/contract.ts'
-import { describeDurability } from '../../../../loglets/durability.ts'
 import { FileLogletProvider } from '../../../../loglets/file/file-provider.ts'
 import { unsyncedPositionsMax } from '../../../../loglets/file/sync-interval.ts'
 import type { Disk } from '../../../../loglets/ports/ports.ts'
@@ -90,12 +89,6 @@ it('an early sync does not delay the next one beyond the interval', async () => 
     expect(next - ackedAt).toBeLessThanOrEqual(intervalMs)
     await loglet.close()
   })
-})
-
-it('describes its durability guarantee', () => {
-  expect(describeDurability('striped:2:file')).toBe('acked records are on disk')
-  expect(describeDurability('striped:2:file,sync=500ms')).toContain('loses up to the last 500 ms')
-  expect(describeDurability('memory')).toContain('lost when the broker stops')
 })
 
 describe('a file loglet that syncs at an interval', () => {

@@ -61,6 +61,7 @@ class Process {
     const s3 = new BlockLogletProvider({
       ...ports,
       kind: 's3',
+      properties: () => ({ metered: true }),
       scope: 'cluster',
       parse: address => address,
       open: () => process.connect(),
