@@ -25,6 +25,7 @@ import type { SnapshotImage } from './snapshot/image.ts'
 import type { Command } from './state/commands.ts'
 import { delaysLevel, lowestLevel } from './state/feature-level.ts'
 import { unfinishedRecordsMax } from './state/share/share-partition.ts'
+import type { TopicState } from './state/topics/topics.ts'
 
 export class Broker extends StateView implements BrokerCore {
   readonly settings: BrokerSettings
@@ -187,6 +188,16 @@ export class Broker extends StateView implements BrokerCore {
       applied: this.engine.machine.applied,
       loglet: this.engine.options.log.chain.segments.at(-1)?.spec ?? 'file',
     }
+  }
+
+  /** The same as `managedTopic`. */
+  streamByName(name: string): TopicState | undefined {
+    return this.managedTopic(name)
+  }
+
+  /** The same as `managedTopics`. */
+  get streams(): StateView['managedTopics'] {
+    return this.managedTopics
   }
 
   describeLog(): LogDescription {

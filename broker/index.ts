@@ -1,12 +1,13 @@
 // The `logloom` package entry point: an embeddable broker.
 
+export { resolveSettings, settingsTable } from './applications/settings.ts'
 export { Broker } from './broker.ts'
 export {
   type RunningLogServer,
   type StartLogServerOptions,
   startLogServer,
 } from './cluster/start-log-server.ts'
-export { resolveSettings, type Settings, settingsTable } from './config/settings.ts'
+export type { Settings } from './config/settings.ts'
 export type { BrokerHealth, HealthStatus } from './host/health.ts'
 export type { BrokerLogger } from './host/logger.ts'
 export { type RunningBroker, type StartBrokerOptions, startBroker } from './start/start-broker.ts'

@@ -4,6 +4,7 @@
 // prefix of its topic's, so ACLs and grants name streams as topics.
 
 import { LogloomError } from './errors.ts'
+import { isManagedTopicName, isTopicPath } from './topic-name.ts'
 
 export const streamLimits = {
   streamNameLengthMax: 248,
@@ -44,18 +45,12 @@ export interface StreamDescription {
 
 export const streamTopic = (name: string): string => `/${name}`
 export const streamNameOf = (topic: string): string => topic.slice(1)
-export const isStreamTopic = (topic: string): boolean => topic.startsWith('/')
-
-/** URLs would normalize the parts `.` and `..` away. */
-const isPart = (part: string): boolean => /^(?!\.\.?$)[\w.-]+$/.test(part)
-
-export const isStreamName = (name: string): boolean =>
-  name.length <= streamLimits.streamNameLengthMax && name.split('/').every(isPart)
+export { isManagedTopicName as isStreamTopic, isTopicPath as isStreamName }
 
 /** @throws INVALID_TOPIC_NAME */
 export function checkStreamName(given: unknown): void {
   const limit = streamLimits.streamNameLengthMax
-  if (typeof given === 'string' && isStreamName(given)) return
+  if (typeof given === 'string' && isTopicPath(given)) return
   const name = String(given)
   const { length } = name
   const shown = length > 60 ? `${name.slice(0, 60)}… (${length} characters)` : name

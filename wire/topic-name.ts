@@ -56,5 +56,12 @@ export function isInternalTopicName(name: string): boolean {
   return name.includes('/') && sourceTopicName(name) !== name
 }
 
+/** A managed topic is named `/PATH`. An application creates and deletes it. */
+export const isManagedTopicName = (name: string): boolean => name.startsWith('/')
+
+/** Whether a managed topic can have this path. URLs would normalize the parts `.` and `..` away. */
+export const isTopicPath = (path: string): boolean =>
+  path.length < 249 && path.split('/').every(part => /^(?!\.\.?$)[\w.-]+$/.test(part))
+
 /** A source's name, the slash and the suffix. */
 export const internalTopicNameLengthMax = 249 + 1 + 32

@@ -5,7 +5,8 @@ import { hostname } from 'node:os'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import { nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { flagName, type SettingName, type Settings, settingsTable } from '../config/settings.ts'
+import { flagName, type SettingName, type Settings } from '../config/settings.ts'
+import { coreSettings } from '../config/settings-table.ts'
 import { routableAddress } from '../config/storage-defaults.ts'
 import { type ForeignOwner, readOwnedFile } from '../security/file-owner.ts'
 import { isLoopback } from '../security/origin.ts'
@@ -107,7 +108,7 @@ function storageConfigOf(settings: Settings): ClusterConfig {
     return node === '' ? { ...config, uniqueName: uniqueNodeId(self, hostname()) } : config
   }
   for (const name of ['peerHost', 'peerUrl', 'otherClusterSecretFile', 'peerTlsCertFile'] as const)
-    if (settings[name] !== settingsTable[name].default)
+    if (settings[name] !== coreSettings[name].default)
       throw invalid(
         name,
         `${name} has no effect on a single broker`,
@@ -133,7 +134,7 @@ function storageConfigOf(settings: Settings): ClusterConfig {
 export function defaultNodeId(host: string, port: number): NodeId {
   const suffix = port === 0 ? `-${nodeRandom.hex(3)}` : `-${port}`
   const [label = ''] = host.toLowerCase().split('.')
-  const name = `${label}${port === settingsTable.port.default ? '' : suffix}`
+  const name = `${label}${port === coreSettings.port.default ? '' : suffix}`
   return name
     .replace(/[^a-z0-9]/g, '-')
     .slice(-32)
@@ -212,7 +213,7 @@ function rejectClusterSettings(settings: Settings): void {
   const remedy = (name: SettingName): string =>
     `set --node and --peers too, or omit --${flagName(name)}`
   for (const name of clusterOnly)
-    if (String(settings[name]) !== String(settingsTable[name].default))
+    if (String(settings[name]) !== String(coreSettings[name].default))
       throw invalid(
         name,
         `${name} is set, but node is not: it has no effect without a cluster`,

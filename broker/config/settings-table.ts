@@ -1,5 +1,5 @@
-// Every broker setting with its type, default, range and description, by category. docs/reference/configuration.md and
-// `logloom start --help-all` are generated from this table. Descriptions are phrases without a final period; backticks
+// The settings of the core, with type, default, range and description, by category. docs/reference/configuration.md and
+// `logloom start --help-all` are generated from this table and those of the applications. Descriptions are phrases without a final period; backticks
 // mark code.
 
 import { wireLimits } from '../../wire/limits.ts'
@@ -17,6 +17,8 @@ export interface Setting {
   readonly doc: string
   /** What happens at the limit. */
   readonly limit?: string
+  /** For a list of principals, which needs authentication: what they may do. */
+  readonly allows?: string
 }
 
 type Unit = 'ms' | 'bytes' | 'bytes/s' | '%'
@@ -59,10 +61,6 @@ const security = {
   tokenKeyFile: text(
     '',
     "a former standalone broker's `token.key`, whose minted tokens stay valid",
-  ),
-  proofKeyFile: text(
-    '',
-    'Ed25519 key (PEM) that signs verifiable topics; by default `proof.key` in the data directory',
   ),
   tlsCertFile: text('', 'certificate chain (PEM); enables TLS for clients'),
   tlsKeyFile: text('', 'private key (PEM) for `tlsCertFile`'),
@@ -175,16 +173,6 @@ const topics = {
     { min: -1 },
   ),
   retentionCheckIntervalMs: ms(30_000, 'how often to enforce retention'),
-  tablesBytesMax: bytes(1024 * mib, 'size of all tables: keys, values and 32 bytes per row', {
-    limit: 'writes that add bytes get `LIMIT_EXCEEDED`',
-  }),
-  jobsBytesMax: bytes(
-    1024 * mib,
-    'size of all scheduled jobs, and of the rows of jobs with an id',
-    {
-      limit: 'adding such a job gets `LIMIT_EXCEEDED`',
-    },
-  ),
 } as const satisfies Record<string, Setting>
 
 const cleaner = {
@@ -349,38 +337,6 @@ const schemas = {
   ),
 } as const satisfies Record<string, Setting>
 
-const sql = {
-  sql: flag(false, 'run SQL for the SDK, HTTP, the console and PostgreSQL clients; needs DuckDB'),
-  sqlPrincipals: list(
-    'principals besides administrators that are trusted to run SQL in the broker',
-  ),
-  sqlTimeoutMs: ms(30_000, 'how long a statement may run, including sending its result', {
-    max: 86_400_000,
-    limit: '`SQL_ERROR`',
-  }),
-  sqlMemoryBytes: bytes(512 * mib, "DuckDB's memory in each of up to 4 engine processes", {
-    min: 64 * mib,
-    limit: '`SQL_ERROR`',
-  }),
-} as const satisfies Record<string, Setting>
-
-const zookeeper = {
-  zookeeperPort: count(
-    -1,
-    'port for ZooKeeper clients, such as 2181; 0 picks a free one; -1: none',
-    {
-      min: -1,
-      max: 65_535,
-    },
-  ),
-  zookeeperPrincipals: list('principals besides administrators that may use the ZooKeeper port'),
-  zookeeperBytesMax: bytes(256 * mib, 'size of all nodes: paths, ACLs, data and 100 bytes each', {
-    max: 1024 * mib,
-    limit: '`QuotaExceeded`',
-  }),
-  zookeeperContainerCheckMs: ms(60_000, 'how often emptied container nodes are deleted'),
-} as const satisfies Record<string, Setting>
-
 const operations = {
   logLevel: text('info', '`fatal`, `error`, `warn`, `info`, `debug`, `trace` or `silent`'),
   drainMs: ms(10_000, 'how long a graceful shutdown waits for in-flight requests', { min: 0 }),
@@ -399,8 +355,8 @@ const operations = {
   }),
 } as const satisfies Record<string, Setting>
 
-/** All settings by category, in documentation order. */
-export const settingsByCategory = {
+/** In documentation order. */
+export const coreSettingsByCategory = {
   Listeners: listening,
   Security: security,
   Cluster: cluster,
@@ -415,12 +371,10 @@ export const settingsByCategory = {
   'Groups, producers and transactions': groups,
   Quotas: quotas,
   Schemas: schemas,
-  SQL: sql,
-  'ZooKeeper port': zookeeper,
   'Logging, metrics and shutdown': operations,
 } as const satisfies Record<string, Record<string, Setting>>
 
-export const settingsTable = {
+export const coreSettings = {
   ...listening,
   ...security,
   ...cluster,
@@ -435,12 +389,15 @@ export const settingsTable = {
   ...groups,
   ...quotas,
   ...schemas,
-  ...sql,
-  ...zookeeper,
   ...operations,
 } as const satisfies Record<string, Setting>
 
-export type SettingName = keyof typeof settingsTable
+type CoreSettings = typeof coreSettings
+
+/** applications/settings.ts adds those of the applications, by declaration merging. */
+export interface DeclaredSettings extends CoreSettings {}
+
+export type SettingName = keyof DeclaredSettings
 
 type Extras = Pick<Setting, 'min' | 'max' | 'limit'>
 type NumberSetting = Setting & { readonly type: 'number'; readonly default: number }

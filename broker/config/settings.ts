@@ -3,10 +3,10 @@
 
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
-import { type Setting, type SettingName, settingsTable } from './settings-table.ts'
+import { type DeclaredSettings, type Setting, type SettingName } from './settings-table.ts'
 import { applyStorageDefaults } from './storage-defaults.ts'
 
-export { type SettingName, settingsTable }
+export type { SettingName }
 
 type ValueOf<S extends Setting> = S['type'] extends 'number'
   ? number
@@ -16,7 +16,9 @@ type ValueOf<S extends Setting> = S['type'] extends 'number'
       ? readonly string[]
       : string
 
-export type Settings = { readonly [K in SettingName]: ValueOf<(typeof settingsTable)[K]> }
+export type Settings = { readonly [K in SettingName]: ValueOf<DeclaredSettings[K]> }
+
+export type PortSetting = Extract<SettingName, `${string}Port`>
 
 export interface SettingSources {
   /** camelCase names; strings are parsed. */
@@ -26,18 +28,19 @@ export interface SettingSources {
   readonly file?: Readonly<Record<string, unknown>>
 }
 
-/** Resolves every setting. @throws INVALID_CONFIG naming the key, its source, the value and the expected form */
-export function resolveSettings(sources: SettingSources = {}): Settings {
+/** @throws INVALID_CONFIG */
+export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSources): Settings {
+  const declared = Object.entries(table) as [SettingName, Setting][]
   const { flags = {}, env = {}, file = {} } = sources
   for (const key of Object.keys(file))
-    if (!Object.hasOwn(settingsTable, key))
+    if (!Object.hasOwn(table, key))
       throw invalidConfig(
         `logloom.json: unknown key ${key}`,
         key,
         'remove it; `logloom start --help-all` lists the settings',
       )
   const resolved: Record<string, unknown> = {}
-  for (const [name, setting] of Object.entries(settingsTable) as [SettingName, Setting][]) {
+  for (const [name, setting] of declared) {
     const variable = environmentName(name)
     const found: readonly [string, unknown] =
       flags[name] !== undefined
@@ -52,7 +55,7 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   // A flag cannot be changed while the broker runs, so the file adds to these lists instead of being overridden.
   for (const name of ['logDirs', 'lostLogDirs'] as const) {
     const given = resolved[name] as readonly string[]
-    const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], settingsTable[name])
+    const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], table[name])
     resolved[name] = [...given, ...(inFile as string[]).filter(item => !given.includes(item))]
   }
   if (!isExplicit('topicBatchBytesMax', sources))
@@ -76,8 +79,7 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   checkLimits(settings)
   checkErasure(settings)
   checkSecurity(settings)
-  checkPrincipals(settings, 'sqlPrincipals', 'run SQL')
-  checkPrincipals(settings, 'zookeeperPrincipals', 'use the ZooKeeper port')
+  for (const [name, { allows }] of declared) if (allows) checkPrincipals(settings, name, allows)
   checkRegistryUrl(settings.schemaRegistryUrl)
   return settings
 }
@@ -212,13 +214,9 @@ function checkSecurity(settings: Settings): void {
 }
 
 /** @throws INVALID_CONFIG */
-function checkPrincipals(
-  settings: Settings,
-  key: 'sqlPrincipals' | 'zookeeperPrincipals',
-  what: string,
-): void {
-  const { authentication, [key]: principals } = settings
-  if (principals.length > 0 && authentication !== 'required')
+function checkPrincipals(settings: Settings, key: SettingName, what: string): void {
+  const principals = settings[key] as readonly string[]
+  if (principals.length > 0 && settings.authentication !== 'required')
     throw invalidConfig(
       `${key} is set, but with authentication=none every client may ${what}`,
       key,

@@ -1,10 +1,6 @@
 // The topic settings of Kafka 4.4: their types, defaults and allowed values, and whether they have an effect here.
-// Validation, `describeTopic` and Kafka's DescribeConfigs all read this table.
+// Validation, `describeTopic` and Kafka's DescribeConfigs all read this table, to which applications add theirs.
 
-import { jobsConfigKey, pausedConfigKey } from '../../wire/jobs.ts'
-import { sqlColumnsKey } from '../../wire/sql.ts'
-import { tableConfigKey } from '../../wire/tables.ts'
-import { verifiableConfigKey } from '../../wire/verifiable.ts'
 import type { Settings } from './settings.ts'
 
 type Config = Readonly<Record<string, string>>
@@ -20,7 +16,16 @@ export interface TopicSetting {
   readonly policy?: 'delete' | 'compact'
   readonly min?: number
   readonly values?: readonly string[]
+  /** Replaces the checks of the type. @throws INVALID_CONFIG */
+  readonly parse?: (text: string) => string
+  /** Clients need it to read or write, and therefore get it without `describeConfigs`. */
+  readonly isPublic?: true
+  /** The fields that each value adds to the topic in the responses of these operations. */
+  readonly listTopics?: Readonly<Record<string, object>>
+  readonly describeTopic?: Readonly<Record<string, object>>
 }
+
+export type TopicSettings = Readonly<Record<string, TopicSetting>>
 
 const forever = '9223372036854775807'
 const syncs = 'the log syncs before it acknowledges a write'
@@ -38,7 +43,7 @@ const compaction = (
   doc: string,
 ): TopicSetting => ({ type, default: value, min, doc, policy: 'compact' })
 
-export const topicSettings: Readonly<Record<string, TopicSetting>> = {
+const kafkaSettings: TopicSettings = {
   'cleanup.policy': {
     type: 'list',
     default: 'delete',
@@ -67,35 +72,6 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   'leader.replication.throttled.replicas': ignored('list', ''),
   'local.retention.bytes': ignored('long', '-2'),
   'local.retention.ms': ignored('long', '-2'),
-  [jobsConfigKey]: {
-    type: 'string',
-    default: '',
-    values: ['true', 'failed'],
-    doc: 'The topic holds jobs, or failed jobs. Retention and trims keep the unfinished ones.',
-  },
-  [pausedConfigKey]: {
-    type: 'boolean',
-    default: 'false',
-    values: ['true', 'false'],
-    doc: 'Workers and share consumers get no records of the topic.',
-  },
-  [sqlColumnsKey]: {
-    type: 'string',
-    default: '',
-    doc: 'The columns that SQL sees, as in CREATE TABLE. Without it they are inferred.',
-  },
-  [tableConfigKey]: {
-    type: 'boolean',
-    default: 'false',
-    values: ['true'],
-    doc: 'The topic is a Logloom table. Set only at creation.',
-  },
-  [verifiableConfigKey]: {
-    type: 'boolean',
-    default: 'false',
-    values: ['true'],
-    doc: 'Each partition is a transparency log with signed checkpoints. Set only at creation.',
-  },
   'max.compaction.lag.ms': compaction(
     'long',
     forever,
@@ -107,6 +83,7 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     type: 'int',
     default: ({ batchBytesMax }) => batchBytesMax,
     min: 128,
+    isPublic: true,
     doc: 'Maximum batch size, including an 8-byte Logloom header.',
   },
   'message.timestamp.after.max.ms': {
@@ -177,8 +154,10 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   'unclean.leader.election.enable': ignored('boolean', 'false'),
 }
 
-export function topicSetting(name: string): TopicSetting | undefined {
-  return Object.hasOwn(topicSettings, name) ? topicSettings[name] : undefined
+/** Kafka's settings and these, sorted by name. The result has no prototype, so that any key can be looked up. */
+export function withTopicSettings(added: readonly TopicSettings[]): TopicSettings {
+  const all = [kafkaSettings, ...added].flatMap(each => Object.entries(each))
+  return Object.setPrototypeOf(Object.fromEntries(all.sort(([a], [b]) => (a < b ? -1 : 1))), null)
 }
 
 export interface DescribedSetting {
@@ -193,6 +172,7 @@ export interface DescribedSetting {
 
 /** All settings of a topic with these overrides, by name. Logloom's own are listed only if they are set. */
 export function describeTopicSettings(
+  topicSettings: TopicSettings,
   settings: Settings,
   config: Config,
 ): readonly DescribedSetting[] {

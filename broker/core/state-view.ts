@@ -5,13 +5,7 @@ import { deleteBatchesMax } from '../engine/checkpoints/log-trimmer.ts'
 import { lagFrom, lagRecords } from '../engine/group-lag.ts'
 import { type PastResult, pastResult } from '../engine/read/past-read.ts'
 import type { PlannedReads } from '../engine/read/planned-reads.ts'
-import {
-  type GapItem,
-  type OffsetSpec,
-  type Reader,
-  type ReadOptions,
-  type ReadResult,
-} from '../engine/read/reader.ts'
+import type { GapItem, OffsetSpec, Reader, ReadOptions, ReadResult } from '../engine/read/reader.ts'
 import type { TimedOffset } from '../engine/read/time-search.ts'
 import type { ApplicationMachine, StateApplication } from '../state/application.ts'
 import { coordinatorOf } from '../state/coordinator.ts'
@@ -25,11 +19,12 @@ import { addTo, removeFrom } from '../state/set-map.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import { stateVersion } from '../state/state-hash.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import type { ManagedTopicIndex } from '../state/topics/managed-topics.ts'
 import type { PastRange } from '../state/topics/past.ts'
-import { isInvisibleStream, type StreamIndex } from '../state/topics/stream-topics.ts'
 import {
   type IndexEntry,
   isHidden,
+  isVisible,
   type PartitionState,
   type TopicState,
 } from '../state/topics/topics.ts'
@@ -77,17 +72,17 @@ export class StateView {
   topicById(id: number): TopicState | undefined {
     const topic = this.machine.topics.byId.get(id)
     if (topic === undefined || isHidden(topic)) return undefined
-    return isInternalTopicName(topic.name) || isInvisibleStream(topic) ? undefined : topic
+    return isInternalTopicName(topic.name) || !isVisible(topic) ? undefined : topic
   }
 
-  /** `name` is that of its topic. The other lookups by name never return a stream. */
-  streamByName(name: string): TopicState | undefined {
-    const topic = this.streams.byName.get(name)
-    return topic === undefined || isInvisibleStream(topic) ? undefined : topic
+  /** The other lookups by name never return a managed topic. */
+  managedTopic(name: string): TopicState | undefined {
+    const topic = this.managedTopics.byName.get(name)
+    return topic === undefined || !isVisible(topic) ? undefined : topic
   }
 
-  get streams(): Omit<StreamIndex, 'add' | 'remove'> {
-    return this.machine.topics.streams
+  get managedTopics(): Omit<ManagedTopicIndex, 'add' | 'remove'> {
+    return this.machine.topics.managed
   }
 
   /** The other lookups never return an application's internal topic. */

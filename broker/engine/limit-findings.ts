@@ -3,6 +3,7 @@
 import { shortenChainRemedy } from '../../loglets/virtual-log/chain-capacity.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { degraded, type Finding } from '../host/health.ts'
+import type { LimitUsage } from '../state/application.ts'
 import { groupConfigsMax } from '../state/groups/group-configs.ts'
 import { groupsMax } from '../state/groups/registry.ts'
 import { transactionalIdsMax } from '../state/producers/producers.ts'
@@ -10,7 +11,6 @@ import { revocationsMax } from '../state/security/revocation-registry.ts'
 import { aclBindingsMax, apiKeysMax } from '../state/security/security-registry.ts'
 import { shareGroupsMax } from '../state/share/share-registry.ts'
 import type { StateMachine } from '../state/state-machine.ts'
-import { streamIdsMax, streamsMax } from '../state/topics/stream-host.ts'
 
 /** Earlier than for the state, because a rewrite of the log can take days. */
 const chainWarningFraction = 0.75
@@ -27,26 +27,10 @@ export function chainLimitFindings(log: VirtualLog): readonly Finding[] {
 }
 
 export function stateLimitFindings(machine: StateMachine): readonly Finding[] {
-  const { topics, groups, shares, groupConfigs, producers } = machine
+  const { groups, shares, groupConfigs, producers } = machine
   const { apiKeyCount, aclCount, revocations } = machine.security.registry
-  const counts: readonly (readonly [
-    items: string,
-    used: number,
-    limit: number,
-    remedy?: string,
-  ])[] = [
-    [
-      'streams and partitions',
-      topics.partitionCount,
-      streamsMax.value,
-      'delete unused streams or topics',
-    ],
-    [
-      'topic and stream ids',
-      topics.nextTopicId - 1,
-      streamIdsMax.value,
-      'restore a snapshot into a new cluster',
-    ],
+  const counts: readonly LimitUsage[] = [
+    ...machine.applications.limits(),
     ['consumer groups', groups.registry.byName.size, groupsMax],
     ['queues', shares.registry.byName.size, shareGroupsMax],
     ['group settings', groupConfigs.byName.size, groupConfigsMax],

@@ -2,12 +2,13 @@
 // the same request pipeline as the built-in ones, so they are authorized, admitted, audited and measured alike.
 
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { Settings } from '../config/settings.ts'
+import type { PortSetting, Settings } from '../config/settings.ts'
+import { type TopicSettings, withTopicSettings } from '../config/topic-settings.ts'
 import type { Task } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import type { ServiceContext } from '../service/context.ts'
-import type { ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
+import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
 import type { Route } from './http/routes.ts'
 import {
@@ -21,6 +22,8 @@ import { type TransactionPart, transactionOperation } from './transaction.ts'
 export interface Application {
   /** Absent if it only uses the operations of others. */
   readonly state?: StateApplication
+  /** The settings of its listeners, whose ports are reserved before the log is opened. */
+  readonly ports?: readonly PortSetting[]
   /** Called before the data directory is opened. @throws if the application cannot run with these settings */
   checkSettings?(settings: Settings): void
   /** Called once for each broker, before it accepts clients. */
@@ -30,8 +33,13 @@ export interface Application {
 export interface ApplicationService {
   /** For an application that owns topics. */
   readonly topics?: TopicServiceHooks
+  readonly managedTopics?: ManagedTopicHooks | undefined
   /** For an application that restricts the changes to topics and to the log. */
   readonly rules?: ServiceRules
+  /** Its topic settings. Their names start with `logloom.`. */
+  readonly topicSettings?: TopicSettings
+  /** Fields of the `health` response, by which clients detect it. */
+  readonly capabilities?: Frame
   /** WebSocket operations, by name. */
   readonly operations?: Readonly<Record<string, ApplicationOperation>>
   /** Its part of a client's transaction. The part's operation also accepts the parts of earlier applications. */
@@ -61,7 +69,7 @@ export interface ApplicationService {
 /** The gateway binds the port on `host`, and does TLS and connection limits as on the main port. */
 export interface ProtocolListener extends Pick<SocketProtocol, 'accept'> {
   /** The setting that gives the port. */
-  readonly setting: 'zookeeperPort'
+  readonly setting: PortSetting
 }
 
 /** A {@link FrameOperation} with any request type. */
@@ -116,6 +124,9 @@ export function startApplications(
       for (const service of services) service.close?.()
     },
     topics: services.flatMap(({ topics }) => topics ?? []),
+    managedTopics: services.find(service => service.managedTopics)?.managedTopics,
+    topicSettings: withTopicSettings(services.map(service => service.topicSettings ?? {})),
+    capabilities: Object.assign({}, ...services.map(service => service.capabilities)),
     rules: services.flatMap(({ rules }) => rules ?? []),
   }
 }

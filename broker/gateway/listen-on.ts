@@ -8,7 +8,7 @@ import {
   type Server as TlsServer,
 } from 'node:tls'
 import { LogloomError } from '../../wire/errors.ts'
-import { flagName, type Settings } from '../config/settings.ts'
+import { flagName, type PortSetting, type Settings } from '../config/settings.ts'
 import type { ConnectionLimiter } from '../load/connection-limiter.ts'
 import { type Certificate, minVersion } from '../security/certificate.ts'
 
@@ -18,13 +18,16 @@ export const tlsHandshakeMsMax = 5000
  * Binds the client ports, and drops their connections until the returned function frees them. It is idempotent.
  * @throws the errors of {@link listenOn}
  */
-export async function reservePorts(settings: Settings): Promise<() => Promise<void>> {
+export async function reservePorts(
+  settings: Settings,
+  others: readonly PortSetting[],
+): Promise<() => Promise<void>> {
   const servers: Server[] = []
   const release = async (): Promise<void> => {
     await Promise.all(servers.splice(0).map(server => once(server.close(), 'close')))
   }
   try {
-    for (const setting of ['port', 'kafkaPort', 'zookeeperPort'] as const) {
+    for (const setting of ['port', 'kafkaPort', ...others] as const) {
       // Binding port 0 still checks the host.
       if (setting !== 'port' && settings[setting] <= 0) continue
       const server = createServer(socket => socket.destroy())

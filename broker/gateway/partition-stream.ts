@@ -2,17 +2,14 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { packField } from '../../wire/frames/frame.ts'
-import { isStreamTopic } from '../../wire/streams.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { ReadFormat } from '../service/read/items.ts'
 import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
-import { streamEnd, unknownStream } from '../service/stream-directory.ts'
-import { reportStreamRead } from '../service/topic-hooks.ts'
+import { managerOf } from '../service/topic-hooks.ts'
 import { forTopic } from '../service/write/record-limits.ts'
-import { isClosedStream } from '../state/topics/stream-topics.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 
@@ -89,10 +86,11 @@ export class PartitionStream {
       : undefined
   }
 
-  /** The error that ends the subscription if it has reached the end of a closed stream. */
+  /** The error that ends the subscription if it has reached the end of a closed topic. */
   get closure(): LogloomError | undefined {
     const { topic } = this
-    return isClosedStream(topic) && this.next >= this.state.next ? streamEnd(topic) : undefined
+    const isOver = topic.status === 'closed' && this.next >= this.state.next
+    return isOver ? managerOf(this.context, topic.name)?.endError(topic) : undefined
   }
 
   /**
@@ -104,9 +102,10 @@ export class PartitionStream {
     const { id, name } = this.topic
     this.subscriber.access?.require('topic', name, 'read')
     const count = this.context.broker.topicById(id)?.partitions.length
-    if (count === undefined && isStreamTopic(name)) throw unknownStream(name)
-    if (count === undefined)
-      throw new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
+    if (count === undefined) {
+      const error = managerOf(this.context, name)?.notFoundError(name)
+      throw error ?? new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
+    }
     if (this.until !== undefined || count === this.partitions) return undefined
     this.partitions = count
     return count
@@ -144,7 +143,7 @@ export class PartitionStream {
   /** Call this when a read is pushed. */
   advance({ bytes, end, items, next, records }: PackedRead): void {
     this.context.stats.fetched(this.topic.name, records, bytes)
-    if (isStreamTopic(this.topic.name)) reportStreamRead(this.context, this.topic)
+    managerOf(this.context, this.topic.name)?.onRead(this.topic)
     if (bytes > 0) this.batchBytes = Math.ceil(bytes / items)
     this.isAtTail = next >= end
     this.next = next

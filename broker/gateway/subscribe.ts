@@ -5,7 +5,6 @@ import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { optArray, optBool, optUint, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { isStreamTopic } from '../../wire/streams.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import { count } from '../load/count.ts'
@@ -16,9 +15,9 @@ import { startOffset } from '../service/read/fetch.ts'
 import { type ReadFormat, readFormat } from '../service/read/items.ts'
 import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
-import { beginningOf, currentStream } from '../service/stream-directory.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
-import { reportStreamRead } from '../service/topic-hooks.ts'
+import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
+import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
 import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
 import { read } from './parse/records.ts'
@@ -35,7 +34,7 @@ type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs'>
 interface SubscribeRequest extends ReadRequest {
   readonly credit: number
   readonly until: number | undefined
-  /** The stream that `from` refers to. */
+  /** The managed topic that `from` refers to. */
   readonly topicId: number | undefined
 }
 
@@ -71,8 +70,9 @@ export async function subscribe(
   const { pushes, kafkaCodecs } = caller
   const asOf = await asOfPosition(context, request.asOf)
   const format = readFormat(request, kafkaCodecs)
-  const start = await (isStreamTopic(request.topic) && asOf === undefined
-    ? resolveStreamStart(context, request, format)
+  const manager = managerOf(context, request.topic)
+  const start = await (manager !== undefined && asOf === undefined
+    ? resolveManagedStart(context, manager, request, format)
     : resolveStart(context, request, asOf, format))
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
   const subscription = pushes.add(id => new Subscription(context, caller, id, start, credit))
@@ -193,13 +193,14 @@ async function resolveStart(
   return startIn(context, topic, wanted, asOf, format, fresh)
 }
 
-async function resolveStreamStart(
+async function resolveManagedStart(
   context: ServiceContext,
+  manager: ManagedTopicHooks,
   request: SubscribeRequest,
   format: ReadFormat,
 ): Promise<StreamStart> {
-  const topic = await currentStream(context, request.topic, request.topicId)
-  reportStreamRead(context, topic)
+  const topic = await manager.find(request.topic, request.topicId)
+  manager.onRead(topic)
   const isFresh = (): Promise<void> => Promise.resolve()
   const start = await startIn(context, topic, request, undefined, format, isFresh)
   return request.from === 'beginning' ? { ...start, next: beginningOf(topic) } : start

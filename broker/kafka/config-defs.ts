@@ -3,7 +3,8 @@
 
 import { configSources } from '../../wire/kafka/messages/configs.ts'
 import type { Settings } from '../config/settings.ts'
-import { describeTopicSettings, topicSetting } from '../config/topic-settings.ts'
+import { describeTopicSettings } from '../config/topic-settings.ts'
+import type { ServiceContext } from '../service/context.ts'
 
 /** Kafka's config type codes. */
 export const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
@@ -55,10 +56,10 @@ export interface DescribedConfig {
 
 /** All configs of a topic with these overrides. */
 export function describeTopicConfigs(
-  settings: Settings,
+  { applications, settings }: ServiceContext,
   config: Readonly<Record<string, string>>,
 ): readonly DescribedConfig[] {
-  return describeTopicSettings(settings, config).map(
+  return describeTopicSettings(applications.topicSettings, settings, config).map(
     ({ name, value, defaultValue, source, definition: { type, doc, instead } }) => ({
       name,
       // In Kafka's order.
@@ -84,8 +85,4 @@ export function describeBrokerConfigs(settings: Settings): readonly DescribedCon
     type: configTypes[type],
     documentation: setting === '' ? `${noEffect}.` : `The Logloom broker setting ${setting}.`,
   }))
-}
-
-export function isList(name: string): boolean {
-  return topicSetting(name)?.type === 'list'
 }

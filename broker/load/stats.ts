@@ -1,7 +1,7 @@
 // Gateway counters: plain numbers on the hot path, converted to metrics on each scrape.
 
 import type { ErrorCode } from '../../wire/errors.ts'
-import { isStreamTopic, streamTopic } from '../../wire/streams.ts'
+import { isManagedTopicName } from '../../wire/topic-name.ts'
 import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
 import { count } from './count.ts'
@@ -55,8 +55,8 @@ export const byteBuckets = [100, 1000, 4096, 16_384, 65_536, 262_144, 1_048_576,
 export const stages = ['queue', 'append', 'replicate', 'sync', 'apply', 'reply'] as const
 export type Stage = (typeof stages)[number]
 
-/** The `topic` label of all streams. */
-const allStreams = streamTopic('')
+/** The `topic` label of all managed topics. */
+const allManaged = '/'
 
 /** Operations grouped for metrics. */
 export const apis = ['produce', 'fetch', 'group', 'admin'] as const
@@ -191,12 +191,12 @@ export class GatewayStats {
     this.meter.fetchRecords += records
   }
 
-  /** A topic's traffic counters. Topics beyond the cap share `_other`, and all streams share `/`. */
+  /** A topic's traffic counters. Topics beyond the cap share `_other`, and all managed topics share `/`. */
   topic(topic: string): TopicTraffic {
-    const name = isStreamTopic(topic) ? allStreams : topic
+    const name = isManagedTopicName(topic) ? allManaged : topic
     const known = this.traffic.get(name)
     if (known !== undefined) return known
-    if (name !== overflowTopic && name !== allStreams && this.traffic.size >= this.topicsMax)
+    if (name !== overflowTopic && name !== allManaged && this.traffic.size >= this.topicsMax)
       return this.topic(overflowTopic)
     const traffic = { produceRecords: 0, produceBytes: 0, fetchRecords: 0, fetchBytes: 0 }
     this.traffic.set(name, traffic)
@@ -213,7 +213,7 @@ export class GatewayStats {
   /** Drops the series of deleted topics. */
   keepTopics(exists: (name: string) => boolean): void {
     for (const name of this.traffic.keys())
-      if (name !== overflowTopic && name !== allStreams && !exists(name)) this.traffic.delete(name)
+      if (name !== overflowTopic && name !== allManaged && !exists(name)) this.traffic.delete(name)
   }
 }
 

@@ -44,7 +44,7 @@ export function readBinding(fields: Fields): AclBinding {
   if (resource === 'topic' && !isTopicPattern(binding) && !/^\/[\w./-]{0,248}$/.test(name))
     throw invalid(
       'name',
-      `${JSON.stringify(name.slice(0, 100))} is not a valid topic name or /stream`,
+      `${JSON.stringify(name.slice(0, 100))} is not a valid topic name or /PATH`,
     )
   if (!checked.includes(operation))
     throw invalid(

@@ -13,6 +13,7 @@ import type {
   SegmentLoss,
 } from '../../wire/responses/log.ts'
 import type { Settings } from '../config/settings.ts'
+import type { TopicSettings } from '../config/topic-settings.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { VerifyResult } from '../engine/verify-log.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -30,7 +31,7 @@ import type { BatchConverter } from './read/batch-converter.ts'
 import type { PushLoop } from './read/push-loop.ts'
 import type { SharedReads } from './read/shared-reads.ts'
 import type { TopicDirectory } from './topic-directory.ts'
-import type { ServiceRules, TopicServiceHooks } from './topic-hooks.ts'
+import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from './topic-hooks.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -88,6 +89,9 @@ export interface ServiceContext {
   readonly applications: {
     readonly topics: readonly TopicServiceHooks[]
     readonly rules: readonly ServiceRules[]
+    readonly topicSettings: TopicSettings
+    readonly capabilities: Frame
+    readonly managedTopics: ManagedTopicHooks | undefined
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
     readonly restorers: ReadonlyMap<
       string | undefined,

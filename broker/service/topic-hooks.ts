@@ -1,6 +1,8 @@
 // The service's hooks for an application that owns topics. They run before a command is proposed, so that bad input
 // never reaches the log; apply repeats the checks that depend on the state.
 
+import type { LogloomError } from '../../wire/errors.ts'
+import { isManagedTopicName } from '../../wire/topic-name.ts'
 import type { StateView } from '../core/api.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { TopicChange } from '../state/application.ts'
@@ -44,8 +46,17 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
   forEndUser?(topic: TopicState, access: Access): EndUserRules | undefined
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
-  /** Called when a client starts to read a stream, and for each push of its records. */
-  streamRead?(topic: TopicState): void
+}
+
+/** For the application that has managed topics. */
+export interface ManagedTopicHooks {
+  /** For a subscription. Catches up with the log first. @throws if there is no such topic, or it has another id */
+  find(name: string, topicId: number | undefined): Promise<TopicState>
+  notFoundError(name: string): LogloomError
+  /** What a subscriber gets after the last record of a closed topic. */
+  endError(topic: TopicState): LogloomError
+  /** Called when a client starts to read, and for each push of records. */
+  onRead(topic: TopicState): void
 }
 
 interface WithHooks {
@@ -53,6 +64,7 @@ interface WithHooks {
   readonly applications: {
     readonly topics: readonly TopicServiceHooks[]
     readonly rules: readonly ServiceRules[]
+    readonly managedTopics: ManagedTopicHooks | undefined
   }
 }
 
@@ -85,9 +97,12 @@ export function checkTopicChange(
     hooks.checkChange?.(command, topic)
 }
 
-/** See {@link ServiceRules.streamRead}. */
-export function reportStreamRead({ applications }: WithHooks, topic: TopicState): void {
-  for (const rules of applications.rules) rules.streamRead?.(topic)
+/** Undefined for a name that is not that of a managed topic. */
+export function managerOf(
+  { applications }: WithHooks,
+  name: string,
+): ManagedTopicHooks | undefined {
+  return isManagedTopicName(name) ? applications.managedTopics : undefined
 }
 
 /** {@link TopicServiceHooks.prepareBatches} for one batch, whose other fields are kept. */

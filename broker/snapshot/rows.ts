@@ -9,10 +9,11 @@ import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, packFrame, unpackFrame } from '../../wire/frames/frame.ts'
 import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../wire/sql.ts'
-import { checkStreamName, isStreamTopic, streamNameOf } from '../../wire/streams.ts'
 import {
   checkTopicName,
   internalTopicNameLengthMax,
+  isManagedTopicName,
+  isTopicPath,
   sourceTopicName,
 } from '../../wire/topic-name.ts'
 import { readAnyBinding } from '../security/check-binding.ts'
@@ -35,7 +36,6 @@ import type {
 } from '../state/restore/commands.ts'
 import { expiredLocksMax } from '../state/share/delivery.ts'
 import { unfinishedRecordsMax } from '../state/share/share-partition.ts'
-import { streamKeys } from '../state/topics/stream-topics.ts'
 import { partitionEpochsMax, partitionsMax } from '../state/topics/topics.ts'
 
 /** Approximate page size, small enough to pack or restore in one event loop iteration. */
@@ -197,8 +197,9 @@ function topicOf(value: unknown): TopicRow {
   const { n, c, t, e, r, k } = mapOf(value)
   const topic = text(n, 'a topic name', internalTopicNameLengthMax)
   const config = configOf(c)
-  if (isStreamTopic(topic) && streamKeys.state in config) checkStreamName(streamNameOf(topic))
-  else checkTopicName(sourceTopicName(topic))
+  const hasOwner = Object.keys(config).some(key => key.startsWith('logloom.'))
+  const isManaged = hasOwner && isManagedTopicName(topic) && isTopicPath(topic.slice(1))
+  if (!isManaged) checkTopicName(sourceTopicName(topic))
   const epochs = list(e, partitionEpochsMax).map((epoch): [number, number[]] => {
     const [partitions, ends] = list(epoch, 2)
     const numbers = unpackNumbers(ends, partitionsMax)

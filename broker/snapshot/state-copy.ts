@@ -15,9 +15,9 @@ import type { ShareCounters } from '../state/share/commands.ts'
 import type { SharePartition } from '../state/share/share-partition.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
-import { isInvisibleStream } from '../state/topics/stream-topics.ts'
 import {
   compactedEnd,
+  isVisible,
   lastStableOffset,
   type PartitionState,
   type TopicState,
@@ -98,9 +98,9 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
   const includesOpen = position >= machine.transactions.history.endsFrom
   const endOf: EndOf = includesOpen ? ({ next }) => next : lastStableOffset
   const topics: TopicCopy[] = []
-  const { byName, internal, streams } = machine.topics
-  for (const topic of [...byName.values(), ...internal.values(), ...streams.byName.values()]) {
-    if (isInvisibleStream(topic)) continue
+  const { byName, internal, managed } = machine.topics
+  for (const topic of [...byName.values(), ...internal.values(), ...managed.byName.values()]) {
+    if (!isVisible(topic)) continue
     topics.push(copyTopic(topic, endOf))
     yield
   }

@@ -7,6 +7,7 @@ import type { Engines } from '../../loglets/backends.ts'
 import { isStoreFull, releaseBallast } from '../../loglets/block/ballast.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { applications as registered } from '../applications/index.ts'
+import { resolveSettings } from '../applications/settings.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
@@ -14,7 +15,7 @@ import { findLogDirLosses } from '../cluster/decommission/log-dir-losses.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
 import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { invalidConfig } from '../config/setting-value.ts'
-import { resolveSettings, type Settings } from '../config/settings.ts'
+import type { Settings } from '../config/settings.ts'
 import { routableAddress } from '../config/storage-defaults.ts'
 import type { Application } from '../gateway/application.ts'
 import { Gateway } from '../gateway/gateway.ts'
@@ -235,7 +236,10 @@ async function start(
   }
   onCertificates(reloadCertificates)
   // A start that cannot listen must not fence a running broker, move a log or join a cluster.
-  const releasePorts = await reservePorts(settings)
+  const releasePorts = await reservePorts(
+    settings,
+    applications.flatMap(({ ports = [] }) => ports),
+  )
   cleanups.push(releasePorts)
   if (config === undefined) await releasePorts()
   await prepare()

@@ -1,7 +1,7 @@
 // Warns about unknown options of `startBroker`. In JavaScript, a misspelled `authentication` would go unnoticed.
 
 import { nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
-import { settingsTable } from '../config/settings.ts'
+import { settingsTable } from '../applications/settings.ts'
 
 const aliases = { datadir: 'data', dir: 'data', directory: 'data', auth: 'authentication' }
 

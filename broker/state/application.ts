@@ -10,7 +10,7 @@ import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 import type { TimeCorrection, TimeCorrections } from './time/corrections.ts'
-import type { TopicState } from './topics/topics.ts'
+import type { TopicState, TopicStatus } from './topics/topics.ts'
 
 export type { Rows }
 
@@ -20,6 +20,10 @@ export interface StateApplication<M extends ApplicationMachine = ApplicationMach
   readonly prefix: number
   /** By command type. */
   readonly commands: Readonly<Record<string, CommandDefinition>>
+  /** What users call its rows, if they can delete them to free space. */
+  readonly contents?: string
+  /** The status that a managed topic's config implies. At most one application has managed topics. */
+  readonly statusOf?: (topic: TopicState) => TopicStatus
   /** Called whenever a state has been loaded. It must not write rows. */
   open(host: ApplicationHost): M
 }
@@ -37,11 +41,13 @@ export interface ApplicationHost {
   readonly rows: Rows
   readonly topics: TopicView
   readonly internalTopics: InternalTopics
-  readonly streamTopics: StreamTopics
+  readonly managedTopics: ManagedTopics
   /** The share groups, which it must not change. */
   readonly shares: Pick<ShareRegistry, 'byName' | 'onTopic'>
   /** The log's finalized feature level. */
   level(): number
+  /** Whether a snapshot is running at this log time. It may read the topics that existed at its start. */
+  isHeld(time: number): boolean
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }
@@ -50,6 +56,8 @@ export interface TopicView {
   /** Includes topics that are being restored. */
   readonly byId: ReadonlyMap<number, TopicState>
   readonly byName: ReadonlyMap<string, TopicState>
+  readonly partitionCount: number
+  readonly nextTopicId: number
   readonly timeCorrections: Pick<TimeCorrections, 'latest'>
 }
 
@@ -69,21 +77,15 @@ export interface InternalTopics {
   delete(topic: TopicState): void
 }
 
-/**
- * The topics of streams (topics/stream-topics.ts). Clients can only subscribe to them, and retention skips them. A
- * later rejection of the command does not undo a change.
- */
-export interface StreamTopics {
-  /** Includes a stream that is being created or restored. */
+/** See topics/managed-topics.ts. A later rejection of the command does not undo a change. */
+export interface ManagedTopics {
+  /** Includes a topic that is being created or restored. */
   get(name: string): TopicState | undefined
-  /** The name must be unused. */
-  create(name: string, config: TopicState['config'], context: ApplyContext): TopicState | Rejection
+  /** The name must be unused, and the cluster below its partition limit. */
+  create(name: string, config: TopicState['config'], context: ApplyContext): TopicState
   /** Adds to its config, and wakes its readers. */
   configure(topic: TopicState, config: TopicState['config']): void
-  /** While a snapshot is running, this only frees the name. @returns false if it must be called again afterwards */
-  delete(topic: TopicState, context: ApplyContext): boolean
-  /** Whether a snapshot is running at this log time. */
-  isHeld(time: number): boolean
+  delete(topic: TopicState): void
 }
 
 export interface ApplicationMachine {
@@ -93,6 +95,8 @@ export interface ApplicationMachine {
   prepare?(command: { readonly type: string }, context: ApplyContext): PreparedAction | Rejection
   readonly topics?: TopicHooks
   readonly topicRules?: TopicRules
+  /** For `health`, which warns before a limit is reached. */
+  limits?(): readonly LimitUsage[]
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
   lost?(): void
   /** Log time has stepped forward or back. */
@@ -102,6 +106,8 @@ export interface ApplicationMachine {
   /** A restore was finished or dropped, and so must be the pages that it brought. */
   restoreEnded?(restore: string, isFinished: boolean): void
 }
+
+export type LimitUsage = readonly [items: string, used: number, limit: number, remedy?: string]
 
 /** Runs once the publish has appended its other batches. @returns the decision's result */
 export type PreparedAction = (publish: ActionPublish) => Frame
@@ -128,9 +134,13 @@ export interface ApplicationSnapshot {
 /** For an application that reads topics outside apply, so that their batches need not be inline. Sees all topics. */
 export interface TopicRules extends Pick<TopicHooks, 'checkChange' | 'deleted'> {
   /** Also called when a restore creates a hidden topic. */
-  created(topic: TopicState): void
+  created?(topic: TopicState): void
   /** Retention and trims keep the partition's records from this offset on. Infinity for no limit. */
   trimLimit(topic: TopicState, partition: number): number
+  /** Whether share groups acquire no records of the topic. */
+  isPaused?(topic: TopicState): boolean
+  /** Whether this share group of the topic never expires. */
+  keepsGroup?(topic: TopicState, group: string): boolean
 }
 
 const topicChanges = [

@@ -7,6 +7,7 @@ import {
   type ApplicationSnapshot,
   type CommandDefinition,
   isTopicChange,
+  type LimitUsage,
   type PreparedAction,
   type StateApplication,
   type TopicChange,
@@ -28,15 +29,21 @@ import { EntryFormatError, firstApplicationCode } from './entry/command-format.t
 import { applicationsLevel } from './feature-level.ts'
 import { StoredRows } from './rows/rows.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
+import type { StateHash } from './state-hash.ts'
 import type { PendingCommit } from './steps.ts'
 import type { StateStore } from './store/store.ts'
 import type { TimeCorrection } from './time/corrections.ts'
-import { internalTopicsIn } from './topics/internal-topics.ts'
-import { type StreamHostDependencies, streamTopicsIn } from './topics/stream-host.ts'
+import { internalTopicsIn, managedTopicsIn } from './topics/internal-topics.ts'
+import type { TopicRegistry } from './topics/topic-registry.ts'
 import type { TopicState } from './topics/topics.ts'
+import type { TouchedPartitions } from './topics/touched-partitions.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
-export interface ApplicationsDependencies extends StreamHostDependencies {
+export interface ApplicationsDependencies {
+  readonly topics: TopicRegistry
+  readonly hash: StateHash
+  readonly touched: TouchedPartitions
+  readonly isHeld: (time: number) => boolean
   readonly store: StateStore
   readonly shares: ShareRegistry
   readonly level: () => number
@@ -56,14 +63,14 @@ const prefixMax = 127
 export class Applications {
   /** Set whenever an application may have changed its rows. The caller clears it. */
   hasChanges = false
+  readonly list: readonly StateApplication[]
+  readonly rules: TopicRules[] = []
   private readonly deps: ApplicationsDependencies
-  private readonly list: readonly StateApplication[]
   private readonly specs = new Map<number, CommandSpec>()
   /** By prefix. */
   private readonly rows = new Map<number, StoredRows>()
   private readonly machines = new Map<StateApplication, ApplicationMachine>()
   private readonly hooks = new Map<number, TopicHooks>()
-  private readonly rules: TopicRules[] = []
 
   /** @throws if a prefix or a command code is out of range or used twice */
   constructor(list: readonly StateApplication[], deps: ApplicationsDependencies) {
@@ -101,7 +108,8 @@ export class Applications {
       rows: this.rows.get(application.prefix) as StoredRows,
       topics: this.deps.topics,
       internalTopics: internalTopicsIn(this.deps.topics, this.deps.hash),
-      streamTopics: streamTopicsIn(this.deps),
+      managedTopics: managedTopicsIn(this.deps.topics, this.deps.hash, this.deps.touched),
+      isHeld: this.deps.isHeld,
       shares: this.deps.shares,
       level: this.deps.level,
       machine: other => this.machineOf(other),
@@ -226,7 +234,7 @@ export class Applications {
   }
 
   topicCreated(topic: TopicState): void {
-    for (const rules of this.rules) rules.created(topic)
+    for (const rules of this.rules) rules.created?.(topic)
   }
 
   topicDeleted(topic: TopicState): void {
@@ -248,6 +256,10 @@ export class Applications {
   timeCorrected(correction: TimeCorrection): void {
     this.hasChanges = true
     for (const application of this.list) this.machineOf(application).timeCorrected?.(correction)
+  }
+
+  limits(): readonly LimitUsage[] {
+    return this.list.flatMap(application => this.machineOf(application).limits?.() ?? [])
   }
 
   /** By application name. The caller must close them. */

@@ -7,12 +7,12 @@ import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { isLegacyBinding } from '../security/acl.ts'
 import type { Command, CommandType } from './commands.ts'
 import {
+  actionsLevel,
   applicationsLevel,
   cleaningLevel,
   delaysLevel,
   firstFeatureLevel,
   integrityLevel,
-  jobsLevel,
   kafka4Level,
   kafkaLevel,
   longRunLevel,
@@ -55,7 +55,7 @@ const levels: LevelTable = {
       ifSet(c.maps, partitionsLevel),
       ackLevel(c.ack),
       ifSet(c.inline ?? c.conditions, applicationsLevel),
-      ifSet(c.action, jobsLevel),
+      ifSet(c.action, actionsLevel),
       groupLevel(c.commit),
       groupLevel(c.ack),
     ),
@@ -100,7 +100,7 @@ const levels: LevelTable = {
       groupLevel(c),
       ifSet(c.unfinishedMax, delaysLevel),
       ifSet(c.kafka, kafka4Level),
-      ifSet(c.isolation, jobsLevel),
+      ifSet(c.isolation, actionsLevel),
     ),
   acknowledgeRecords: c => max(ackLevel(c), groupLevel(c)),
   releaseRecords: c => max(sharesLevel, groupLevel(c)),
@@ -234,7 +234,7 @@ function groupLevel(named: { readonly group: string } | undefined): number {
 function ackLevel(ack: ShareAck | undefined): number {
   if (ack === undefined) return firstFeatureLevel
   const highestType = ack.acks.reduce((found, [, , , , type]) => max(found, type), 0)
-  if (highestType >= isolationAckTypes.start) return jobsLevel
+  if (highestType >= isolationAckTypes.start) return actionsLevel
   return highestType > ackTypes.renew ? kafka4Level : sharesLevel
 }
 
@@ -245,7 +245,7 @@ function epochsLevel(command: Command): number {
 /** Brokers below `delaysLevel` allow fewer unfinished records in a partition. */
 function restoredShareLevel(share: RestoredShareGroup): number {
   if (share.partitions.some(([, , , counters, , suspects]) => counters.length > 4 || suspects))
-    return jobsLevel
+    return actionsLevel
   const hasMany = share.partitions.some(([, , , , records]) => records.length > recordLocksMax)
   return max(groupLevel(share), hasMany ? delaysLevel : sharesLevel)
 }

@@ -48,24 +48,18 @@ export const compactStateLevel = 14
 export const scaleOutLevel = 15
 /** Checkpoints on storage backends, a metastore in a bucket, `kafka://`, and more options for `s3://`. */
 export const remoteStateLevel = 16
-/** Applications on the log: tables and leases. */
+/** Applications on the log. */
 export const applicationsLevel = 17
 /** Kafka 4 compatibility: UPGRADING.md lists what it adds. */
 export const kafka4Level = 18
-/** Topics and tables with declared SQL columns. */
-export const sqlLevel = 19
-/** ZooKeeper's nodes and sessions. */
-export const zookeeperLevel = 20
-/** Verifiable topics. */
-export const verifiableLevel = zookeeperLevel
+/** Internal topics. Applications declare the levels of their own features, such as 19. */
+export const internalTopicsLevel = 20
 /** Decommissioning and replica repair: UPGRADING.md lists what it adds. */
 export const operationsLevel = 21
-/** Jobs, and queues that isolate the records of a crashed member: UPGRADING.md lists what it adds. */
-export const jobsLevel = 22
+/** Actions of a publish, and queues that isolate the records of a crashed member: UPGRADING.md lists what it adds. */
+export const actionsLevel = 22
 /** Tokens with a subject or a fixed record key, and the revocation of subjects. */
 export const subjectsLevel = 23
-/** Streams: topics that can be closed and expire. */
-export const streamsLevel = subjectsLevel
 /** Release 0.11.0, for logs that run for a long time: UPGRADING.md lists what it adds. */
 export const longRunLevel = 24
 

@@ -7,7 +7,7 @@
 import { lostSpan } from '../../loglets/chain.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
-import type { StateApplication } from './application.ts'
+import type { StateApplication, TopicRules } from './application.ts'
 import { Applications } from './applications.ts'
 import type { Command, Decision, LocatedCommand, ParsedEntry } from './commands.ts'
 import { coordinatorOf } from './coordinator.ts'
@@ -51,7 +51,6 @@ import { correctState } from './time/correct-state.ts'
 import { LogTime } from './time/log-time.ts'
 import { AppendMachine } from './topics/append-machine.ts'
 import { otherLossMark } from './topics/lost-ranges.ts'
-import { isClosedStream } from './topics/stream-topics.ts'
 import { TopicMachine } from './topics/topic-machine.ts'
 import { TopicRegistry } from './topics/topic-registry.ts'
 import { lostOffsets } from './topics/topics.ts'
@@ -128,10 +127,12 @@ export class StateMachine {
   /** Loads the state from the store. */
   constructor(store: StateStore, registered: readonly StateApplication[] = []) {
     const { hash, touched } = this
-    const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel)
+    const statusOf = registered.find(application => application.statusOf)?.statusOf
+    const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel, statusOf)
     const producers = new Producers(store)
     const groups = new GroupMachine(new GroupRegistry(store), topics, hash, () => this.level)
-    const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level)
+    const rules = (): readonly TopicRules[] => this.applications.rules
+    const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level, rules)
     const applications = new Applications(registered, {
       store,
       topics,
@@ -262,9 +263,9 @@ export class StateMachine {
       entryLsn: from,
       session: -1,
     })
-    // A stream that was already closed cannot have lost anything.
+    // A topic that was already closed cannot have lost anything.
     for (const topic of this.topics.byId.values())
-      for (const partition of isClosedStream(topic) ? [] : topic.partitions) {
+      for (const partition of topic.status === 'closed' ? [] : topic.partitions) {
         this.topics.append(partition, {
           base: partition.next,
           span: lostOffsets,

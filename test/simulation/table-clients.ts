@@ -6,6 +6,7 @@
 
 import { applications } from '../../broker/applications/index.ts'
 import { leaseState } from '../../broker/applications/leases/state/lease-machine.ts'
+import { resolveSettings } from '../../broker/applications/settings.ts'
 import { tableBatch } from '../../broker/applications/tables/build-batch.ts'
 import { lookup } from '../../broker/applications/tables/lookup.ts'
 import type { Write } from '../../broker/applications/tables/requests.ts'
@@ -13,7 +14,6 @@ import type { Check, TableChecks } from '../../broker/applications/tables/state/
 import { tableState } from '../../broker/applications/tables/state/table-machine.ts'
 import { tableConfig } from '../../broker/applications/tables/state/topic-rules.ts'
 import type { Broker } from '../../broker/broker.ts'
-import { resolveSettings } from '../../broker/config/settings.ts'
 import { GatewayStats } from '../../broker/load/stats.ts'
 import type { Call, Caller } from '../../broker/service/caller.ts'
 import type { ServiceContext } from '../../broker/service/context.ts'

@@ -15,7 +15,6 @@ import { sequenceReused } from '../../service/write/duplicates.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
 import { commandOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
-import { jobsLevel } from '../../state/feature-level.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
@@ -28,7 +27,7 @@ import {
   type RequestedAction,
   recordBytes,
 } from './requests.ts'
-import type { JobAction } from './state/commands.ts'
+import { type JobAction, jobsLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'

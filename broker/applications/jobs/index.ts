@@ -15,7 +15,6 @@ import { afterCorrection } from '../../engine/time/after-correction.ts'
 import type { Application } from '../../gateway/application.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
-import { jobsLevel } from '../../state/feature-level.ts'
 import { jobsPart } from './commit.ts'
 import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'
@@ -25,6 +24,7 @@ import { openJobsOperation } from './open.ts'
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
 import { Scheduler } from './scheduler.ts'
+import { jobsLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 
 export const jobs: Application = {
@@ -41,6 +41,21 @@ export const jobs: Application = {
         discardJobs: resolveOperation(false),
       },
       transaction: jobsPart(scheduler.timeZones),
+      topicSettings: {
+        [jobsConfigKey]: {
+          type: 'string',
+          default: '',
+          values: ['true', 'failed'],
+          doc: 'The topic holds jobs, or failed jobs. Retention and trims keep the unfinished ones.',
+          listTopics: { true: { jobs: 'queue' }, failed: { jobs: 'failed' } },
+        },
+        [pausedConfigKey]: {
+          type: 'boolean',
+          default: 'false',
+          values: ['true', 'false'],
+          doc: 'Workers and share consumers get no records of the topic.',
+        },
+      },
       rules: rulesOf(context.broker),
       restorePage: (_restore, page) => restorePage(context, page),
       tasks: [

@@ -11,9 +11,9 @@ import type { Caller } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { topic as topicRule } from '../../service/permissions.ts'
 import { existingTopic } from '../../service/read/fetch.ts'
-import { jobsLevel } from '../../state/feature-level.ts'
 import { cleanupPolicy, numberOf } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
+import { jobsLevel } from './state/commands.ts'
 
 interface OpenJobsRequest {
   readonly topic: string

@@ -8,8 +8,8 @@ import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
 import { findJsonError } from '../../../wire/text/json-check.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
-import { streamKeys } from '../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
+import { streamKeys } from './state/stream-topics.ts'
 
 export const defaultContentType = 'application/octet-stream'
 

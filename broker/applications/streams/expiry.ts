@@ -75,9 +75,9 @@ export class StreamExpiry {
   }
 
   private mayExpire(): boolean {
-    const { clock, clockGuard, isOldest, streams } = this.broker
+    const { clock, clockGuard, isOldest, managedTopics } = this.broker
     if (isOldest && !clockGuard.isLogAhead)
-      this.startsAt ??= clock.now() + (streams.byName.size > 0 ? reconnectMs : 0)
+      this.startsAt ??= clock.now() + (managedTopics.byName.size > 0 ? reconnectMs : 0)
     else this.startsAt = undefined
     return this.startsAt !== undefined && clock.now() >= this.startsAt
   }

@@ -5,24 +5,29 @@ import { isStreamTopic } from '../../../wire/streams.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { Application } from '../../gateway/application.ts'
 import type { TopicChange } from '../../state/application.ts'
-import { streamsLevel } from '../../state/feature-level.ts'
-import { streamKeys } from '../../state/topics/stream-topics.ts'
 import { checkContentType, contentTypeOf } from './content.ts'
+import { currentStream, streamEnd, unknownStream } from './directory.ts'
 import { expiryCheckMs, StreamExpiry } from './expiry.ts'
 import { streamRoutes } from './http/routes.ts'
 import { streamOperations } from './operations.ts'
+import { streamsLevel } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
+import { streamKeys } from './state/stream-topics.ts'
 
 export const streams: Application = {
   state: streamState,
-  start: ({ broker, logger }) => {
+  start: context => {
+    const { broker, logger } = context
     const expiry = new StreamExpiry(broker, logger)
     return {
       operations: streamOperations(expiry),
       routes: streamRoutes,
-      rules: {
-        checkChange: command => checkRestoredStream(broker, command),
-        streamRead: topic => expiry.touch(topic),
+      rules: { checkChange: command => checkRestoredStream(broker, command) },
+      managedTopics: {
+        find: (name, topicId) => currentStream(context, name, topicId),
+        notFoundError: unknownStream,
+        endError: streamEnd,
+        onRead: topic => expiry.touch(topic),
       },
       tasks: [
         {
@@ -34,7 +39,7 @@ export const streams: Application = {
       ],
       metrics: registry => {
         registry.scalarGauge('logloom_streams', 'Streams, open or closed', () =>
-          broker.isOldest ? broker.streams.byName.size : undefined,
+          broker.isOldest ? broker.managedTopics.byName.size : undefined,
         )
         registry.scalarCounter(
           'logloom_streams_expired_total',

@@ -2,7 +2,7 @@
 // the page: the names for a prefix with few streams, and the ids for one with many.
 
 import { type SlicerClock, TimeSlicer } from '../../../wire/async/time-slicer.ts'
-import type { StreamIndex } from '../../state/topics/stream-topics.ts'
+import type { ManagedTopicIndex } from '../../state/topics/managed-topics.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 
 export interface StreamQuery {
@@ -18,7 +18,7 @@ const streamsPerScan = 256
 
 /** The ids of the first matching streams, in ascending order. */
 export async function findStreamIds(
-  index: Pick<StreamIndex, 'scanNames' | 'scanIds'>,
+  index: Pick<ManagedTopicIndex, 'scanNames' | 'scanIds'>,
   clock: SlicerClock,
   { prefix, after, limit, mayDescribe }: StreamQuery,
 ): Promise<readonly number[]> {

@@ -17,9 +17,8 @@ import type { FrameOperation } from '../../gateway/operations.ts'
 import { invalid } from '../../gateway/parse/fields.ts'
 import type { Caller } from '../../service/caller.ts'
 import { anyPrincipal, topic as topicRule } from '../../service/permissions.ts'
-import { currentStream, streamClosed } from '../../service/stream-directory.ts'
-import { isClosedStream } from '../../state/topics/stream-topics.ts'
 import { checkValues, defaultContentType } from './content.ts'
+import { currentStream, streamClosed } from './directory.ts'
 import type { StreamExpiry } from './expiry.ts'
 import { findStreamIds } from './list.ts'
 import { mayAppend, mayCreate } from './permissions.ts'
@@ -34,6 +33,7 @@ import {
   streamExists,
   writerId,
 } from './service.ts'
+import { isClosedStream } from './state/stream-topics.ts'
 
 interface StreamRequest {
   readonly topic: string
@@ -110,7 +110,7 @@ const appendOperation = (expiry: StreamExpiry): FrameOperation<StreamRequest & A
     const { topic: name, topicId, values, close } = request
     const isEmpty = values.length === 0 && close === undefined
     // Apply rejects an id that is outdated.
-    const known = context.broker.streamByName(name)
+    const known = context.broker.managedTopic(name)
     const isKnown = known !== undefined && known.id === topicId && !isEmpty
     const topic = isKnown ? known : await currentStream(context, name, topicId)
     if (isEmpty) {
@@ -163,7 +163,7 @@ const listOperation: FrameOperation<{ readonly prefix: string; readonly after: n
     const { streamsPerPageMax } = streamLimits
     const mayDescribe = (name: string): boolean => access?.mayDescribe('topic', name) !== false
     const query = { prefix, after, limit: streamsPerPageMax + 1, mayDescribe }
-    const ids = await findStreamIds(broker.streams, broker.clock, query)
+    const ids = await findStreamIds(broker.managedTopics, broker.clock, query)
     const page = ids.slice(0, streamsPerPageMax)
     const streams = page.flatMap(id => broker.topicById(id) ?? []).map(describeStream)
     return { streams, ...(ids.length > page.length && { after: page.at(-1) }) }

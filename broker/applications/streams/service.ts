@@ -14,21 +14,21 @@ import { hashOf } from '../../security/secrets.ts'
 import { checkTopicQuota, ownership } from '../../service/admin/topic-quota.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
-import { partitionOfStream, unknownStream } from '../../service/stream-directory.ts'
 import { appendRecords } from '../../service/write/append.ts'
 import { ownerName } from '../../service/write/producer-owner.ts'
 import { commandOf } from '../../state/application.ts'
-import { streamsLevel } from '../../state/feature-level.ts'
-import { streamKeys, streamStateOf } from '../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { buildBatches, checkContentType, contentTypeOf, mediaTypeOf } from './content.ts'
+import { partitionOfStream, unknownStream } from './directory.ts'
 import {
   type AppendResult,
   type AppendStream,
   rowsPerStream,
+  streamsLevel,
   type Writer,
 } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
+import { streamKeys, streamStateOf } from './state/stream-topics.ts'
 
 export interface NewStream {
   /** The name of its topic. */
@@ -66,7 +66,7 @@ export async function createStream(
   checkStreamName(streamNameOf(name))
   checkContentType(contentType)
   broker.levels.require('a stream', streamsLevel)
-  if (!broker.streams.byName.has(name)) {
+  if (!broker.managedTopics.byName.has(name)) {
     const more = { topics: 1, partitions: 1 }
     checkTopicQuota(broker, owner => load.accounts.quotaOf(owner), principal.name, more)
   }
@@ -82,7 +82,7 @@ export async function createStream(
   const command = { type: 'createStream', now: broker.now, topic: name, config, creator }
   const proposal = commandOf(streamState, command, { rows: 3, isBulk: true })
   const { result } = await proposeOrThrow(context, proposal)
-  const topic = broker.streams.byName.get(name)
+  const topic = broker.managedTopics.byName.get(name)
   if (topic === undefined || topic.id !== result?.topicId) throw unknownStream(name)
   if (streamStateOf(topic) !== 'creating') return { topic, created: result.created === true }
   // The first of the concurrent requests with the same options provides the content.

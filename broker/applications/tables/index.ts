@@ -1,5 +1,6 @@
 // Tables: a transactional key-value store on compacted topics (docs/reference/tables.md, protocol.md 14).
 
+import { tableConfigKey } from '../../../wire/tables.ts'
 import type { Application } from '../../gateway/application.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
 import { rowsPart } from './commit.ts'
@@ -29,6 +30,16 @@ export const tables: Application = {
       transaction: rowsPart,
       routes: tableRoutes((http, table) => streamRows(http, table, watchers)),
       schemas: tableSchemas,
+      topicSettings: {
+        [tableConfigKey]: {
+          type: 'boolean',
+          default: 'false',
+          values: ['true'],
+          doc: 'The topic is a Logloom table. Set only at creation.',
+          listTopics: { true: { table: true } },
+          describeTopic: { true: { table: true } },
+        },
+      },
       topics: tableTopicHooks(context),
       tasks: [rowExpiryTask, expiryCorrectionTask, repairTask].map(task => task(context.broker)),
       metrics: registry => tableMetrics(registry, context, watchers),

@@ -4,18 +4,18 @@
 // any broker signs the newest applied root on request.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { Application } from '../../gateway/application.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
-import { verifiableLevel } from '../../state/feature-level.ts'
 import { mayForget, requireDurableLog } from './durability.ts'
 import { type HashExecutor, HashThread } from './hash-thread.ts'
 import { Hasher } from './hasher.ts'
 import { verifiableOperations } from './operations.ts'
 import { verifiableRoutes } from './routes.ts'
 import { Signing } from './signing.ts'
-import { isVerifiable } from './state/topic-rules.ts'
+import { isVerifiable, verifiableLevel } from './state/topic-rules.ts'
 import { verifiableState } from './state/verifiable-machine.ts'
 import { verifiableFindings, verifiableMetrics } from './status.ts'
 import { TreeReader } from './tree-reader.ts'
@@ -32,6 +32,15 @@ export const verifiableWith = (newExecutor: (broker: BrokerCore) => HashExecutor
     return {
       operations: { ...operations },
       routes: verifiableRoutes(operations),
+      topicSettings: {
+        [verifiableConfigKey]: {
+          type: 'boolean',
+          default: 'false',
+          values: ['true'],
+          doc: 'Each partition is a transparency log with signed checkpoints. Set only at creation.',
+          listTopics: { true: { verifiable: true } },
+        },
+      },
       rules: rulesOf(broker, signing),
       tasks: [
         {

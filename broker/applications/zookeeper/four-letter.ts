@@ -1,8 +1,8 @@
 // ZooKeeper's four-letter commands, in the formats that its monitoring tools parse.
 
 import type { ServiceContext } from '../../service/context.ts'
-import { zookeeperLevel } from '../../state/feature-level.ts'
 import type { Stats } from './metrics.ts'
+import { zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
 
 const reports = ['srvr', 'stat', 'envi', 'mntr']

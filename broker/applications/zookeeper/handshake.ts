@@ -11,9 +11,8 @@ import { JuteReader } from '../../../wire/zookeeper/jute.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { finalizeCheckMs } from '../../engine/level-gate.ts'
 import { hashOf } from '../../security/secrets.ts'
-import { zookeeperLevel } from '../../state/feature-level.ts'
 import { propose } from './propose.ts'
-import { limits } from './state/limits.ts'
+import { limits, zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
 
 export interface SessionRequest {

@@ -8,11 +8,11 @@ import type { Application, ApplicationService } from '../../gateway/application.
 import type { Task } from '../../host/background-tasks.ts'
 import { degraded, type Finding, noted } from '../../host/health.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { zookeeperLevel } from '../../state/feature-level.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
 import { propose } from './propose.ts'
 import { checkRestore, restorePage } from './restore.ts'
 import type { Server } from './server.ts'
+import { zookeeperLevel } from './state/limits.ts'
 import { zookeeperState } from './state/machine.ts'
 
 /** `health` reports the tree as nearly full above this fraction of `zookeeperBytesMax`. */
@@ -20,6 +20,7 @@ const nearlyFull = 0.9
 
 export const zookeeper: Application = {
   state: zookeeperState,
+  ports: ['zookeeperPort'],
   start: context => {
     const { broker, settings } = context
     // Other brokers may have the port, and a snapshot can be restored before it is opened.

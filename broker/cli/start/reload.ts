@@ -2,7 +2,8 @@
 // nothing else.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { resolveSettings, type Settings } from '../../config/settings.ts'
+import { resolveSettings } from '../../applications/settings.ts'
+import type { Settings } from '../../config/settings.ts'
 import type { LogDirSettings } from '../../host/log-dir-manager.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { readSettingsFile } from '../../host/settings-file.ts'

@@ -2,8 +2,9 @@
 // of them, by category. start.ts loads the broker on demand.
 
 import { type Command, Option } from 'commander'
+import { settingsByCategory, settingsTable } from '../../applications/settings.ts'
 import { flagName, type SettingName } from '../../config/settings.ts'
-import { type Setting, settingsByCategory, settingsTable } from '../../config/settings-table.ts'
+import type { Setting } from '../../config/settings-table.ts'
 import { examples } from '../base/options.ts'
 import { Hangup } from './hangup.ts'
 

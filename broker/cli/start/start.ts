@@ -4,7 +4,8 @@
 // a second one exits immediately with 1. A fatal error is printed to stderr with its code, and exits with 1.
 
 import type { Command } from 'commander'
-import { environmentName, resolveSettings } from '../../config/settings.ts'
+import { resolveSettings } from '../../applications/settings.ts'
+import { environmentName } from '../../config/settings.ts'
 import { fileLimitHint, lowFileLimit } from '../../host/file-limit.ts'
 import { createLogger } from '../../host/logger.ts'
 import { readSettingsFile } from '../../host/settings-file.ts'

@@ -5,7 +5,8 @@
 
 import type { Command } from 'commander'
 import { nearestName } from '../../../wire/text/did-you-mean.ts'
-import { environmentName, settingsTable } from '../../config/settings.ts'
+import { settingsTable } from '../../applications/settings.ts'
+import { environmentName } from '../../config/settings.ts'
 
 const prefix = 'LOGLOOM_'
 

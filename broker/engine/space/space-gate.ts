@@ -9,10 +9,12 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Finding, storageFull } from '../../host/health.ts'
 import { describeReserved, type LogSpace } from '../../host/log-space.ts'
+import type { StateApplication } from '../../state/application.ts'
 import type { Command } from '../../state/commands.ts'
 import { commandBytes } from '../../state/entry/command-writer.ts'
 
 export interface SpaceGateOptions {
+  readonly applications?: readonly StateApplication[] | undefined
   readonly clock: Clock
   readonly measure: () => LogSpace | undefined
   /** The size of all entries ever applied. */
@@ -48,8 +50,6 @@ const oversizeMs = 5000
 const rowAmplification = 5
 /** What a row counts for besides its bytes in the command. */
 const rowOverheadBytes = 64
-const stateRemedy =
-  'free up space in the data directory: add storage, or delete tables, rows, scheduled jobs, znodes or topics'
 const remedy =
   'free up space: add storage, or delete the oldest records by deleting their topic or lowering its retention ' +
   '(deleting newer records is slower, since the cleaner first relocates the older ones)'
@@ -132,7 +132,7 @@ export class SpaceGate {
     const details = { limit: watermark, actual: Math.max(0, available + watermark) }
     const message = `the log is full: its storage ${describe({ ...this.measured, available })}`
     return new LogloomError('STORAGE_FULL', message, details, {
-      hint: describeRemedy(this.measured),
+      hint: this.describeRemedy(this.measured),
     })
   }
 
@@ -141,13 +141,13 @@ export class SpaceGate {
     if (space === undefined || !this.isFull) return []
     if (!this.isLogFull) {
       const cause = `${space.state?.name} ${this.describeState(this.oversizeRows.bytes)}`
-      const effect = 'writes to tables, jobs, streams and znodes are rejected (STORAGE_FULL)'
-      return [storageFull(`${stateRemedy}: ${effect}, because ${cause}`)]
+      const effect = `writes to ${this.stateContents} are rejected (STORAGE_FULL)`
+      return [storageFull(`${this.stateRemedy}: ${effect}, because ${cause}`)]
     }
     const cause = `${space.name} ${describe(space)}`
     return [
       storageFull(
-        `${describeRemedy(space)}: producers are rejected (STORAGE_FULL), because ${cause}`,
+        `${this.describeRemedy(space)}: producers are rejected (STORAGE_FULL), because ${cause}`,
       ),
     ]
   }
@@ -176,7 +176,7 @@ export class SpaceGate {
     if (bytes > available) this.oversizeRows = { bytes, at: clock.now() }
     const message = `the data directory is full: it ${this.describeState(needed)}`
     const details = { limit: needed, actual: Math.max(0, available) }
-    return new LogloomError('STORAGE_FULL', message, details, { hint: stateRemedy })
+    return new LogloomError('STORAGE_FULL', message, details, { hint: this.stateRemedy })
   }
 
   private stateAvailable(): number {
@@ -201,11 +201,19 @@ export class SpaceGate {
     }
     return (this.measured?.available ?? Infinity) - (bytes - this.measuredBytes)
   }
-}
 
-function describeRemedy({ budgetBytes, reason, state }: LogSpace): string {
-  if (reason !== undefined && state !== undefined) return stateRemedy
-  return budgetBytes === undefined ? remedy : bucketRemedy
+  private get stateContents(): string {
+    return this.options.applications?.flatMap(({ contents }) => contents ?? []).join(', ') || 'rows'
+  }
+
+  private get stateRemedy(): string {
+    return `free up space in the data directory: add storage, or delete ${this.stateContents} or topics`
+  }
+
+  private describeRemedy({ budgetBytes, reason, state }: LogSpace): string {
+    if (reason !== undefined && state !== undefined) return this.stateRemedy
+    return budgetBytes === undefined ? remedy : bucketRemedy
+  }
 }
 
 function describe({ available, watermark, reason, disk }: LogSpace): string {

@@ -49,6 +49,7 @@ export class SpaceMonitor {
     this.state = dataDir && new StateSpace({ ...options, dataDir, isFull: () => this.gate.isFull })
     this.gate = new SpaceGate({
       clock,
+      applications: machine.applications.list,
       measure: () =>
         space?.(lastSegment(log.chain), machine.meter.total) ??
         this.bucket?.space ??

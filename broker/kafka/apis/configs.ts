@@ -16,7 +16,6 @@ import {
   type DescribedConfig,
   describeBrokerConfigs,
   describeTopicConfigs,
-  isList,
 } from '../config-defs.ts'
 import { parseConfigEntries, requireValue } from '../config-entries.ts'
 import { ApiError, kafkaError } from '../errors.ts'
@@ -92,7 +91,7 @@ async function configsOf(
   if (resourceType === resourceTypes.topic) {
     caller.access?.require('topic', name, 'describeConfigs')
     await ctx.topics.fresh()
-    return describeTopicConfigs(context.settings, (await ctx.topics.find(name)).config)
+    return describeTopicConfigs(context, (await ctx.topics.find(name)).config)
   }
   if (resourceType === resourceTypes.group) return describeGroupConfigs(ctx, name)
   if (withoutConfigs.has(resourceType)) return []
@@ -108,7 +107,7 @@ async function configsOf(
   throw new ApiError(kafkaError.invalidRequest, `unknown broker ${name.slice(0, 100)}`)
 }
 
-/** Resets all configs that are not in the request to their defaults, except the topic's kind and SQL columns. */
+/** Resets all configs that are not in the request to their defaults, except those of applications. */
 export const alterConfigs = defineHandler({
   api: alterApi,
   versions: [0, 2],
@@ -150,7 +149,7 @@ export const incrementalAlterConfigs = defineHandler({
           const { name, operation } = each
           if (operation === opType.delete) unset.push(name)
           else if (operation === opType.set) config[name] = requireValue(each)
-          else config[name] = applyListOp(name, operation, before[name], requireValue(each))
+          else config[name] = applyListOp(ctx, name, operation, before[name], requireValue(each))
         }
         return { config, unset }
       })
@@ -165,12 +164,13 @@ const keyOf = ({ resourceName, resourceType }: Resource): string =>
   `${resourceType} ${resourceName}`
 
 function applyListOp(
+  ctx: RequestContext,
   name: string,
   operation: number,
   before: string | undefined,
   value: string,
 ): string {
-  if (!isList(name))
+  if (ctx.context.applications.topicSettings[name]?.type !== 'list')
     throw new ApiError(kafkaError.invalidConfig, `${name} is not a list: set or delete it`)
   const items = value.split(',').filter(Boolean)
   const current = (before ?? (name === 'cleanup.policy' ? 'delete' : '')).split(',').filter(Boolean)

@@ -85,7 +85,7 @@ async function createTopic(
     errorCode: 0,
     numPartitions: Number(result['partitions']),
     replicationFactor: 1,
-    configs: describeTopicConfigs(settings, state?.config ?? config),
+    configs: describeTopicConfigs(ctx.context, state?.config ?? config),
   }
 }
 

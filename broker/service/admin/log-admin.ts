@@ -188,7 +188,7 @@ export function health(
     ...(found.status === 'unavailable' && context.broker.isReady && { ready: true }),
     authentication: context.authenticator.required ? 'required' : 'none',
     ...(context.broker.isReadOnly && { readOnly: true }),
-    ...(context.settings.sql && { sql: true }),
+    ...context.applications.capabilities,
     ...(context.authenticator.required && {
       caller: { principal: principal.name, clusterOperations },
     }),

@@ -5,8 +5,7 @@
 import { runEvery } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { isStreamTopic } from '../../../wire/streams.ts'
-import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import { chunkTypes } from '../../snapshot/format.ts'
 import { ItemsError, parseItems } from '../../snapshot/items.ts'
@@ -23,7 +22,7 @@ import {
   parseTopics,
   RowsError,
 } from '../../snapshot/rows.ts'
-import { verifiableLevel } from '../../state/feature-level.ts'
+import { internalTopicsLevel } from '../../state/feature-level.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
 import { isHidden, type TopicState } from '../../state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
@@ -147,11 +146,11 @@ function checkTopicRow(context: ServiceContext, { restore, index, page }: Restor
   checkId(restore, 'restore')
   const row = parseOrReject(() => parseTopics(page)[0])
   if (row === undefined) throw invalid('page', 'contains no topic')
-  // A stream or an internal topic has the settings and partitions that its application gave it.
+  // A managed or an internal topic has the settings and partitions that its application gave it.
   const isInternal = isInternalTopicName(row.topic)
-  const isManaged = isInternal || isStreamTopic(row.topic)
+  const isManaged = isInternal || isManagedTopicName(row.topic)
   const config = isManaged ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
-  if (isInternal) context.broker.levels.require('an internal topic', verifiableLevel)
+  if (isInternal) context.broker.levels.require('an internal topic', internalTopicsLevel)
   else checkPartitions(context, row.ranges.length)
   const command = {
     type: 'restoreTopic',

@@ -2,12 +2,8 @@
 
 import { mapSliced, nextSlice } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { jobsConfigKey } from '../../../wire/jobs.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import { sqlColumnsKey } from '../../../wire/sql.ts'
-import { tableConfigKey } from '../../../wire/tables.ts'
 import { checkNewTopicName, checkTopicName } from '../../../wire/topic-name.ts'
-import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { clusterName } from '../../security/grant.ts'
@@ -148,7 +144,7 @@ async function changeOf(context: ServiceContext, request: AlterTopicRequest): Pr
   const topicId = await topicIdFor(context, request)
   const source = request.fromKafka === true ? 'kafka' : 'native'
   const config = topicConfigOf(context, request.config, source)
-  if (source === 'native') checkUnset(unset, config)
+  if (source === 'native') checkUnset(context, unset, config)
   if (partitions !== undefined) checkPartitions(context, partitions)
   if (Object.keys(config).length === 0 && unset.length === 0 && partitions === undefined)
     throw new LogloomError(
@@ -254,10 +250,7 @@ export async function listTopics(
     // Deleted records of the first batch are still stored in it.
     records: sum(topic, p => Math.min(p.records, p.next - p.start)),
     bytes: sum(topic, p => p.bytes),
-    ...(topic.config[tableConfigKey] === 'true' && { table: true as const }),
-    ...(topic.config[verifiableConfigKey] === 'true' && { verifiable: true as const }),
-    ...(topic.config[jobsConfigKey] === 'true' && { jobs: 'queue' as const }),
-    ...(topic.config[jobsConfigKey] === 'failed' && { jobs: 'failed' as const }),
+    ...impliedFields(context, topic, 'listTopics'),
   }))
   return { topics: topics.sort((a, b) => (a.topic < b.topic ? -1 : 1)) }
 }
@@ -285,9 +278,9 @@ export async function describeTopic(
   const description = {
     topic: topic.name,
     topicId: topic.id,
-    config: mayReadConfig ? settableConfig(topic.config) : clientConfig(topic.config),
+    config: mayReadConfig ? settableConfig(topic.config) : publicConfig(context, topic),
     ...(!brief && mayReadConfig && { settings: settingsOf(context, topic.config) }),
-    ...(topic.config[tableConfigKey] === 'true' && { table: true as const }),
+    ...impliedFields(context, topic, 'describeTopic'),
     ...(isOwned && isOperator ? { owner: ownerOf(topic) } : {}),
     createdAt: topic.createdAt,
     epochs: topic.epochs.map(epoch => ({ ...epoch })),
@@ -313,10 +306,20 @@ export async function describeTopic(
   return { ...description, partitions }
 }
 
-/** The settings that producers and SQL need, and therefore get without `describeConfigs`. */
-function clientConfig(config: TopicState['config']): TopicState['config'] {
-  const keys = ['max.message.bytes', sqlColumnsKey].filter(key => key in config)
-  return Object.fromEntries(keys.map(key => [key, config[key] as string]))
+function publicConfig(context: ServiceContext, { config }: TopicState): TopicState['config'] {
+  const { topicSettings } = context.applications
+  return Object.fromEntries(Object.entries(config).filter(([key]) => topicSettings[key]?.isPublic))
+}
+
+/** The response fields that the topic's settings imply. */
+function impliedFields(
+  context: ServiceContext,
+  { config }: TopicState,
+  op: 'listTopics' | 'describeTopic',
+): object {
+  const { topicSettings } = context.applications
+  const fields = Object.entries(config).map(([key, value]) => topicSettings[key]?.[op]?.[value])
+  return Object.assign({}, ...fields)
 }
 
 export async function listOffsets(

@@ -3,16 +3,10 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import type { ConfigWarnings } from '../../../wire/responses/topics.ts'
-import { sqlColumnsBytesMax, sqlColumnsKey } from '../../../wire/sql.ts'
 import { quantities } from '../../../wire/text/units.ts'
 import type { Settings } from '../../config/settings.ts'
-import {
-  describeTopicSettings,
-  type TopicSetting,
-  topicSetting,
-  topicSettings,
-} from '../../config/topic-settings.ts'
-import { kafka4Level, sqlLevel } from '../../state/feature-level.ts'
+import { describeTopicSettings, type TopicSetting } from '../../config/topic-settings.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
@@ -25,9 +19,8 @@ type Config = TopicState['config']
  * Keys that can have an effect. Kafka clients set the others anyway and expect to read them back, so those are stored
  * for Kafka clients and rejected for native ones.
  */
-export const topicConfigKeys: readonly string[] = Object.keys(topicSettings).filter(
-  key => topicSettings[key]?.doc !== undefined,
-)
+const topicConfigKeys = ({ applications: { topicSettings } }: ServiceContext): string[] =>
+  Object.keys(topicSettings).filter(key => topicSettings[key]?.doc !== undefined)
 
 /** Keys that accept any Java long and store it unchanged. Snapshots of 0.6.0 may have values below their minimum. */
 const verbatimKeys = /^(max\.compaction\.lag\.ms|message\.timestamp\..*\.ms|segment\.(ms|bytes))$/
@@ -49,17 +42,17 @@ export function topicConfigOf(
       config[key] = textOf(key, value)
       continue
     }
-    if (key === sqlColumnsKey) {
-      config[key] = sqlColumnsOf(context, textOf(key, value))
+    const definition = context.applications.topicSettings[key]
+    if (definition?.parse !== undefined) {
+      config[key] = definition.parse(textOf(key, value))
       continue
     }
-    const definition = topicSetting(key)
     if (definition === undefined || (definition.doc === undefined && source === 'native'))
       throw new LogloomError(
         'INVALID_CONFIG',
         `configuration key ${key.slice(0, 100)} has no effect in this version`,
-        { key, known: topicConfigKeys },
-        { hint: `use ${suggestKeys(key)}: keys that have no effect are rejected` },
+        { key, known: topicConfigKeys(context) },
+        { hint: `use ${suggestKeys(context, key)}: keys that have no effect are rejected` },
       )
     // Kafka clients send plain numbers, and expect Kafka's error for anything else.
     const text = source === 'native' ? parseUnit(key, textOf(key, value)) : textOf(key, value)
@@ -74,23 +67,17 @@ export function topicConfigOf(
   return config
 }
 
-/** Only SQL parses the list. @throws INVALID_CONFIG; UNSUPPORTED_VERSION while a node could not restore or keep it */
-function sqlColumnsOf({ broker }: ServiceContext, list: string): string {
-  broker.levels.require(`CREATE TABLE (${sqlColumnsKey})`, sqlLevel)
-  const [key, limit, actual] = [sqlColumnsKey, sqlColumnsBytesMax, Buffer.byteLength(list)]
-  if (actual > 0 && actual <= limit) return list
-  const message = `${key} has ${actual} bytes: use 1 to ${limit} (sqlColumnsBytesMax)`
-  const hint = 'use a column list such as "id bigint, name text", or unset it'
-  throw new LogloomError('INVALID_CONFIG', message, { key, limit, actual }, { hint })
-}
-
 /** Validates the keys that a native client resets. @throws INVALID_CONFIG */
-export function checkUnset(unset: readonly string[], config: Config): void {
+export function checkUnset(
+  context: ServiceContext,
+  unset: readonly string[],
+  config: Config,
+): void {
   for (const [i, key] of unset.entries()) {
     const details = { key: key.slice(0, 100) }
-    if (topicSetting(key) === undefined)
+    if (context.applications.topicSettings[key] === undefined)
       throw new LogloomError('INVALID_CONFIG', `${details.key} is not a topic setting`, details, {
-        hint: `use ${suggestKeys(key)}`,
+        hint: `use ${suggestKeys(context, key)}`,
       })
     if (key in config || unset.indexOf(key) < i)
       throw new LogloomError('INVALID_CONFIG', `${key} occurs twice in config and unset`, details)
@@ -127,7 +114,7 @@ export function checkCompactionLags(change: Config, config: Config = change): vo
 /** The `settings` of `describeTopic`: those in effect, and the topic's own that have no effect. */
 export function settingsOf(context: ServiceContext, config: Config): readonly SettingEntry[] {
   const bytesMax = messageBytesMax(context, { config })
-  return describeTopicSettings(context.settings, config)
+  return describeTopicSettings(context.applications.topicSettings, context.settings, config)
     .filter(({ source, noEffect }) => source === 'topic' || noEffect === undefined)
     .map(({ name, value, source, noEffect }) => {
       const setting = { name, value, source, effective: noEffect === undefined }
@@ -160,10 +147,11 @@ export function configWarnings(
 }
 
 /** Suggestions: the keys with the same first word as `key`, or all keys if there are none. */
-function suggestKeys(key: string): string {
+function suggestKeys(context: ServiceContext, key: string): string {
   const [first = ''] = key.toLowerCase().split(/[._-]/)
-  const near = first === '' ? [] : topicConfigKeys.filter(name => name.startsWith(first))
-  return (near.length > 0 ? near : topicConfigKeys).join(', ')
+  const keys = topicConfigKeys(context)
+  const near = first === '' ? [] : keys.filter(name => name.startsWith(first))
+  return (near.length > 0 ? near : keys).join(', ')
 }
 
 /** Rejects maps and lists, which could control their own string conversion. @throws INVALID_CONFIG */

@@ -1,4 +1,4 @@
-// Topic and partition quotas. The config of a topic or stream records its creator, whose quota it counts against.
+// Topic and partition quotas. The config of a topic records its creator, whose quota it counts against.
 //
 // The broker checks its local state before proposing, so two concurrent requests may both pass. Topics created while
 // authentication is off have no owner and together count as one principal.
@@ -40,8 +40,8 @@ export function checkTopicQuota(
 ): void {
   const quota = quotaOf(owner)
   if (quota.topics === undefined && quota.partitions === undefined) return
-  const streams = broker.streams.countOf(owner === anonymous.name ? undefined : owner)
-  let [topics, partitions] = [more.topics + streams, more.partitions + streams]
+  const managed = broker.managedTopics.countOf(owner === anonymous.name ? undefined : owner)
+  let [topics, partitions] = [more.topics + managed, more.partitions + managed]
   for (const topic of broker.topics()) {
     if (ownerOf(topic) !== owner) continue
     topics++

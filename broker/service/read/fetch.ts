@@ -2,7 +2,6 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import { isStreamTopic } from '../../../wire/streams.ts'
 import { checkTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
 import type { PastResult } from '../../engine/read/past-read.ts'
 import { detachFromCache, type OffsetSpec } from '../../engine/read/reader.ts'
@@ -12,8 +11,8 @@ import type { TopicState } from '../../state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import type { FetchRequest } from '../requests.ts'
-import { unknownStream } from '../stream-directory.ts'
 import type { CatchUp } from '../topic-directory.ts'
+import { managerOf } from '../topic-hooks.ts'
 import { forTopic } from '../write/record-limits.ts'
 import { asOfPosition } from './as-of.ts'
 import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
@@ -25,8 +24,8 @@ const maxWaitMsDefault = 500
 
 /** Options for the HTTP API. */
 export interface FetchOptions {
-  /** The stream that the request names. Clients cannot fetch from one. */
-  readonly stream?: TopicState
+  /** The managed topic that the request names. Clients cannot fetch from one. */
+  readonly managed?: TopicState
   /** The reader of this partition, for callers that read sequentially. */
   readonly reader?: PartitionReader
   /** The limits for the `records` format; default: what fits in one frame. */
@@ -38,19 +37,19 @@ export async function fetch(
   request: FetchRequest,
   caller: Caller,
   call: Call,
-  { stream, reader, budget = new RecordBudget() }: FetchOptions = {},
+  { managed, reader, budget = new RecordBudget() }: FetchOptions = {},
 ): Promise<ServiceResponse<'fetch'>> {
   const { broker, settings } = context
   const asOf = await asOfPosition(context, request.asOf)
-  // A snapshot also reads the internal topics, with the permission of their source, and streams, even deleted ones.
+  // A snapshot also reads internal topics, with the permission of their source, and managed ones, even if deleted.
   const internal = asOf === undefined ? undefined : broker.internalTopic(request.topic)
-  const pastStream = asOf === undefined ? undefined : broker.streams.at(request.topic, asOf)
-  if (asOf !== undefined && pastStream === undefined && isStreamTopic(request.topic))
-    throw unknownStream(request.topic)
-  if (pastStream !== undefined) caller.access?.requireCluster('alter')
+  const pastManaged = asOf === undefined ? undefined : broker.managedTopics.at(request.topic, asOf)
+  const manager = asOf === undefined ? undefined : managerOf(context, request.topic)
+  if (manager !== undefined && pastManaged === undefined) throw manager.notFoundError(request.topic)
+  if (pastManaged !== undefined) caller.access?.requireCluster('alter')
   const source =
-    stream ??
-    pastStream ??
+    managed ??
+    pastManaged ??
     (await existingTopic(context, internal ? sourceTopicName(internal.name) : request.topic))
   const topic = internal ?? source
   const { partition } = await context.topics.findPartition(topic, request.partition)
@@ -72,7 +71,7 @@ export async function fetch(
     const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
     if (reservation !== undefined) await reservation
     caller.access?.require('topic', source.name, 'read')
-    if (pastStream === undefined && broker.topicById(source.id) === undefined)
+    if (pastManaged === undefined && broker.topicById(source.id) === undefined)
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
         topic: topic.name,
       })

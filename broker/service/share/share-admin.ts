@@ -4,7 +4,7 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import type { GroupListing, ShareGroupDescription } from '../../../wire/responses/groups.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { jobsLevel } from '../../state/feature-level.ts'
+import { actionsLevel } from '../../state/feature-level.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
 import type { SharePartition } from '../../state/share/share-partition.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
@@ -71,7 +71,7 @@ export async function shareDescription(
 
 /** The records that were trimmed before the group finished them, including those that no fetch has noticed yet. */
 export function expiredRecords(broker: BrokerCore, share: SharePartition): number {
-  if (!broker.levels.has(jobsLevel)) return 0
+  if (!broker.levels.has(actionsLevel)) return 0
   const start = broker.topicById(share.topicId)?.partitions[share.partition]?.start ?? 0
   const [, , unnoticed = 0] = share.expiredBelow(start) ?? []
   return share.expired + unnoticed

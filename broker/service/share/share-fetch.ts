@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { withinQuota } from '../../load/read-quota.ts'
-import { jobsLevel } from '../../state/feature-level.ts'
+import { actionsLevel } from '../../state/feature-level.ts'
 import { type Isolation, isolations } from '../../state/share/commands.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../../state/share-limits.ts'
@@ -78,7 +78,7 @@ export async function shareFetch(
   }
 }
 
-/** Below `jobsLevel`, the field is ignored, as it is by older brokers. @throws INVALID_REQUEST */
+/** Below `actionsLevel`, the field is ignored, as it is by older brokers. @throws INVALID_REQUEST */
 function isolationOf(
   { broker }: ServiceContext,
   request: ShareFetchRequest,
@@ -92,7 +92,7 @@ function isolationOf(
       { field: 'isolation' },
     )
   }
-  return broker.levels.has(jobsLevel) ? isolation : undefined
+  return broker.levels.has(actionsLevel) ? isolation : undefined
 }
 
 /** The response fields for a member that asked for isolation. */

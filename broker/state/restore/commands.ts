@@ -59,7 +59,7 @@ export type RestoredSharePartition = readonly [
   counters: ShareCounters,
   /** Unfinished records. Their locks are not restored. */
   records: readonly (readonly [offset: number, count: number])[],
-  /** The suspects among them, if there are any. Requires `jobsLevel`. */
+  /** The suspects among them, if there are any. Requires `actionsLevel`. */
   suspects?: readonly (readonly [offset: number, expiredLocks: number])[],
 ]
 

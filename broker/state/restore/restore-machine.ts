@@ -97,7 +97,7 @@ export class RestoreMachine {
       topics.byName.get(name) ??
       topics.hidden.get(name) ??
       topics.internal.get(name) ??
-      topics.streams.byName.get(name)
+      topics.managed.byName.get(name)
     if (existing !== undefined) {
       const { restore: origin } = existing
       if (origin?.id === restore && origin.index === index) return topicResult(existing, false)

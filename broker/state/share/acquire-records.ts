@@ -27,7 +27,7 @@ export interface AcquireContext {
   readonly hash: StateHash
   /** Log time, ms. */
   readonly time: number
-  /** True from `jobsLevel` on. */
+  /** True from `actionsLevel` on. */
   readonly countsExpired: boolean
 }
 

@@ -13,7 +13,7 @@ export type AckType = keyof typeof ackTypes
 export const internalAckTypes = { undo: 5, deadLetter: 6 } as const
 
 /**
- * Types from `jobsLevel` on. `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes a
+ * Types from `actionsLevel` on. `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes a
  * record whose dead letter is in the same publish.
  */
 export const isolationAckTypes = { start: 7, startAlone: 8, deadLettered: 9 } as const
@@ -90,7 +90,7 @@ export type ShareCommand =
        */
       readonly unfinishedMax?: number
       readonly kafka?: KafkaAcquireOptions
-      /** Requires `jobsLevel`. */
+      /** Requires `actionsLevel`. */
       readonly isolation?: Isolation
     }
   | ({ readonly type: 'acknowledgeRecords'; readonly producer?: ProducerIdentity } & ShareAck)

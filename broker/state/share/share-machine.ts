@@ -3,14 +3,9 @@
 //
 // There is no member list. A lock ends by acknowledgment or timeout, so members need no heartbeats.
 
-import {
-  failedTopicName,
-  jobsConfigKey,
-  pausedConfigKey,
-  workersGroupName,
-} from '../../../wire/jobs.ts'
+import type { TopicRules } from '../application.ts'
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
-import { jobsLevel } from '../feature-level.ts'
+import { actionsLevel } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { lastStableOffset, type TopicState } from '../topics/topics.ts'
@@ -36,17 +31,20 @@ export class ShareMachine {
   private readonly topics: TopicRegistry
   private readonly hash: StateHash
   private readonly level: () => number
+  private readonly rules: () => readonly TopicRules[]
 
   constructor(
     registry: ShareRegistry,
     topics: TopicRegistry,
     hash: StateHash,
     level: () => number,
+    rules: () => readonly TopicRules[],
   ) {
     this.registry = registry
     this.topics = topics
     this.hash = hash
     this.level = level
+    this.rules = rules
   }
 
   has(name: string): boolean {
@@ -55,20 +53,15 @@ export class ShareMachine {
 
   /** Whether share groups acquire no records of the topic. */
   isPaused(topicId: number): boolean {
-    return (
-      this.level() >= jobsLevel && this.topics.byId.get(topicId)?.config[pausedConfigKey] === 'true'
-    )
+    const topic = this.topics.byId.get(topicId)
+    return topic !== undefined && this.rules().some(rules => rules.isPaused?.(topic))
   }
 
-  /** Whether these are the workers of a job queue. Their group never expires, or finished jobs would run again. */
+  /** Whether an application keeps the group from expiring. */
   isPermanent({ name, topics }: ShareGroup): boolean {
-    if (this.level() < jobsLevel) return false
-    for (const id of topics) {
-      const topic = this.topics.byId.get(id)?.name
-      if (topic === undefined || name !== workersGroupName(topic)) continue
-      return this.topics.byName.get(failedTopicName(topic))?.config[jobsConfigKey] === 'failed'
-    }
-    return false
+    return [...topics]
+      .flatMap(id => this.topics.byId.get(id) ?? [])
+      .some(topic => this.rules().some(rules => rules.keepsGroup?.(topic, name)))
   }
 
   /** `time` is log time, ms. */
@@ -214,7 +207,7 @@ export class ShareMachine {
   ): Outcome {
     const { registry, topics, hash } = this
     const partitions = command.partitions.filter(([topicId]) => !this.isPaused(topicId))
-    const context = { registry, topics, hash, time, countsExpired: this.level() >= jobsLevel }
+    const context = { registry, topics, hash, time, countsExpired: this.level() >= actionsLevel }
     return { ok: true, result: acquireRecords(context, group, { ...command, partitions }) }
   }
 

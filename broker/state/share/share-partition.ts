@@ -72,7 +72,7 @@ export class SharePartition {
   redelivered = 0
   acknowledged = 0
   archived = 0
-  /** Counters from `jobsLevel` on: dead letters, and records that were trimmed before they were finished. */
+  /** Counters from `actionsLevel` on: dead letters, and records that were trimmed before they were finished. */
   deadLettered = 0
   expired = 0
 
@@ -186,7 +186,7 @@ export class SharePartition {
     return limit > 2 && (this.records.get(offset) as Delivery).count >= limit - 1
   }
 
-  /** The counters in their stored order. Logs below `jobsLevel` have only the first four. */
+  /** The counters in their stored order. Logs below `actionsLevel` have only the first four. */
   get counters(): ShareCounters {
     const { delivered, redelivered, acknowledged, archived, deadLettered, expired } = this
     return deadLettered + expired === 0
@@ -263,7 +263,7 @@ export class SharePartition {
     this.makeReady(offset, delivery)
   }
 
-  /** Drops the records below the partition's new start offset, as logs below `jobsLevel` do. */
+  /** Drops the records below the partition's new start offset, as logs below `actionsLevel` do. */
   trim(start: number): void {
     for (const offset of this.records.keys()) {
       if (offset >= start) break

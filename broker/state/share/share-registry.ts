@@ -217,7 +217,7 @@ type RecordRow = readonly [
   count: number,
   holder: number | null,
   until: number | null,
-  /** From `jobsLevel` on, and only if one of them is set. */
+  /** From `actionsLevel` on, and only if one of them is set. */
   stage?: Stage | null,
   expiredLocks?: number,
 ]

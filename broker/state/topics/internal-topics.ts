@@ -1,11 +1,12 @@
-// Creates and deletes the internal topics of applications (application.ts). Runs inside apply.
+// Creates and deletes the internal and the managed topics of applications (application.ts). Runs inside apply.
 
 import { sourceTopicName } from '../../../wire/topic-name.ts'
-import type { InternalTopics } from '../application.ts'
+import type { InternalTopics, ManagedTopics } from '../application.ts'
 import { limitReached } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 import { partitionsMax, type TopicState } from './topics.ts'
+import type { TouchedPartitions } from './touched-partitions.ts'
 
 export function internalTopicsIn(topics: TopicRegistry, hash: StateHash): InternalTopics {
   return {
@@ -24,6 +25,36 @@ export function internalTopicsIn(topics: TopicRegistry, hash: StateHash): Intern
     delete(topic) {
       topics.delete(topic)
       hash.number(topic.id)
+    },
+  }
+}
+
+export function managedTopicsIn(
+  topics: TopicRegistry,
+  hash: StateHash,
+  touched: TouchedPartitions,
+): ManagedTopics {
+  const changed = (topic: TopicState): void => {
+    hash.number(topic.id)
+    for (const partition of topic.partitions) touched.add(partition)
+  }
+  return {
+    get: name => topics.managed.byName.get(name) ?? topics.hidden.get(name),
+    create(name, config, { time, effectLsn }) {
+      const topic = topics.create(name, 1, { ...config, 'retention.ms': '-1' }, time, effectLsn)
+      topics.skipToFirstOffset(topic.partitions)
+      hash.string(name)
+      hash.number(topic.id)
+      return topic
+    },
+    configure(topic, config) {
+      topics.configure(topic, { ...topic.config, ...config })
+      changed(topic)
+      hash.fields(config)
+    },
+    delete(topic) {
+      topics.delete(topic)
+      changed(topic)
     },
   }
 }

@@ -1,8 +1,7 @@
 // Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
 // index is mostly in the store (batch-index.ts).
 
-import { isStreamTopic } from '../../../wire/streams.ts'
-import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
 import { BatchIndex, dropRecent, type EntryVisitor } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
@@ -12,7 +11,7 @@ import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { TimeCorrections } from '../time/corrections.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import { StreamIndex } from './stream-topics.ts'
+import { ManagedTopicIndex } from './managed-topics.ts'
 import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
 import {
   type CompactingState,
@@ -27,6 +26,7 @@ import {
   type PartitionTransactions,
   type TopicRestore,
   type TopicState,
+  type TopicStatus,
   unchanged,
 } from './topics.ts'
 
@@ -42,9 +42,9 @@ export interface HiddenTopic {
 
 export class TopicRegistry {
   readonly byId = new Map<number, TopicState>()
-  /** Streams, hidden and internal topics are not included. */
+  /** Managed, hidden and internal topics are not included. */
   readonly byName = new Map<string, TopicState>()
-  readonly streams = new StreamIndex()
+  readonly managed = new ManagedTopicIndex()
   /** The internal topics of applications, by name. Hidden ones are not included. */
   readonly internal = new Map<string, TopicState>()
   /** Topics that are being restored, by the names that they will have. */
@@ -70,9 +70,15 @@ export class TopicRegistry {
   private deletions: StoreOp[] = []
   private readonly store: StateStore
   private readonly isCompact: () => boolean
+  private readonly statusOf: (topic: TopicState) => TopicStatus
 
   /** `isCompact` says whether `compactStateLevel` is finalized. */
-  constructor(store: StateStore, isCompact: () => boolean = () => true) {
+  constructor(
+    store: StateStore,
+    isCompact: () => boolean = () => true,
+    statusOf: (topic: TopicState) => TopicStatus = () => 'open',
+  ) {
+    this.statusOf = statusOf
     this.store = store
     this.isCompact = isCompact
     this.index = new BatchIndex(store)
@@ -213,10 +219,10 @@ export class TopicRegistry {
   }
 
   configure(topic: TopicState, config: Readonly<Record<string, string>>): void {
-    const isStream = isStreamTopic(topic.name)
-    if (isStream) this.removeName(topic)
+    const isManaged = isManagedTopicName(topic.name)
+    if (isManaged) this.removeName(topic)
     topic.config = config
-    if (isStream) this.addName(topic)
+    if (isManaged) this.addName(topic)
     this.dirtyTopics.add(topic.id)
   }
 
@@ -403,21 +409,22 @@ export class TopicRegistry {
   }
 
   private addName(topic: TopicState): void {
+    if (isManagedTopicName(topic.name)) topic.status = this.statusOf(topic)
     const names = this.namesOf(topic)
-    if (names === undefined) this.streams.add(topic)
+    if (names === undefined) this.managed.add(topic)
     else names.set(topic.name, topic)
   }
 
   private removeName(topic: TopicState): void {
     const names = this.namesOf(topic)
-    if (names === undefined) this.streams.remove(topic)
+    if (names === undefined) this.managed.remove(topic)
     else names.delete(topic.name)
   }
 
-  /** Undefined for a stream. */
+  /** Undefined for a managed topic. */
   private namesOf(topic: TopicState): Map<string, TopicState> | undefined {
     if (isHidden(topic)) return this.hidden
-    if (isStreamTopic(topic.name)) return undefined
+    if (isManagedTopicName(topic.name)) return undefined
     return isInternalTopicName(topic.name) ? this.internal : this.byName
   }
 

@@ -87,7 +87,12 @@ export interface TopicState {
   createdAt: number
   /** Undefined if no restore created it. */
   restore?: TopicRestore
+  /** Only a managed topic has one. It is derived from `config`, and not stored. */
+  status?: TopicStatus
 }
+
+/** A `closed` topic gets no more records. A `deleted` one has freed its name, but a snapshot may still read it. */
+export type TopicStatus = 'creating' | 'open' | 'closed' | 'deleted'
 
 type Config = TopicState['config']
 
@@ -111,6 +116,11 @@ export function lastStableOffset({ next, start, transactions }: PartitionState):
 /** Whether the topic is being restored. It then accepts only restored batches and is invisible to clients. */
 export function isHidden({ restore }: TopicState): boolean {
   return restore !== undefined && !restore.done
+}
+
+/** Whether the topic's status lets clients see it. */
+export function isVisible({ status }: TopicState): boolean {
+  return status !== 'creating' && status !== 'deleted'
 }
 
 /** Maximum partitions in the cluster. */

@@ -1,8 +1,8 @@
 // The largest requests of the streams application, for commands.ts, and the work on streams that is not one request.
 
 import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
+import { streamKeys } from '../../../broker/applications/streams/state/stream-topics.ts'
 import { commandOf } from '../../../broker/state/application.ts'
-import { streamKeys } from '../../../broker/state/topics/stream-topics.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { streamLimits, streamTopic } from '../../../wire/streams.ts'
 import type { Frame } from '../../support/broker/gateway/raw-client.ts'

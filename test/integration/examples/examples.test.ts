@@ -3,7 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { environmentName, resolveSettings, settingsTable } from '../../../broker/config/settings.ts'
+import { resolveSettings, settingsTable } from '../../../broker/applications/settings.ts'
+import { environmentName } from '../../../broker/config/settings.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { manifestArguments } from './manifest.ts'
 

@@ -4,9 +4,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { resolveSettings, settingsTable } from '../../../broker/config/settings.ts'
-import { describeTopicConfigs } from '../../../broker/kafka/config-defs.ts'
-import { topicConfigKeys } from '../../../broker/service/admin/topic-config.ts'
+import { resolveSettings, settingsTable } from '../../../broker/applications/settings.ts'
+import { describeTopicSettings, withTopicSettings } from '../../../broker/config/topic-settings.ts'
 import { rootDirectory } from '../sources.ts'
 import { withSettings } from './settings-lists.ts'
 
@@ -27,18 +26,15 @@ describe('docs/reference/configuration.md', () => {
   it('lists the topic settings with their defaults', () => {
     const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `([a-z.]+)` \| `?([^|`]+)`? \|/gm)]
     const settings = resolveSettings()
-    const defaults = new Map(
-      describeTopicConfigs(settings, {}).map(each => [each.name, each.value]),
-    )
     const documented = rows.map(([, name = '', value = '']) => {
       // A default that comes from a broker setting is given by that setting's name.
       const actual = value in settings ? settings[value as keyof typeof settings] : value
       return `${name}=${String(actual)}`
     })
     // Logloom's own settings have no default, and are described below the list.
-    const actual = topicConfigKeys
-      .filter(key => !key.startsWith('logloom.'))
-      .map(key => `${key}=${defaults.get(key) ?? ''}`)
+    const actual = describeTopicSettings(withTopicSettings([]), settings, {})
+      .filter(({ definition }) => definition.doc !== undefined)
+      .map(({ name, value }) => `${name}=${value}`)
     expect(documented.sort()).toEqual(actual.sort())
   })
 })

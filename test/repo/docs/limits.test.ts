@@ -14,6 +14,10 @@ import { sessionBytesMax } from '../../../broker/applications/sql/postgres/porta
 import { portalsMax, statementsMax } from '../../../broker/applications/sql/postgres/queries.ts'
 import { sqlStatementsMax } from '../../../broker/applications/sql/query.ts'
 import { sqlFrameBytesMax } from '../../../broker/applications/sql/session/confinement.ts'
+import {
+  streamIdsMax,
+  streamsMax,
+} from '../../../broker/applications/streams/state/stream-topics.ts'
 import { treeLevels } from '../../../broker/applications/verifiable/state/tree.ts'
 import { treesPerPartitionMax } from '../../../broker/applications/verifiable/state/verifiable-machine.ts'
 import { limits as zookeeperLimits } from '../../../broker/applications/zookeeper/state/limits.ts'
@@ -33,7 +37,6 @@ import {
 } from '../../../broker/state/security/revocation-registry.ts'
 import { aclBindingsMax, apiKeysMax } from '../../../broker/state/security/security-registry.ts'
 import * as queues from '../../../broker/state/share-limits.ts'
-import { streamIdsMax, streamsMax } from '../../../broker/state/topics/stream-host.ts'
 import { partitionsMax } from '../../../broker/state/topics/topics.ts'
 import { entryBytesMax, stripesMax } from '../../../loglets/index.ts'
 import { groupNameBytesMax } from '../../../wire/group-name.ts'

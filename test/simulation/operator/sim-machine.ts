@@ -2,10 +2,11 @@
 // timeouts. Like systemd, it restarts a process that has failed.
 
 import { applications } from '../../../broker/applications/index.ts'
+import { resolveSettings } from '../../../broker/applications/settings.ts'
 import { ClusterNode, checkpointsDir } from '../../../broker/cluster/cluster-node.ts'
 import { type ClusterConfig, clusterConfigOf } from '../../../broker/cluster/cluster-settings.ts'
 import { metaStoreKindOf } from '../../../broker/cluster/metastore-kind.ts'
-import { resolveSettings, type Settings } from '../../../broker/config/settings.ts'
+import type { Settings } from '../../../broker/config/settings.ts'
 import {
   advanceClockState,
   type ClockState,

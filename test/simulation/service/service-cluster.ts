@@ -5,7 +5,8 @@
 // Everything after the heal must finish within a bound. An internal error, or any unlisted warning, fails the seed.
 
 import { applications } from '../../../broker/applications/index.ts'
-import { resolveSettings, type Settings } from '../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../broker/applications/settings.ts'
+import type { Settings } from '../../../broker/config/settings.ts'
 import type { BrokerSettings } from '../../../broker/engine/broker-options.ts'
 import type { Application } from '../../../broker/gateway/application.ts'
 import type { ServiceContext } from '../../../broker/service/context.ts'

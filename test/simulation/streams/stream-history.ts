@@ -1,12 +1,12 @@
 // The life of each stream in log order, taken from the first state machine that applies each entry. Responses carry no
 // log positions, so this is what tells when a stream was closed or removed, and what a snapshot must contain.
 
-import { StateMachine } from '../../../broker/state/state-machine.ts'
 import {
   type StoredStreamState,
   streamKeys,
   streamStateOf,
-} from '../../../broker/state/topics/stream-topics.ts'
+} from '../../../broker/applications/streams/state/stream-topics.ts'
+import { StateMachine } from '../../../broker/state/state-machine.ts'
 import { isHidden } from '../../../broker/state/topics/topics.ts'
 import { streamNameOf } from '../../../wire/streams.ts'
 import { check } from '../service/checks.ts'

@@ -1,6 +1,6 @@
 // What the clients of streams were told, checked against each other and against the streams' history.
 
-import { streamKeys } from '../../../broker/state/topics/stream-topics.ts'
+import { streamKeys } from '../../../broker/applications/streams/state/stream-topics.ts'
 import { streamTopic } from '../../../wire/streams.ts'
 import { check, checkEqual } from '../service/checks.ts'
 import { recordsOf } from '../service/record-model.ts'

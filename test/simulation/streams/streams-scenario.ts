@@ -3,9 +3,9 @@
 //
 //   faults ── clocks are synchronized ── short TTLs expire ── read and remove the rest ── restore ── remove ── no rows
 
+import { streamsLevel } from '../../../broker/applications/streams/state/commands.ts'
 import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
 import type { ApplicationHost } from '../../../broker/state/application.ts'
-import { streamsLevel } from '../../../broker/state/feature-level.ts'
 import { isStreamTopic, streamTopic } from '../../../wire/streams.ts'
 import { healMs } from '../cluster-scenario.ts'
 import type { RunResult } from '../log-scenario.ts'

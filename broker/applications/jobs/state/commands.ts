@@ -3,6 +3,9 @@
 import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { Position, Schedule, Slot } from './rows.ts'
 
+/** The feature level that added this application. */
+export const jobsLevel = 22
+
 type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */
 type ByRecord = ById & { readonly position: Position }

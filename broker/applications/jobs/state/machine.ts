@@ -4,6 +4,12 @@
 // Apply cannot build records, so a command that adds one is the action of a publish, which brings the batch.
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
+import {
+  failedTopicName,
+  jobsConfigKey,
+  pausedConfigKey,
+  workersGroupName,
+} from '../../../../wire/jobs.ts'
 import type {
   ApplicationHost,
   ApplicationMachine,
@@ -20,10 +26,9 @@ import {
   rejected,
   unknownTopic,
 } from '../../../state/decisions.ts'
-import { jobsLevel } from '../../../state/feature-level.ts'
 import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
-import type { JobCommand, JobPublishCommand } from './commands.ts'
+import { type JobCommand, type JobPublishCommand, jobsLevel } from './commands.ts'
 import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'
 import { Lifecycle } from './lifecycle.ts'
@@ -35,6 +40,7 @@ type Of<T extends JobPublishCommand['type']> = Extract<JobPublishCommand, { read
 
 export const jobState: StateApplication<JobMachine> = {
   name: 'jobs',
+  contents: 'scheduled jobs',
   prefix: 36,
   commands: {
     changeJobs: { code: 160, level: jobsLevel },
@@ -61,7 +67,12 @@ export class JobMachine implements ApplicationMachine {
         : checkJobTopicChange(command, topic, (each, partition) =>
             this.topicRules.trimLimit(each, partition),
           ),
-    created: () => {},
+    isPaused: ({ config }) => config[pausedConfigKey] === 'true' && this.host.level() >= jobsLevel,
+    // Finished jobs would run again if the group of their workers expired.
+    keepsGroup: ({ name }, group) =>
+      this.host.level() >= jobsLevel &&
+      group === workersGroupName(name) &&
+      this.host.topics.byName.get(failedTopicName(name))?.config[jobsConfigKey] === 'failed',
     deleted: topic => {
       const { scheduled } = this.store.counters(topic.id)
       if (scheduled > 0 && !isHidden(topic)) this.onTopicDeleted?.(topic, scheduled)

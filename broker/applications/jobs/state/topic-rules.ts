@@ -3,9 +3,9 @@
 import { jobsConfigKey, workersGroupName } from '../../../../wire/jobs.ts'
 import type { ApplicationHost, TopicChange } from '../../../state/application.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { jobsLevel } from '../../../state/feature-level.ts'
 import { topicPartitionKey } from '../../../state/share/share-group.ts'
 import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
+import { jobsLevel } from './commands.ts'
 import { nextUnresolved } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
 

@@ -5,11 +5,10 @@ import type { Frame } from '../../../../wire/frames/frame.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { appendOrTimeout, fetch } from '../../../service/read/fetch.ts'
 import { RecordBudget } from '../../../service/read/items.ts'
-import { partitionOfStream, unknownStream } from '../../../service/stream-directory.ts'
-import { reportStreamRead } from '../../../service/topic-hooks.ts'
-import { isClosedStream } from '../../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
 import { contentTypeOf, isJson } from '../content.ts'
+import { partitionOfStream, unknownStream } from '../directory.ts'
+import { isClosedStream } from '../state/stream-topics.ts'
 import { gone } from './protocol.ts'
 
 export interface Page {
@@ -41,9 +40,10 @@ export async function readPage(http: HttpRequest, stream: TopicState, from: numb
     format: 'records',
   } as const
   const reply = await http.call('fetch', request, {
-    handle: (_, __, ___, call) => fetch(context, request, caller, call, { stream, budget }),
+    handle: (_, __, ___, call) =>
+      fetch(context, request, caller, call, { managed: stream, budget }),
   })
-  reportStreamRead(context, stream)
+  context.applications.managedTopics?.onRead(stream)
   const values: Uint8Array[] = []
   for (const { gap, offset, value } of reply['items'] as readonly Frame[]) {
     if (gap === undefined) values.push(value as Uint8Array)

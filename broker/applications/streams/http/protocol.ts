@@ -7,8 +7,8 @@ import { streamNameOf, streamTopic } from '../../../../wire/streams.ts'
 import { invalid, sendError } from '../../../gateway/http/http-error.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { percentDecode } from '../../../gateway/query.ts'
-import { streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
+import { streamKeys, streamStateOf } from '../state/stream-topics.ts'
 
 export const pathPrefix = '/v1/stream/'
 

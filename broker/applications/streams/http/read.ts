@@ -5,10 +5,10 @@ import { invalid } from '../../../gateway/http/http-error.ts'
 import { type HttpRequest, respond } from '../../../gateway/http/request.ts'
 import type { Operation } from '../../../service/operations.ts'
 import { topic as topicRule } from '../../../service/permissions.ts'
-import { beginningOf, currentStream, partitionOfStream } from '../../../service/stream-directory.ts'
-import { reportStreamRead } from '../../../service/topic-hooks.ts'
+import { beginningOf } from '../../../state/topics/managed-topics.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
 import { contentTypeOf } from '../content.ts'
+import { currentStream, partitionOfStream } from '../directory.ts'
 import { describeStream } from '../service.ts'
 import { sendEvents } from './events.ts'
 import { contentOf, nextCursor, type Page, pageOf, readPage, waitForChange } from './pages.ts'
@@ -50,7 +50,7 @@ export async function get(http: HttpRequest, topic: string): Promise<void> {
     throw gone(stream, 'was deleted and recreated since it had this offset')
   const end = partitionOfStream(stream).next
   const from = position?.offset ?? (offset === 'now' ? end : beginningOf(stream))
-  reportStreamRead(http.context, stream)
+  http.context.applications.managedTopics?.onRead(stream)
   let page = await readPage(http, stream, from)
   if (live === 'sse') return sendEvents(http, stream, from, page, cursor)
   if (live !== undefined && page.values.length === 0) {

@@ -8,14 +8,9 @@ import { elementsOf } from '../../../../wire/text/json-text.ts'
 import { invalid } from '../../../gateway/http/http-error.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import type { Operation } from '../../../service/operations.ts'
-import {
-  currentStream,
-  partitionOfStream,
-  streamClosed,
-} from '../../../service/stream-directory.ts'
-import { isClosedStream } from '../../../state/topics/stream-topics.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
 import { contentTypeOf, decodeJson, defaultContentType, isJson, mediaTypeOf } from '../content.ts'
+import { currentStream, partitionOfStream, streamClosed } from '../directory.ts'
 import { deleteOperation } from '../operations.ts'
 import { mayAppend, mayCreate } from '../permissions.ts'
 import {
@@ -29,6 +24,7 @@ import {
   writerId,
 } from '../service.ts'
 import type { AppendResult, Writer } from '../state/commands.ts'
+import { isClosedStream } from '../state/stream-topics.ts'
 import { formatOffset, headerOf, pathPrefix, sendStatus, uintHeader } from './protocol.ts'
 import { textEnd } from './text-end.ts'
 
@@ -124,7 +120,7 @@ async function append(
       ...(await appendToStream(context, stream, { ...request, values })),
     }
   }
-  const known = context.broker.streamByName(request.topic)
+  const known = context.broker.managedTopic(request.topic)
   try {
     if (known !== undefined && accepts(known)) return await appendTo(known)
   } catch (error) {

@@ -5,6 +5,9 @@
 
 import type { TopicState } from '../../../state/topics/topics.ts'
 
+/** The feature level that added this application. */
+export const streamsLevel = 23
+
 /** An idempotent writer of one stream, as in the Durable Streams protocol. */
 export type Writer = {
   /** A hash of the writer's own id and its user, so that nobody can fence another user's writer. */

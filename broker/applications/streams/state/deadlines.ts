@@ -2,9 +2,9 @@
 // busy one needs a new deadline only once per slack.
 
 import { clockLeadMsMax } from '../../../state/time/corrections.ts'
-import { streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
 import { numberOf } from '../../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
+import { streamKeys, streamStateOf } from './stream-topics.ts'
 
 /** How long a stream waits for its initial content, in case its broker fails in between. */
 const creatingMs = 30_000

@@ -1,5 +1,5 @@
-// The replicated state of streams. Their topics and config belong to the core (state/topics/stream-topics.ts); this
-// machine decides which appends take effect, and when a stream is deleted.
+// The replicated state of streams. The core stores and serves their topics (stream-topics.ts); this machine
+// decides which appends take effect, and when a stream is deleted.
 //
 // Guarantees: a closed stream never changes. An append with a writer takes effect at most once, and its retry is
 // reported as a duplicate even after the stream was closed. Nothing expires while a snapshot is running.
@@ -8,6 +8,7 @@ import { isStreamTopic, streamLimits, streamNameOf } from '../../../../wire/stre
 import type {
   ApplicationHost,
   ApplicationMachine,
+  LimitUsage,
   PreparedAction,
   StateApplication,
   TopicRules,
@@ -21,24 +22,33 @@ import {
   rejected,
   unknownTopic,
 } from '../../../state/decisions.ts'
-import { streamsLevel } from '../../../state/feature-level.ts'
 import { topicRestoring } from '../../../state/restore/restore-machine.ts'
 import type { TimeCorrection } from '../../../state/time/corrections.ts'
-import { isClosedStream, streamKeys, streamStateOf } from '../../../state/topics/stream-topics.ts'
 import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
 import {
   type AppendResult,
   type AppendStream,
   type CreateStream,
   type StreamCommand,
+  streamsLevel,
   streamsPerCommandMax,
   type Writer,
 } from './commands.ts'
 import { deadlineOf, extendsAfter, timeOf } from './deadlines.ts'
 import { StreamRows, type WriterRow } from './stream-rows.ts'
+import {
+  checkStreamLimits,
+  isClosedStream,
+  streamIdsMax,
+  streamKeys,
+  streamStateOf,
+  streamStatusOf,
+  streamsMax,
+} from './stream-topics.ts'
 
 export const streamState: StateApplication<StreamMachine> = {
   name: 'streams',
+  contents: 'streams',
   prefix: 37,
   commands: {
     createStream: { code: 168, level: streamsLevel },
@@ -47,6 +57,7 @@ export const streamState: StateApplication<StreamMachine> = {
     touchStreams: { code: 171, level: streamsLevel, isNeverRejected: true },
     expireStreams: { code: 172, level: streamsLevel, isNeverRejected: true },
   },
+  statusOf: streamStatusOf,
   open: host => new StreamMachine(host),
 }
 
@@ -77,7 +88,16 @@ export class StreamMachine implements ApplicationMachine {
 
   /** Whether `expireStreams` would have an effect, if it were applied at this log time. */
   hasDue(time: number): boolean {
-    return this.rows.due(time, 1).length > 0 && !this.host.streamTopics.isHeld(time)
+    return this.rows.due(time, 1).length > 0 && !this.host.isHeld(time)
+  }
+
+  limits(): readonly LimitUsage[] {
+    const { partitionCount: count, nextTopicId } = this.host.topics
+    const restore = 'restore a snapshot into a new cluster'
+    return [
+      ['streams and partitions', count, streamsMax.value, 'delete unused streams or topics'],
+      ['topic and stream ids', nextTopicId - 1, streamIdsMax.value, restore],
+    ]
   }
 
   /** Restarts the TTL of the streams whose last use may have had the wrong time. */
@@ -155,14 +175,15 @@ export class StreamMachine implements ApplicationMachine {
   /** An existing stream is not an error here: the service compares its config with the request. */
   private create(command: CreateStream, context: ApplyContext): Outcome {
     const { topic: name, config, creator, now } = command
-    const existing = this.host.streamTopics.get(name)
+    const existing = this.host.managedTopics.get(name)
     if (existing !== undefined) {
       if (isHidden(existing)) return topicRestoring(name, existing.restore?.id ?? '')
       const created = creator !== null && creator === this.rows.get(existing.id).creator
       return { ok: true, result: { topicId: existing.id, created } }
     }
-    const topic = this.host.streamTopics.create(name, config, context)
-    if ('ok' in topic) return topic
+    const rejection = checkStreamLimits(this.host.topics)
+    if (rejection !== undefined) return rejection
+    const topic = this.host.managedTopics.create(name, config, context)
     this.rows.update(topic.id, { creator, deadline: deadlineOf(topic, timeOf(now, context.time)) })
     return { ok: true, result: { topicId: topic.id, created: true } }
   }
@@ -171,7 +192,7 @@ export class StreamMachine implements ApplicationMachine {
     const { close, isInitial, reason, seq } = command
     const state = close ?? (isInitial ? 'open' : null)
     if (state !== null || seq !== null) {
-      this.host.streamTopics.configure(topic, {
+      this.host.managedTopics.configure(topic, {
         ...(state !== null && { [streamKeys.state]: state }),
         ...(reason !== null && { [streamKeys.reason]: reason }),
         ...(seq !== null && { [streamKeys.seq]: seq }),
@@ -195,14 +216,20 @@ export class StreamMachine implements ApplicationMachine {
     return limitReached('recent writers of one stream', streamWritersMax, 'streamWritersMax')
   }
 
-  private delete(topic: TopicState, context: ApplyContext): void {
-    if (this.host.streamTopics.delete(topic, context)) this.rows.delete(topic.id)
-    else this.rows.update(topic.id, { deadline: atOnce })
+  /** While a snapshot is running, this only frees the name. */
+  private delete(topic: TopicState, { time }: ApplyContext): void {
+    if (this.host.isHeld(time)) {
+      this.host.managedTopics.configure(topic, { [streamKeys.state]: 'deleted' })
+      this.rows.update(topic.id, { deadline: atOnce })
+    } else {
+      this.host.managedTopics.delete(topic)
+      this.rows.delete(topic.id)
+    }
   }
 
   /** @returns the number of streams that have expired */
   private expire(time: number, context: ApplyContext): number {
-    if (this.host.streamTopics.isHeld(context.time)) return 0
+    if (this.host.isHeld(context.time)) return 0
     let expired = 0
     for (const topicId of this.rows.due(time, streamsPerCommandMax)) {
       const topic = this.host.topics.byId.get(topicId) as TopicState

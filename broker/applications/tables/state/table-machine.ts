@@ -87,6 +87,7 @@ export type RowsRewritten = {
 
 export const tableState: StateApplication<TableMachine> = {
   name: 'tables',
+  contents: 'tables',
   prefix: 33,
   commands: { rowsRewritten: { code: 136, level: applicationsLevel } },
   open: host => new TableMachine(host),

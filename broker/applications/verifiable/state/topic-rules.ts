@@ -7,6 +7,9 @@ import type { TopicChange } from '../../../state/application.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
 import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
 
+/** The feature level that added this application. */
+export const verifiableLevel = 20
+
 export function isVerifiable({ config }: Pick<TopicState, 'config'>): boolean {
   return config[verifiableConfigKey] === 'true'
 }

@@ -24,10 +24,9 @@ import {
   rejected,
   unknownTopic,
 } from '../../../state/decisions.ts'
-import { verifiableLevel } from '../../../state/feature-level.ts'
 import type { TopicState } from '../../../state/topics/topics.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
-import { checkConfigChange, isVerifiable } from './topic-rules.ts'
+import { checkConfigChange, isVerifiable, verifiableLevel } from './topic-rules.ts'
 import { hashedTo, type Tree, treeLevels } from './tree.ts'
 
 export type Signer = {
@@ -89,7 +88,7 @@ export class VerifiableMachine implements ApplicationMachine {
 
   constructor(host: ApplicationHost) {
     this.host = host
-    for (const topic of host.topics.byId.values()) this.topicRules.created(topic)
+    for (const topic of host.topics.byId.values()) this.topicRules.created?.(topic)
   }
 
   /** Oldest first. Only the last one grows. */

@@ -12,11 +12,11 @@ import type {
   StateApplication,
 } from '../../../state/application.ts'
 import { done, type Outcome, type Rejection, rejected } from '../../../state/decisions.ts'
-import { zookeeperLevel } from '../../../state/feature-level.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import { type Identities, openAcl } from './acl.ts'
 import { containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'
+import { zookeeperLevel } from './limits.ts'
 import { type Node, newNode } from './node.ts'
 import { NodeStore, pageRows, type Totals } from './node-store.ts'
 import { parentOf, rootPath, systemPaths } from './paths.ts'
@@ -86,6 +86,7 @@ const zxidJump = 2 ** 32
 
 export const zookeeperState: StateApplication<ZooKeeperMachine> = {
   name: 'zookeeper',
+  contents: 'znodes',
   prefix: 34,
   commands: {
     zkAttach: { code: 144, level: zookeeperLevel },

@@ -5,7 +5,7 @@
 // token never grants more than was requested, or more than its issuer has.
 
 import { isDeepStrictEqual } from 'node:util'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { operations, type SessionOperation } from '../../../../broker/gateway/operations.ts'
 import type { Session } from '../../../../broker/gateway/session.ts'
 import { type AclBinding, bindingKey } from '../../../../broker/security/acl.ts'

@@ -4,7 +4,7 @@
 // error codes are listed in docs/reference/errors.md; an invalid frame closes only its own connection.
 
 import { applications } from '../../../../broker/applications/index.ts'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { Gateway } from '../../../../broker/gateway/gateway.ts'
 import { operations } from '../../../../broker/gateway/operations.ts'
 import { GatewayStats } from '../../../../broker/load/stats.ts'

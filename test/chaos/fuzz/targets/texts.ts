@@ -4,6 +4,7 @@
 // to its length.
 
 import { type Command, CommanderError, InvalidArgumentError } from 'commander'
+import { resolveSettings, settingsTable } from '../../../../broker/applications/settings.ts'
 import { UsageError } from '../../../../broker/cli/base/exit-codes.ts'
 import {
   brokerUrls,
@@ -19,11 +20,7 @@ import { writeRecordJson } from '../../../../broker/cli/consume/record-json.ts'
 import { LineSplitter } from '../../../../broker/cli/produce/line-splitter.ts'
 import { buildProgram } from '../../../../broker/cli/program.ts'
 import { clusterConfigOf } from '../../../../broker/cluster/cluster-settings.ts'
-import {
-  resolveSettings,
-  type Settings,
-  settingsTable,
-} from '../../../../broker/config/settings.ts'
+import type { Settings } from '../../../../broker/config/settings.ts'
 import { parseClusterFile } from '../../../../broker/host/cluster-file.ts'
 import { hostAllowed, originAllowed } from '../../../../broker/security/origin.ts'
 import { checkPattern, matchesPattern } from '../../../../broker/state/groups/pattern.ts'

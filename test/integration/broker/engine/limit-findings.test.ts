@@ -1,9 +1,9 @@
 // Health warns before a fixed limit rejects anything, and its remedy works.
 
 import { expect, it, onTestFinished } from 'vitest'
+import { streamIdsMax } from '../../../../broker/applications/streams/state/stream-topics.ts'
 import { stateLimitFindings } from '../../../../broker/engine/limit-findings.ts'
 import { startBroker } from '../../../../broker/index.ts'
-import { streamIdsMax } from '../../../../broker/state/topics/stream-host.ts'
 import { connect } from '../../../../client/index.ts'
 import { lowerLimits } from '../../../simulation/lowered-limits.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'

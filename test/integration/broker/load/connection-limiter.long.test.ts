@@ -3,7 +3,7 @@
 import { request as httpRequest } from 'node:http'
 import { type Socket, connect as tcpConnect } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import {
   type RunningBroker,
   type StartBrokerOptions,

@@ -1,7 +1,7 @@
 // Requests to the registry: their form, their number, and recovery from failures.
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { RegistryClient } from '../../../../broker/schemas/registry-client.ts'
 import { SchemaCache } from '../../../../broker/schemas/schema-cache.ts'
 import {

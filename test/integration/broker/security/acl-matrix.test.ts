@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { startApplications } from '../../../../broker/gateway/application.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { GatewayStats } from '../../../../broker/load/stats.ts'

@@ -1,7 +1,7 @@
 // The broker list is pushed only to authenticated connections.
 
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { Gateway } from '../../../../broker/gateway/gateway.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { GatewayStats } from '../../../../broker/load/stats.ts'

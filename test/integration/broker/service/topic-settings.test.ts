@@ -1,7 +1,7 @@
 // What `describeTopic` says about settings, and the limits on batch size and timestamps for each protocol.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import { type Client, connect } from '../../../../client/index.ts'

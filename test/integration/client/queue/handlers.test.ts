@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
-import { jobsLevel } from '../../../../broker/state/feature-level.ts'
+import { jobsLevel } from '../../../../broker/applications/jobs/state/commands.ts'
 import type {
   QueueErrorInfo,
   QueueOptions,

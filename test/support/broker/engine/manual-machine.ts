@@ -1,6 +1,8 @@
 // A state machine driven by the test. Entries are encoded into an array that stands in for the log, and applied
 // synchronously. The test decides when state commits begin and end.
 
+import { jobState } from '../../../../broker/applications/jobs/state/machine.ts'
+import { streamState } from '../../../../broker/applications/streams/state/stream-machine.ts'
 import { readStoredHeader, wrapInPlace } from '../../../../broker/batches/stored-batch.ts'
 import type { Command, Decision } from '../../../../broker/state/commands.ts'
 import {
@@ -18,7 +20,7 @@ import { wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
 
 export class ManualMachine {
   readonly store = new MemoryStore()
-  readonly machine = new StateMachine(this.store)
+  readonly machine = new StateMachine(this.store, [jobState, streamState])
   readonly entries: Uint8Array[] = []
   /** Entries below this position are trimmed. */
   trimPoint = 0

@@ -2,8 +2,8 @@
 
 import type { networkInterfaces } from 'node:os'
 import { expect, it } from 'vitest'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { clusterConfigOf, defaultNodeId } from '../../../../broker/cluster/cluster-settings.ts'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
 import { routableAddress } from '../../../../broker/config/storage-defaults.ts'
 
 const storage = 's3://logs/a'

@@ -1,12 +1,11 @@
 // Setting precedence (flag, environment, file, default) and validation.
 
 import { describe, expect, it } from 'vitest'
+import { resolveSettings, settingsTable } from '../../../../broker/applications/settings.ts'
 import {
   environmentName,
   flagName,
-  resolveSettings,
   type SettingSources,
-  settingsTable,
 } from '../../../../broker/config/settings.ts'
 
 function errorOf(sources: SettingSources): { code: string; message: string; hint: string } {

@@ -1,8 +1,8 @@
 // Resolving topics that this broker does not know yet.
 
 import { expect, it } from 'vitest'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import type { Broker } from '../../../../broker/broker.ts'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
 import { ClusterMetadata } from '../../../../broker/kafka/cluster-metadata.ts'
 import { TopicResolver } from '../../../../broker/kafka/topic-resolver.ts'
 import type { ServiceContext } from '../../../../broker/service/context.ts'

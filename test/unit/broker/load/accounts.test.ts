@@ -1,7 +1,7 @@
 // A principal's quota is shared by all its connections and survives a reconnect.
 
 import { describe, expect, it } from 'vitest'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import {
   Accounts,
   type QuotaSource,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { resolveSettings } from '../../../../broker/config/settings.ts'
+import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { silentLogger } from '../../../../broker/host/logger.ts'
 import { Authenticator } from '../../../../broker/security/authenticator.ts'
 import { ScopedTokens } from '../../../../broker/security/scoped-tokens.ts'

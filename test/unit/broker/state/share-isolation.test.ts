@@ -1,11 +1,11 @@
 // Share groups from `jobsLevel` on: what an expired lock costs a record, suspects, paused topics and job workers.
 
 import { describe, expect, it } from 'vitest'
+import { jobsLevel } from '../../../../broker/applications/jobs/state/commands.ts'
 import { packImage } from '../../../../broker/snapshot/image.ts'
 import { parseShareGroups } from '../../../../broker/snapshot/rows.ts'
 import { copyState } from '../../../../broker/snapshot/state-copy.ts'
 import { levelOf } from '../../../../broker/state/command-levels.ts'
-import { jobsLevel } from '../../../../broker/state/feature-level.ts'
 import type { AcquireRecordsResult } from '../../../../broker/state/share/acquire-records.ts'
 import {
   ackTypes,

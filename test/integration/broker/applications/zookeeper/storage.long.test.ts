@@ -1,7 +1,8 @@
 // The ZooKeeper port when the log is in a bucket, applies backpressure, or refuses writes.
 
 import { expect, it, vi } from 'vitest'
-import { notFinalized, zookeeperLevel } from '../../../../../broker/state/feature-level.ts'
+import { zookeeperLevel } from '../../../../../broker/applications/zookeeper/state/limits.ts'
+import { notFinalized } from '../../../../../broker/state/feature-level.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { ZooKeeperClient } from '../../../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../../../support/broker/applications/zookeeper/requests.ts'

@@ -1,8 +1,8 @@
 // `logloom start --help` and `--help-all`.
 
 import { expect, it } from 'vitest'
-import { flagName, settingsTable } from '../../../../../broker/config/settings.ts'
-import { settingsByCategory } from '../../../../../broker/config/settings-table.ts'
+import { settingsByCategory, settingsTable } from '../../../../../broker/applications/settings.ts'
+import { flagName } from '../../../../../broker/config/settings.ts'
 import { run } from '../../../../support/broker/cli/cli-process.ts'
 
 const settingFlags = Object.keys(settingsTable).map(name => `--${flagName(name)}`)

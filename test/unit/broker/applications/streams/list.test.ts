@@ -3,7 +3,7 @@
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { findStreamIds } from '../../../../../broker/applications/streams/list.ts'
-import { StreamIndex } from '../../../../../broker/state/topics/stream-topics.ts'
+import { ManagedTopicIndex } from '../../../../../broker/state/topics/managed-topics.ts'
 import type { TopicState } from '../../../../../broker/state/topics/topics.ts'
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
 import { testSeed } from '../../../../support/seed.ts'
@@ -13,7 +13,7 @@ const created = Array.from({ length: 30_000 }, (_, i): TopicState => {
   return { id: 5 * i + 1, name, partitions: [], epochs: [], config: {}, createdAt: 0 }
 })
 const live = created.filter(({ id }) => id % 3 > 0)
-const index = new StreamIndex()
+const index = new ManagedTopicIndex()
 for (const topic of created.toReversed()) index.add(topic)
 for (const topic of created) if (topic.id % 3 === 0) index.remove(topic)
 
@@ -45,7 +45,7 @@ it.each([
     read += topics.length
     return topics
   }
-  const counting: Pick<StreamIndex, 'scanNames' | 'scanIds'> = {
+  const counting: Pick<ManagedTopicIndex, 'scanNames' | 'scanIds'> = {
     scanNames: (...args) => count(index.scanNames(...args)),
     scanIds: (...args) => count(index.scanIds(...args)),
   }

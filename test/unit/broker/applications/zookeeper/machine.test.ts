@@ -5,6 +5,7 @@ import { expect, it } from 'vitest'
 import { leaseState } from '../../../../../broker/applications/leases/state/lease-machine.ts'
 import { openAcl } from '../../../../../broker/applications/zookeeper/state/acl.ts'
 import { childrenPrefix } from '../../../../../broker/applications/zookeeper/state/keys.ts'
+import { zookeeperLevel } from '../../../../../broker/applications/zookeeper/state/limits.ts'
 import {
   type ZooKeeperCommand,
   type ZooKeeperMachine,
@@ -20,7 +21,6 @@ import type { NodeRow } from '../../../../../broker/applications/zookeeper/state
 import { latin1Bytes, latin1Of } from '../../../../../broker/batches/latin1.ts'
 import { type ApplicationSnapshot, commandOf } from '../../../../../broker/state/application.ts'
 import type { Decision } from '../../../../../broker/state/commands.ts'
-import { zookeeperLevel } from '../../../../../broker/state/feature-level.ts'
 import { requestFrame } from '../../../../support/broker/applications/zookeeper/client.ts'
 import {
   createModes,

@@ -1,9 +1,10 @@
 // Warnings about unknown LOGLOOM_* variables.
 
 import { expect, it } from 'vitest'
+import { settingsTable } from '../../../../../broker/applications/settings.ts'
 import { buildProgram } from '../../../../../broker/cli/program.ts'
 import { unknownVariables } from '../../../../../broker/cli/start/unknown-variables.ts'
-import { environmentName, settingsTable } from '../../../../../broker/config/settings.ts'
+import { environmentName } from '../../../../../broker/config/settings.ts'
 
 const program = buildProgram('', 'table')
 const start = program.commands.find(command => command.name() === 'start') ?? program

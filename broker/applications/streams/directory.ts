@@ -1,11 +1,11 @@
 // Looks up streams by the name of their topic, and builds the errors that end their reads.
 
-import { LogloomError } from '../../wire/errors.ts'
-import { checkStreamName, streamNameOf } from '../../wire/streams.ts'
-import { withoutStack } from '../load/without-stack.ts'
-import { streamKeys, streamStateOf } from '../state/topics/stream-topics.ts'
-import { lostOffsets, type PartitionState, type TopicState } from '../state/topics/topics.ts'
-import type { ServiceContext } from './context.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { checkStreamName, streamNameOf } from '../../../wire/streams.ts'
+import { withoutStack } from '../../load/without-stack.ts'
+import type { ServiceContext } from '../../service/context.ts'
+import { lostOffsets, type PartitionState, type TopicState } from '../../state/topics/topics.ts'
+import { streamKeys, streamStateOf } from './state/stream-topics.ts'
 
 /**
  * Catches up with the log first, because names are reused: the local state may have an earlier stream of this name.
@@ -18,7 +18,7 @@ export async function currentStream(
 ): Promise<TopicState> {
   checkStreamName(streamNameOf(name))
   await broker.fresh()
-  const topic = broker.streamByName(name)
+  const topic = broker.managedTopic(name)
   if (topic !== undefined && topic.id === (topicId ?? topic.id)) return topic
   throw unknownStream(name, topic !== undefined)
 }
@@ -38,15 +38,6 @@ export function unknownStream(topic: string, isRecreated = false): LogloomError 
 
 export const partitionOfStream = (topic: TopicState): PartitionState =>
   topic.partitions[0] as PartitionState
-
-/**
- * The offset of a stream's first value, even if an operator has trimmed it: a read from the beginning must see that
- * gap. It is 0 unless the end of the log was once discarded.
- */
-export function beginningOf(topic: TopicState): number {
-  const { start } = partitionOfStream(topic)
-  return start - (start % lostOffsets)
-}
 
 /** For a write to a closed stream, and for a reader at the end of one that has not failed. */
 export function streamClosed(topic: TopicState): LogloomError {
