@@ -1,6 +1,6 @@
 // Keeps the open segment fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was
 // removed or lost, or has started to drain, the log continues in a loglet with a new placement. Sealed segments are the
-// job of repair/. Only before feature level 21 are they copied here, whole, if a replica is lost, corrupt or missing.
+// task of repair/. Only before feature level 21 are they copied here, whole, if a replica is lost, corrupt or missing.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. For the same reason, brokers in a partial partition are skipped.

@@ -1,6 +1,6 @@
 // The settings of the core, with type, default, range and description, by category. docs/reference/configuration.md and
-// `logloom start --help-all` are generated from this table and those of the applications. Descriptions are phrases without a final period; backticks
-// mark code.
+// `logloom start --help-all` are generated from this table and those of the applications. Descriptions are phrases
+// without a final period; backticks mark code.
 
 import { wireLimits } from '../../wire/limits.ts'
 

@@ -7,9 +7,12 @@ import { type TopicSettings, withTopicSettings } from '../config/topic-settings.
 import type { Task } from '../host/background-tasks.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
+import type { ApplicationContext } from '../service/application-context.ts'
+import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
+import type { HttpRequest } from './http/request.ts'
 import type { Route } from './http/routes.ts'
 import {
   operations as builtInOperations,
@@ -19,7 +22,8 @@ import {
 import type { SocketProtocol } from './protocol-detection.ts'
 import { type TransactionPart, transactionOperation } from './transaction.ts'
 
-export interface Application {
+/** One that needs more than the `ApplicationContext` is an exception, which test/repo/applications.test.ts lists. */
+export interface Application<Context = ApplicationContext> {
   /** Absent if it only uses the operations of others. */
   readonly state?: StateApplication
   /** The settings of its listeners, whose ports are reserved before the log is opened. */
@@ -27,7 +31,7 @@ export interface Application {
   /** Called before the data directory is opened. @throws if the application cannot run with these settings */
   checkSettings?(settings: Settings): void
   /** Called once for each broker, before it accepts clients. */
-  start(context: ServiceContext): ApplicationService
+  start(context: Context): ApplicationService
 }
 
 export interface ApplicationService {
@@ -41,7 +45,7 @@ export interface ApplicationService {
   /** Fields of the `health` response, by which clients detect it. */
   readonly capabilities?: Frame
   /** WebSocket operations, by name. */
-  readonly operations?: Readonly<Record<string, ApplicationOperation>>
+  readonly operations?: Readonly<Record<string, AnyOperation>>
   /** Its part of a client's transaction. The part's operation also accepts the parts of earlier applications. */
   readonly transaction?: TransactionPart
   /** HTTP routes. They are listed in /openapi.json. */
@@ -72,8 +76,12 @@ export interface ProtocolListener extends Pick<SocketProtocol, 'accept'> {
   readonly setting: PortSetting
 }
 
+export type ApplicationOperation<R> = FrameOperation<R, Caller, ApplicationContext>
+export type ApplicationRoute = Route<ApplicationRequest>
+export type ApplicationRequest = Omit<HttpRequest, 'context'> & { context: ApplicationContext }
+
 /** A {@link FrameOperation} with any request type. */
-export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse'> {
+export interface AnyOperation extends Omit<FrameOperation<never>, 'parse'> {
   readonly parse: FrameOperation<unknown>['parse']
 }
 

@@ -25,10 +25,11 @@ import { Timers } from '../load/timers.ts'
 import { SchemaDecoder } from '../schemas/schema-decoder.ts'
 import type { Authenticator } from '../security/authenticator.ts'
 import { Authorizer } from '../security/authorizer.ts'
-import { type Certificate } from '../security/certificate.ts'
+import type { Certificate } from '../security/certificate.ts'
 import { DenialLog } from '../security/denial-log.ts'
 import { type HostRules, ignoredWildcards } from '../security/origin.ts'
 import { chosenProtocol, offeredToken } from '../security/subprotocol.ts'
+import { createTopic } from '../service/admin/topic-admin.ts'
 import type { BrokerAddress, ClusterChanges, ServiceContext } from '../service/context.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
@@ -168,6 +169,7 @@ export class Gateway {
       stats: options.stats,
       authenticator: options.authenticator,
       topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
+      createTopic: (request, caller) => createTopic(this.context, request, caller),
       reads: new SharedReads(broker, converter),
       pushLoop: new PushLoop(this.clock),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),

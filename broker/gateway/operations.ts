@@ -2,6 +2,7 @@
 
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Caller } from '../service/caller.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { type Operation, operations as serviceOperations } from '../service/operations.ts'
 import { anyPrincipal, topic } from '../service/permissions.ts'
 import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
@@ -19,7 +20,8 @@ import {
 } from './subscribe.ts'
 
 /** HTTP routes can run it too if `C` is {@link Caller}. */
-export interface FrameOperation<R, C extends Caller = Session> extends Operation<R, C> {
+export interface FrameOperation<R, C extends Caller = Session, Context = ServiceContext>
+  extends Operation<R, C, Frame, Context> {
   /** @throws INVALID_REQUEST */
   readonly parse: (frame: Frame) => R
   /** Whether strings in the frame may be keys or values, which need not be UTF-8 (parse/byte-strings.ts). */

@@ -3,6 +3,7 @@
 
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Access } from '../security/authorizer.ts'
+import type { ApplicationContext } from '../service/application-context.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { mayPublish } from '../service/permissions.ts'
@@ -24,17 +25,17 @@ export interface TransactionPart<R = object> {
   parse(frame: Frame, isRequired: boolean): R
   authorize(access: Access, request: R): void
   /** Called before the request waits for anything. @throws the reason to reject it */
-  check(context: ServiceContext, request: R): void
+  check(context: ApplicationContext, request: R): void
   /** Called once the request has its slot in the lane, and again if the request starts over. */
   prepare(
-    context: ServiceContext,
+    context: ApplicationContext,
     request: R & TransactionRequest,
     caller: Caller,
   ): Promise<PreparedPart>
   /** For a part that can respond without a log entry if the transaction writes nothing. */
   readonly readOnly?: {
     applies(request: R): boolean
-    respond(context: ServiceContext, request: R): Promise<Frame>
+    respond(context: ApplicationContext, request: R): Promise<Frame>
   }
 }
 

@@ -26,12 +26,18 @@ import type { Authenticator } from '../security/authenticator.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { Denial } from '../security/denial-log.ts'
 import type { SnapshotImageCache } from '../snapshot/image-cache.ts'
+import type { ApplicationContext } from './application-context.ts'
 import type { JoinBatcher } from './groups/join-batcher.ts'
 import type { BatchConverter } from './read/batch-converter.ts'
 import type { PushLoop } from './read/push-loop.ts'
 import type { SharedReads } from './read/shared-reads.ts'
 import type { TopicDirectory } from './topic-directory.ts'
-import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from './topic-hooks.ts'
+import type {
+  ApplicationHooks,
+  ManagedTopicHooks,
+  ServiceRules,
+  TopicServiceHooks,
+} from './topic-hooks.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -84,14 +90,10 @@ export interface OpenConnection {
   disconnect(reason: string): void
 }
 
-export interface ServiceContext {
-  /** The hooks of all applications. Not available until they have started. */
-  readonly applications: {
-    readonly topics: readonly TopicServiceHooks[]
-    readonly rules: readonly ServiceRules[]
+export interface ServiceContext extends ApplicationContext {
+  readonly applications: ApplicationHooks & {
     readonly topicSettings: TopicSettings
     readonly capabilities: Frame
-    readonly managedTopics: ManagedTopicHooks | undefined
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
     readonly restorers: ReadonlyMap<
       string | undefined,
@@ -101,15 +103,12 @@ export interface ServiceContext {
       }
     >
   }
-  readonly logger: BrokerLogger
   readonly cordon: Cordon | undefined
   /** The data directory, if there is one. See `DirectoryOrigin.copyId`. */
   readonly directory?: { readonly path: string; readonly copyId: string | undefined } | undefined
   readonly broker: BrokerCore
-  readonly settings: Settings
   readonly version: string
   readonly serverId: string
-  readonly timers: Timers
   readonly stats: GatewayStats
   readonly authenticator: Authenticator
   readonly topics: TopicDirectory

@@ -98,20 +98,20 @@ import { produce } from './write/produce.ts'
 import { publish } from './write/publish.ts'
 import { abortTransaction, listTransactions } from './write/transactions.ts'
 
-export type Handler<R, C extends Caller = Caller, T = Frame> = (
-  context: ServiceContext,
+export type Handler<R, C extends Caller = Caller, T = Frame, Context = ServiceContext> = (
+  context: Context,
   request: R,
   caller: C,
   call: Call,
 ) => T | Promise<T>
 
-export interface Operation<R, C extends Caller = Caller, T = Frame> {
+export interface Operation<R, C extends Caller = Caller, T = Frame, Context = ServiceContext> {
   /** Category for metrics and admission control. Under overload, `produce` is shed. */
   readonly api: Api
   /** A cluster permission that is checked before the request is even parsed. */
   readonly clusterPermission?: AclOperation
   readonly rule: Rule<R>
-  readonly handle: Handler<R, C, T>
+  readonly handle: Handler<R, C, T, Context>
   /** For `produce`. A request without records is never shed: it frees resources, or only reads. Default: true. */
   readonly hasRecords?: (request: R) => boolean
   /**

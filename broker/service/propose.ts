@@ -5,6 +5,7 @@ import type { ProposalResult } from '../engine/proposer.ts'
 import type { Command } from '../state/commands.ts'
 import type { Rejection } from '../state/decisions.ts'
 import type { ProducerIdentity } from '../state/producers/producer-identity.ts'
+import type { ApplicationContext } from './application-context.ts'
 import type { Caller } from './caller.ts'
 import type { ServiceContext } from './context.ts'
 import { checkProducerOwner } from './write/producer-owner.ts'
@@ -25,7 +26,7 @@ export function rejectionError(decision: Rejection): LogloomError {
 
 /** @throws the state machine's error if it rejects the command */
 export async function proposeOrThrow(
-  { broker }: ServiceContext,
+  { broker }: ApplicationContext,
   command: Command,
 ): Promise<ProposalResult & { ok: true }> {
   return acceptedOrThrow(await broker.propose(command))

@@ -14,6 +14,7 @@ import { type LaneBatch, ShedLanes } from '../load/shed-lanes.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import { clusterName } from '../security/grant.ts'
 import { identityOf } from '../security/principal.ts'
+import type { ApplicationContext } from './application-context.ts'
 import { auditLine, isAudited, type Subject } from './audit.ts'
 import type { Call, Caller } from './caller.ts'
 import type { ServiceContext } from './context.ts'
@@ -156,7 +157,7 @@ export class RequestPipeline<C extends Caller> {
 
 /** Charges an amount to a quota. @returns the throttle time in ms */
 export function chargeQuota(
-  { broker, stats }: ServiceContext,
+  { broker, stats }: ApplicationContext,
   account: Account,
   kind: 'request' | 'produce' | 'consume',
   amount: number,

@@ -59,13 +59,15 @@ export interface ManagedTopicHooks {
   onRead(topic: TopicState): void
 }
 
+export interface ApplicationHooks {
+  readonly topics: readonly TopicServiceHooks[]
+  readonly rules: readonly ServiceRules[]
+  readonly managedTopics: ManagedTopicHooks | undefined
+}
+
 interface WithHooks {
   readonly broker: Pick<StateView, 'topicById'>
-  readonly applications: {
-    readonly topics: readonly TopicServiceHooks[]
-    readonly rules: readonly ServiceRules[]
-    readonly managedTopics: ManagedTopicHooks | undefined
-  }
+  readonly applications: ApplicationHooks
 }
 
 /** The hooks of the application that owns the topic, if there is one. */

@@ -14,7 +14,7 @@
 //   groupConfigs 8 pages of rows. Releases up to 0.6.0 reject an archive that has any.
 //   application 10 msgpack map { application, items, … }: a page of an application's state, such as ZooKeeper nodes.
 //                  Releases up to 0.8.1 reject an archive that has any.
-//   topicState 11  like application, with the `index` of its topic: a page of that topic's jobs.
+//   topicState 11  like application, with the `index` of its topic: state that belongs to that topic.
 //                  Releases up to 0.9.1 reject an archive that has any.
 //   batches 7      u32 topic index   u32 partition   items (items.ts); ordered by partition, then offset
 //   footer 9       msgpack map: totals, and the SHA-256 of everything before it

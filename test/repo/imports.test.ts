@@ -134,6 +134,7 @@ describe('folders', () => {
     'kafka',
     'cluster',
     'metrics',
+    'application-api.ts',
     'applications',
     'broker.ts',
     'start',
@@ -190,15 +191,11 @@ describe('folders', () => {
     expect(wrong).toEqual([])
   })
 
-  it("keep an application's state free of its service side and of the engine", () => {
-    const fromState = imports.filter(({ file, isOurs }) => isOurs && isApplicationState(file))
-    const wrong = fromState.filter(
-      ({ target }) =>
-        !isApplicationState(target) &&
-        !/^(wire|broker\/(state|batches))\/|\/ip-range\.ts$/.test(target),
-    )
-    expect(fromState).not.toEqual([])
-    expect(wrong).toEqual([])
+  it('reach the facade of the core only from start/', () => {
+    const files = imports
+      .filter(({ target }) => target === 'broker/broker.ts')
+      .map(({ file }) => file)
+    expect(files.filter(file => !file.startsWith('broker/start/'))).toEqual(['broker/index.ts'])
   })
 
   /** The parts of applications that the CLI runs without a broker. */
@@ -213,7 +210,7 @@ describe('folders', () => {
     expect(outward.filter(({ target }) => layerOf(target) >= order.indexOf('state'))).toEqual([])
   })
 
-  it('reach the applications only through their list', () => {
+  it('reach the applications only through their lists', () => {
     const inward = imports.filter(
       ({ file, target }) =>
         target.startsWith('broker/applications/') &&
@@ -221,7 +218,7 @@ describe('folders', () => {
         !(projectOf(file) === 'broker/cli' && isStandalone(target)),
     )
     expect(new Set(inward.map(({ target }) => target))).toEqual(
-      new Set(['broker/applications/index.ts']),
+      new Set(['broker/applications/index.ts', 'broker/applications/settings.ts']),
     )
   })
 

@@ -3,14 +3,16 @@
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder, type RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { jobIdHeader, repeatHeader } from '../../../wire/jobs.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import type { ProposalResult } from '../../engine/proposer.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { appendRecords } from '../../service/write/append.ts'
-import type { WritePolicy } from '../../service/write/write-policy.ts'
-import { commandOf } from '../../state/application.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationBroker,
+  type ApplicationContext,
+  appendRecords,
+  commandOf,
+  type PartitionBatch,
+  type ProposalResult,
+  type TopicState,
+  type WritePolicy,
+} from '../../application-api.ts'
 import type { JobPublishCommand } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
@@ -28,14 +30,18 @@ export function recordOf({ value, headers, id, repeat }: Schedule): RecordInput 
 
 /** One batch for a topic of jobs. The first record always fits, because the topic's limit may have been lowered. */
 export class JobBatch {
-  private readonly broker: BrokerCore
+  private readonly broker: ApplicationBroker
   private readonly topic: TopicState
   private readonly bytesMax: number
   private readonly now: number
   private builder: BatchBuilder
   private isFull = false
 
-  constructor(broker: BrokerCore, { topic, bytesMax }: WritePolicy, now = broker.time) {
+  constructor(
+    broker: ApplicationBroker,
+    { topic, bytesMax }: WritePolicy,
+    now = broker.clockGuard.time,
+  ) {
     this.now = now
     this.broker = broker
     this.topic = topic
@@ -67,7 +73,7 @@ export class JobBatch {
 }
 
 export function proposeWithBatches(
-  context: ServiceContext,
+  context: ApplicationContext,
   command: Exclude<JobPublishCommand, { readonly type: 'changeJobs' }>,
   batches: readonly PartitionBatch[],
 ): Promise<ProposalResult> {

@@ -4,18 +4,21 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, workersGroupName } from '../../../wire/jobs.ts'
-import { rows } from '../../gateway/parse/fields.ts'
-import type { TransactionPart, TransactionRequest } from '../../gateway/transaction.ts'
-import type { Access } from '../../security/authorizer.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { existingTopic } from '../../service/read/fetch.ts'
-import type { WriteAction } from '../../service/write/append.ts'
-import { sequenceReused } from '../../service/write/duplicates.ts'
-import { WritePolicy } from '../../service/write/write-policy.ts'
-import { commandOf } from '../../state/application.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type Access,
+  type ApplicationContext,
+  type Caller,
+  commandOf,
+  existingTopic,
+  type PartitionBatch,
+  rows,
+  sequenceReused,
+  type TopicState,
+  type TransactionPart,
+  type TransactionRequest,
+  type WriteAction,
+  WritePolicy,
+} from '../../application-api.ts'
 import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
 import { requireJobTopic } from './open.ts'
@@ -59,7 +62,7 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
       // A duplicate has the result of the first command with its sequence, which may be of any kind.
       if (!Array.isArray(jobs) || jobs.length !== request.jobs.length) throw sequenceReused()
       for (const action of request.jobs) {
-        if (action.type === 'repeat') timeZones.check(action.repeat, context.broker.time)
+        if (action.type === 'repeat') timeZones.check(action.repeat, context.broker.clockGuard.time)
       }
       return { jobs }
     },
@@ -85,7 +88,7 @@ function requirePermission(access: Access, action: RequestedAction): void {
 }
 
 async function prepare(
-  context: ServiceContext,
+  context: ApplicationContext,
   request: JobCommitRequest,
   caller: Caller,
 ): Promise<WriteAction> {
@@ -110,7 +113,7 @@ async function prepare(
 /** Turns the actions of one request into those of its command. */
 class ActionBuilder {
   readonly batches: PartitionBatch[] = []
-  private readonly context: ServiceContext
+  private readonly context: ApplicationContext
   private readonly request: JobCommitRequest
   private readonly caller: Caller
   private readonly now: number
@@ -119,12 +122,12 @@ class ActionBuilder {
   /** The index of the batch that the last `fail` has used. */
   private deadLetter = -1
 
-  constructor(context: ServiceContext, request: JobCommitRequest, caller: Caller) {
+  constructor(context: ApplicationContext, request: JobCommitRequest, caller: Caller) {
     const { broker, settings } = context
     this.context = context
     this.request = request
     this.caller = caller
-    this.now = broker.time
+    this.now = broker.clockGuard.time
     this.freeBytes = settings.jobsBytesMax - broker.machineOf(jobState).store.bytes
   }
 

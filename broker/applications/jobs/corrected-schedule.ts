@@ -1,21 +1,19 @@
 // The due times of jobs after a correction of log time (docs/adr/0017-doubted-clocks.md). A job for a fixed time keeps
 // it.
 
-import type { BrokerCore } from '../../core/api.ts'
-import { longRunLevel } from '../../state/feature-level.ts'
-import { clockLeadMsMax } from '../../state/time/corrections.ts'
+import { type ApplicationBroker, clockLeadMsMax, longRunLevel } from '../../application-api.ts'
 import { nextRun } from './repeat.ts'
 import type { Schedule } from './state/rows.ts'
 
 /** Adds what {@link delayedUntil} needs, if the time may be wrong. */
-export function withDelay(broker: BrokerCore, schedule: Schedule, ms: number): Schedule {
+export function withDelay(broker: ApplicationBroker, schedule: Schedule, ms: number): Schedule {
   if (!broker.clockGuard.isProvisional || !broker.levels.has(longRunLevel)) return schedule
   return { ...schedule, delay: { ms, lsn: broker.applied, time: broker.now } }
 }
 
 /** When the delay of a job that is stored for `dueAt` ends. */
 export function delayedUntil(
-  { clockGuard }: BrokerCore,
+  { clockGuard }: ApplicationBroker,
   { delay }: Schedule,
   dueAt: number,
 ): number {
@@ -27,7 +25,11 @@ export function delayedUntil(
 }
 
 /** Like {@link delayedUntil}, but also finds a repeating job whose next run was computed by a fast clock. */
-export function correctedDueAt(broker: BrokerCore, schedule: Schedule, dueAt: number): number {
+export function correctedDueAt(
+  broker: ApplicationBroker,
+  schedule: Schedule,
+  dueAt: number,
+): number {
   const { repeat, startAt } = schedule
   if (repeat === undefined) return delayedUntil(broker, schedule, dueAt)
   const nextAt = nextRun(repeat, broker.now, startAt) ?? dueAt

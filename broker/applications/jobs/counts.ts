@@ -7,16 +7,18 @@ import {
   pausedConfigKey,
   workersGroupName,
 } from '../../../wire/jobs.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import { topicPartitionKey } from '../../state/share/share-group.ts'
-import type { SharePartition } from '../../state/share/share-partition.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationBroker,
+  type SharePartition,
+  type TopicState,
+  topicPartitionKey,
+} from '../../application-api.ts'
 import { isFailedTopic } from './open.ts'
 import { resolvedFrom } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 
 /** The topics that `client.jobs` has created or worked on, or that have rows. */
-export function* jobTopics(broker: BrokerCore): Generator<TopicState> {
+export function* jobTopics(broker: ApplicationBroker): Generator<TopicState> {
   const { store } = broker.machineOf(jobState)
   for (const topic of broker.topics()) {
     const role = topic.config[jobsConfigKey]
@@ -26,21 +28,24 @@ export function* jobTopics(broker: BrokerCore): Generator<TopicState> {
   }
 }
 
-export function failedTopicOf(broker: BrokerCore, { name }: TopicState): TopicState | undefined {
+export function failedTopicOf(
+  broker: ApplicationBroker,
+  { name }: TopicState,
+): TopicState | undefined {
   const failed = broker.topicByName(failedTopicName(name))
   return isFailedTopic(failed) ? failed : undefined
 }
 
 /** Undefined until a worker has started. */
 export function workersPartition(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   { id, name }: TopicState,
   partition: number,
 ): SharePartition | undefined {
   return broker.shareGroup(workersGroupName(name))?.partitions.get(topicPartitionKey(id, partition))
 }
 
-export function describeQueue(broker: BrokerCore, topic: TopicState): JobQueueListing {
+export function describeQueue(broker: ApplicationBroker, topic: TopicState): JobQueueListing {
   const { store } = broker.machineOf(jobState)
   const { scheduled, cancelled } = store.counters(topic.id)
   let [unfinished, running] = [0, 0]

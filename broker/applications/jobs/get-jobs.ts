@@ -3,13 +3,15 @@
 import { array, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isFinished, type JobDescription, type JobState } from '../../../wire/jobs.ts'
-import { latin1Of } from '../../batches/latin1.ts'
-import { GroupWatch } from '../../engine/group-watch.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { topic as topicRule } from '../../service/permissions.ts'
-import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
+import {
+  type ApplicationContext,
+  type ApplicationOperation,
+  appendOrTimeout,
+  existingTopic,
+  GroupWatch,
+  latin1Of,
+  topicRule,
+} from '../../application-api.ts'
 import { checkJobLimit, parseId } from './requests.ts'
 import type { Lifecycle } from './state/lifecycle.ts'
 import { jobState } from './state/machine.ts'
@@ -26,7 +28,7 @@ const responseBytes = 256 << 10
 
 export function getJobsOperation({
   broker,
-}: ServiceContext): FrameOperation<GetJobsRequest, Caller> {
+}: ApplicationContext): ApplicationOperation<GetJobsRequest> {
   const { store, lifecycle } = broker.machineOf(jobState)
   const changes = new GroupWatch()
   let polls = 0

@@ -10,11 +10,13 @@ import {
   repeatHeader,
   workersGroupName,
 } from '../../../wire/jobs.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import { afterCorrection } from '../../engine/time/after-correction.ts'
-import type { Application } from '../../gateway/application.ts'
-import { rejectionError } from '../../service/propose.ts'
-import type { ServiceRules } from '../../service/topic-hooks.ts'
+import {
+  type Application,
+  type ApplicationBroker,
+  afterCorrection,
+  rejectionError,
+  type ServiceRules,
+} from '../../application-api.ts'
 import { jobsPart } from './commit.ts'
 import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'
@@ -85,7 +87,7 @@ export const jobs: Application = {
   },
 }
 
-function rulesOf(broker: BrokerCore): ServiceRules {
+function rulesOf(broker: ApplicationBroker): ServiceRules {
   return {
     forEndUser(topic, access) {
       const role = topic.config[jobsConfigKey]

@@ -11,12 +11,13 @@ import {
   listedStates,
 } from '../../../wire/jobs.ts'
 import { partitionPoint } from '../../../wire/partition-point.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { existingTopic } from '../../service/read/fetch.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
-import { unpackTrusted } from '../../state/trusted-frame.ts'
+import {
+  type ApplicationContext,
+  type ApplicationOperation,
+  existingTopic,
+  type TopicState,
+  unpackTrusted,
+} from '../../application-api.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
 import { failureField, idOf, type JobRecord, readJobs } from './read-jobs.ts'
 import { invalid, parseId, timeMax } from './requests.ts'
@@ -48,34 +49,33 @@ const pageJobsMax = 200
 const pageBytes = 512 << 10
 const recordBytesMax = (1 << 20) + (64 << 10)
 
-export const describeJobsOperation: FrameOperation<{ readonly topic: string | undefined }, Caller> =
-  {
-    api: 'admin',
-    parse: frame => ({ topic: optStr(frame, 'topic') }),
-    rule: (access, { topic }) => {
-      if (topic !== undefined) access.require('topic', topic, 'describe')
-    },
-    handle: async (context, { topic }, { access }) => {
-      const { broker } = context
-      await broker.fresh()
-      const topics =
-        topic === undefined
-          ? [...jobTopics(broker)].filter(({ name }) => access?.mayDescribe('topic', name) ?? true)
-          : [await existingTopic(context, topic)]
-      const queues = await mapSliced(
-        topics,
-        each => broker.topicById(each.id) && describeQueue(broker, each),
-      )
-      return {
-        queues: queues
-          .filter(queue => queue !== undefined)
-          .sort((a, b) => (a.topic < b.topic ? -1 : 1)),
-      }
-    },
-    isListing: true,
-  }
+export const describeJobsOperation: ApplicationOperation<{ readonly topic: string | undefined }> = {
+  api: 'admin',
+  parse: frame => ({ topic: optStr(frame, 'topic') }),
+  rule: (access, { topic }) => {
+    if (topic !== undefined) access.require('topic', topic, 'describe')
+  },
+  handle: async (context, { topic }, { access }) => {
+    const { broker } = context
+    await broker.fresh()
+    const topics =
+      topic === undefined
+        ? [...jobTopics(broker)].filter(({ name }) => access?.mayDescribe('topic', name) ?? true)
+        : [await existingTopic(context, topic)]
+    const queues = await mapSliced(
+      topics,
+      each => broker.topicById(each.id) && describeQueue(broker, each),
+    )
+    return {
+      queues: queues
+        .filter(queue => queue !== undefined)
+        .sort((a, b) => (a.topic < b.topic ? -1 : 1)),
+    }
+  },
+  isListing: true,
+}
 
-export const listJobsOperation: FrameOperation<ListJobsRequest, Caller> = {
+export const listJobsOperation: ApplicationOperation<ListJobsRequest> = {
   api: 'fetch',
   parse: parseListJobs,
   rule: (access, { topic, state }) => {
@@ -122,7 +122,7 @@ function parseListJobs(frame: Frame): ListJobsRequest {
 
 /** Undefined if the job with `jobId` is not in the requested list. */
 function startOf(
-  { broker }: ServiceContext,
+  { broker }: ApplicationContext,
   topic: TopicState,
   { state, cursor, jobId }: ListJobsRequest,
 ): Cursor | undefined {
@@ -134,7 +134,11 @@ function startOf(
   return position && [position.partition, position.offset]
 }
 
-function listScheduled(context: ServiceContext, topic: TopicState, request: ListJobsRequest): Page {
+function listScheduled(
+  context: ApplicationContext,
+  topic: TopicState,
+  request: ListJobsRequest,
+): Page {
   const { store } = context.broker.machineOf(jobState)
   const [dueAt, sequence] = request.cursor
   const to = sectionKey(sections.due + 1)
@@ -162,7 +166,7 @@ function listScheduled(context: ServiceContext, topic: TopicState, request: List
 
 /** A page has the jobs of one partition. */
 async function listQueued(
-  { broker }: ServiceContext,
+  { broker }: ApplicationContext,
   topic: TopicState,
   { state, cursor, limit }: ListJobsRequest,
 ): Promise<Page> {
@@ -200,7 +204,7 @@ async function listQueued(
 }
 
 async function listFailed(
-  { broker }: ServiceContext,
+  { broker }: ApplicationContext,
   topic: TopicState,
   { cursor: [, from], limit }: ListJobsRequest,
 ): Promise<Page> {

@@ -2,16 +2,19 @@
 // counts.
 
 import { listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
-import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
-import { latencyBuckets } from '../../load/stats.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import {
+  type ApplicationContext,
+  cappedSeries,
+  latencyBuckets,
+  type MetricRegistry,
+} from '../../application-api.ts'
 import { describeQueue, jobTopics } from './counts.ts'
 import type { Scheduler } from './scheduler.ts'
 import { jobState } from './state/machine.ts'
 
 export function jobMetrics(
   registry: MetricRegistry,
-  { broker, settings }: ServiceContext,
+  { broker, settings }: ApplicationContext,
   scheduler: Scheduler,
 ): void {
   const { store } = broker.machineOf(jobState)

@@ -5,14 +5,16 @@ import { optBool, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, jobsConfigKey } from '../../../wire/jobs.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import { createTopic } from '../../service/admin/topic-admin.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { topic as topicRule } from '../../service/permissions.ts'
-import { existingTopic } from '../../service/read/fetch.ts'
-import { cleanupPolicy, numberOf } from '../../state/topics/topic-policy.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationContext,
+  type ApplicationOperation,
+  type Caller,
+  cleanupPolicy,
+  existingTopic,
+  numberOf,
+  type TopicState,
+  topicRule,
+} from '../../application-api.ts'
 import { jobsLevel } from './state/commands.ts'
 
 interface OpenJobsRequest {
@@ -24,7 +26,7 @@ interface OpenJobsRequest {
 /** Leaves space for the error and its stack. */
 const failureHeadersBytes = 16 << 10
 
-export const openJobsOperation: FrameOperation<OpenJobsRequest, Caller> = {
+export const openJobsOperation: ApplicationOperation<OpenJobsRequest> = {
   api: 'admin',
   parse: frame => ({ topic: str(frame, 'topic'), worker: optBool(frame, 'worker') ?? false }),
   rule: (access, request) => {
@@ -36,7 +38,7 @@ export const openJobsOperation: FrameOperation<OpenJobsRequest, Caller> = {
 }
 
 async function openJobs(
-  context: ServiceContext,
+  context: ApplicationContext,
   { topic: name, worker }: OpenJobsRequest,
   caller: Caller,
 ): Promise<Frame> {
@@ -58,7 +60,7 @@ async function openJobs(
 }
 
 async function openFailed(
-  context: ServiceContext,
+  context: ApplicationContext,
   caller: Caller,
   source: TopicState,
 ): Promise<void> {
@@ -82,7 +84,7 @@ async function openFailed(
 }
 
 async function findOrCreate(
-  context: ServiceContext,
+  context: ApplicationContext,
   caller: Caller,
   topic: string,
   config: Frame,
@@ -90,7 +92,7 @@ async function findOrCreate(
 ): Promise<TopicState> {
   if (context.broker.topicByName(topic) === undefined) {
     caller.access?.requireCreate(topic)
-    await createTopic(context, { topic, config, partitions, ifNotExists: true }, caller)
+    await context.createTopic({ topic, config, partitions, ifNotExists: true }, caller)
   }
   return existingTopic(context, topic)
 }

@@ -2,9 +2,7 @@
 
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { failureHeaderPrefix, jobIdHeader } from '../../../wire/jobs.ts'
-import { walkStored } from '../../batches/stored-batch.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import { readPage } from '../../engine/read/read-range.ts'
+import { type ApplicationBroker, readPage, walkStored } from '../../application-api.ts'
 
 export interface JobRecord extends BatchRecord {
   readonly offset: number
@@ -31,7 +29,7 @@ const readBytes = 64 << 10
 
 /** Reads up to `limit` selected records from the offset `from` on, and about `pageBytes`. */
 export async function readJobs(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   { topicId, partition, next, recordBytesMax }: Selection,
   from: number,
   limit: number,

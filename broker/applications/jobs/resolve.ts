@@ -6,15 +6,17 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, optStr, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, failureHeaderPrefix } from '../../../wire/jobs.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { rejectionError } from '../../service/propose.ts'
-import { existingTopic } from '../../service/read/fetch.ts'
-import { chargeQuota } from '../../service/request-pipeline.ts'
-import { WritePolicy } from '../../service/write/write-policy.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationContext,
+  type ApplicationOperation,
+  type Caller,
+  chargeQuota,
+  existingTopic,
+  type PartitionBatch,
+  rejectionError,
+  type TopicState,
+  WritePolicy,
+} from '../../application-api.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
 import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
@@ -30,7 +32,7 @@ interface ResolveRequest {
   readonly to: number | undefined
 }
 
-export function resolveOperation(isRetry: boolean): FrameOperation<ResolveRequest, Caller> {
+export function resolveOperation(isRetry: boolean): ApplicationOperation<ResolveRequest> {
   return {
     api: 'admin',
     parse: parseResolve,
@@ -56,7 +58,7 @@ function parseResolve(frame: Frame): ResolveRequest {
 
 /** Resolves one batch. If more is left, the response has the range for the next request. */
 async function resolveJobs(
-  context: ServiceContext,
+  context: ApplicationContext,
   request: ResolveRequest,
   caller: Caller,
   isRetry: boolean,
@@ -117,7 +119,7 @@ async function resolveJobs(
 
 /** The original records of as many dead letters as fit into one batch. @throws MESSAGE_TOO_LARGE */
 async function batchOf(
-  context: ServiceContext,
+  context: ApplicationContext,
   topic: TopicState,
   letters: readonly JobRecord[],
 ): Promise<{

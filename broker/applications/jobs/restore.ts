@@ -6,10 +6,12 @@ import type { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { jobLimits } from '../../../wire/jobs.ts'
-import { mechanisms } from '../../security/principal.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { proposeOrThrow } from '../../service/propose.ts'
-import { commandOf } from '../../state/application.ts'
+import {
+  type ApplicationContext,
+  commandOf,
+  mechanisms,
+  proposeOrThrow,
+} from '../../application-api.ts'
 import { checkedNextRun, parseRepeat } from './repeat.ts'
 import {
   boundedText,
@@ -33,7 +35,7 @@ import {
 } from './state/rows.ts'
 import { pageRowsMax } from './state/snapshot.ts'
 
-export async function restorePage(context: ServiceContext, page: Frame): Promise<void> {
+export async function restorePage(context: ApplicationContext, page: Frame): Promise<void> {
   const items = array(page, 'items')
   if (items.length > pageRowsMax) throw invalid('items', `a page has at most ${pageRowsMax} rows`)
   // A cron expression takes milliseconds to check.

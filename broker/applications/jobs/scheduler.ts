@@ -8,15 +8,17 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
-import { Histogram } from '../../load/stats.ts'
-import type { Principal } from '../../security/principal.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { rejectionError } from '../../service/propose.ts'
-import { chargeQuota } from '../../service/request-pipeline.ts'
-import { WritePolicy } from '../../service/write/write-policy.ts'
-import { commandOf } from '../../state/application.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
-import { unpackTrusted } from '../../state/trusted-frame.ts'
+import {
+  type ApplicationContext,
+  chargeQuota,
+  commandOf,
+  Histogram,
+  type Principal,
+  rejectionError,
+  type TopicState,
+  unpackTrusted,
+  WritePolicy,
+} from '../../application-api.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches, recordOf, rowsPerJob } from './batches.ts'
 import { correctedDueAt, delayedUntil } from './corrected-schedule.ts'
 import { nextRun } from './repeat.ts'
@@ -62,13 +64,13 @@ export class Scheduler {
   readonly lateness = new Histogram()
   readonly skipped = new Map<SkipReason, number>(skipReasons.map(reason => [reason, 0]))
   readonly timeZones: TimeZoneCheck
-  private readonly context: ServiceContext
+  private readonly context: ApplicationContext
   private readonly store: JobStore
   /** The wall-clock time until which `run` sleeps, and the controller that ends that early. */
   private sleep: { readonly until: number; readonly wake: AbortController } | undefined
   private readonly warnedAt = new Map<SkipReason, number>()
 
-  constructor(context: ServiceContext) {
+  constructor(context: ApplicationContext) {
     const { broker } = context
     const machine = broker.machineOf(jobState)
     this.timeZones = new TimeZoneCheck(context.logger)
@@ -101,7 +103,7 @@ export class Scheduler {
   async expire(signal: AbortSignal): Promise<void> {
     const { broker } = this.context
     const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
-    if (!broker.isOldest || broker.doubtMs > 0) return
+    if (!broker.isOldest || broker.clockGuard.doubtMs > 0) return
     const { due } = this.findTopics(sections.expiry, broker.now)
     await this.forEach(
       due,
@@ -142,7 +144,7 @@ export class Scheduler {
 
   /** The age of the oldest job that is due, in ms. */
   get overdueMs(): number {
-    const now = this.context.broker.time
+    const now = this.context.broker.clockGuard.time
     let oldest = now
     for (const { id } of this.findTopics(sections.due, now).due)
       oldest = Math.min(oldest, this.store.firstTime(id, sections.due))
@@ -232,7 +234,7 @@ export class Scheduler {
       if (decision.code === 'CONFLICT' || decision.code === 'UNKNOWN_TOPIC') return
       throw rejectionError(decision)
     }
-    const appendedAt = broker.time
+    const appendedAt = broker.clockGuard.time
     for (const { job, schedule, skipped } of planned) {
       if (!job.isSkipped) this.lateness.observe((appendedAt - job.dueAt) / 1000)
       if (skipped !== undefined)
@@ -296,7 +298,11 @@ const skipMessages: Readonly<Record<SkipReason, string>> = {
   deleted: 'scheduled jobs were deleted with their topic',
 }
 
-export function mayWrite({ authorizer }: ServiceContext, owner: Owner, topic: TopicState): boolean {
+export function mayWrite(
+  { authorizer }: ApplicationContext,
+  owner: Owner,
+  topic: TopicState,
+): boolean {
   return (
     authorizer.accessOf(principalOf(owner), owner.address)?.may('topic', topic.name, 'write') ??
     true

@@ -2,8 +2,7 @@
 // that is no longer maintained misses later changes to a zone's rules, and a job runs at the wrong hour.
 
 import type { JobRepeat } from '../../../wire/jobs.ts'
-import type { Finding } from '../../host/health.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
+import type { BrokerLogger, Finding } from '../../application-api.ts'
 
 /** The newest release of the IANA database that is known to change future times. */
 const currentVersion = '2026c'

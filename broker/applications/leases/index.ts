@@ -1,9 +1,7 @@
 // Leases: liveness that clients prove by renewing. Other applications tie their state to them through
 // `LeaseMachine.isLive` and `onEnd`.
 
-import type { BrokerCore } from '../../core/api.ts'
-import type { Application } from '../../gateway/application.ts'
-import type { Task } from '../../host/background-tasks.ts'
+import type { Application, ApplicationBroker, Task } from '../../application-api.ts'
 import { LeaseTimer, leaseCheckMs } from './lease-timer.ts'
 import { leaseOperations } from './operations.ts'
 import { proposeLeaseCommand } from './propose.ts'
@@ -21,7 +19,7 @@ export const leases: Application = {
   }),
 }
 
-function leaseExpiryTask(broker: BrokerCore): Task {
+function leaseExpiryTask(broker: ApplicationBroker): Task {
   const timer = new LeaseTimer({
     machine: broker.machineOf(leaseState),
     clock: broker.clock,

@@ -8,14 +8,16 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableLimits } from '../../../wire/tables.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import type { ApplicationOperation } from '../../gateway/application.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import { invalid } from '../../gateway/parse/fields.ts'
-import type { Principal } from '../../security/principal.ts'
-import { anyPrincipal } from '../../service/permissions.ts'
-import { ownerName } from '../../service/write/producer-owner.ts'
-import { applicationsLevel } from '../../state/feature-level.ts'
+import {
+  type AnyOperation,
+  type ApplicationBroker,
+  type ApplicationOperation,
+  anyPrincipal,
+  applicationsLevel,
+  invalid,
+  ownerName,
+  type Principal,
+} from '../../application-api.ts'
 import { proposeLeaseCommand } from './propose.ts'
 import { Renewals } from './renewals.ts'
 import { leaseExpired, leaseState } from './state/lease-machine.ts'
@@ -23,9 +25,7 @@ import { leaseExpired, leaseState } from './state/lease-machine.ts'
 const idBytes = 16
 const idLengthMax = 64
 
-export function leaseOperations(
-  broker: BrokerCore,
-): Readonly<Record<string, ApplicationOperation>> {
+export function leaseOperations(broker: ApplicationBroker): Readonly<Record<string, AnyOperation>> {
   const machine = broker.machineOf(leaseState)
   const renewals = new Renewals(command => proposeLeaseCommand(broker, command))
 
@@ -78,7 +78,7 @@ export function leaseOperations(
 function operation<R>(
   parse: (frame: Frame) => R,
   handle: (request: R, principal: Principal) => Promise<Frame>,
-): FrameOperation<R> {
+): ApplicationOperation<R> {
   return {
     api: 'group',
     rule: anyPrincipal,

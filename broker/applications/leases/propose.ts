@@ -1,13 +1,11 @@
 // Proposes the commands of the lease machine.
 
-import type { BrokerCore } from '../../core/api.ts'
-import { acceptedOrThrow } from '../../service/propose.ts'
-import { commandOf } from '../../state/application.ts'
+import { type ApplicationBroker, acceptedOrThrow, commandOf } from '../../application-api.ts'
 import { type LeaseCommand, leaseState } from './state/lease-machine.ts'
 
-/** Resolves once the command is applied. @throws its rejection, or like {@link BrokerCore.propose} */
+/** Resolves once the command is applied. @throws its rejection, or like {@link ApplicationBroker.propose} */
 export async function proposeLeaseCommand(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   command: LeaseCommand,
 ): Promise<void> {
   const rows =

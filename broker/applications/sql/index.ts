@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../../wire/sql.ts'
-import type { Application } from '../../gateway/application.ts'
+import type { Application } from '../../application-api.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { sqlRoute, sqlSchemas } from './http.ts'
 import { sqlOperations } from './operations.ts'
@@ -14,7 +14,7 @@ import { requireDuckDb } from './session/installation.ts'
 /** The feature level that added declared columns. */
 const sqlLevel = 19
 
-export const sql: Application = {
+export const sql: Application<ServiceContext> = {
   checkSettings: settings => {
     if (settings.sql) requireDuckDb()
   },

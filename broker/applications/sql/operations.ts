@@ -3,18 +3,16 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { ApplicationOperation } from '../../gateway/application.ts'
+import { type AnyOperation, anyPrincipal, type Call } from '../../application-api.ts'
 import type { Session } from '../../gateway/session.ts'
-import type { Call } from '../../service/caller.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { anyPrincipal } from '../../service/permissions.ts'
 import { Cursor } from './cursor.ts'
 import { parseQuery, type Query } from './query.ts'
 import type { SqlService } from './service.ts'
 
 export const sqlCursorsMax = 128
 
-export function sqlOperations(service: SqlService): Record<string, ApplicationOperation> {
+export function sqlOperations(service: SqlService): Record<string, AnyOperation> {
   const bySession = new WeakMap<Session, Map<number, Cursor>>()
   let lastId = 0
 

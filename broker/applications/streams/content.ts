@@ -6,9 +6,7 @@ import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
 import { findJsonError } from '../../../wire/text/json-check.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import type { ApplicationContext, PartitionBatch, TopicState } from '../../application-api.ts'
 import { streamKeys } from './state/stream-topics.ts'
 
 export const defaultContentType = 'application/octet-stream'
@@ -68,7 +66,7 @@ export async function checkValues(topic: TopicState, values: readonly Uint8Array
 
 /** Their `topicId` is left to the caller. @throws MESSAGE_TOO_LARGE, LIMIT_EXCEEDED */
 export function buildBatches(
-  { broker, settings }: ServiceContext,
+  { broker, settings }: ApplicationContext,
   values: readonly (Uint8Array | string)[],
   key: Uint8Array | null,
 ): readonly Omit<PartitionBatch, 'topicId'>[] {

@@ -2,9 +2,12 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkStreamName, streamNameOf } from '../../../wire/streams.ts'
-import { withoutStack } from '../../load/without-stack.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { lostOffsets, type PartitionState, type TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationContext,
+  type PartitionState,
+  type TopicState,
+  withoutStack,
+} from '../../application-api.ts'
 import { streamKeys, streamStateOf } from './state/stream-topics.ts'
 
 /**
@@ -12,7 +15,7 @@ import { streamKeys, streamStateOf } from './state/stream-topics.ts'
  * @throws INVALID_TOPIC_NAME; UNKNOWN_TOPIC, also if the stream does not have this `topicId`
  */
 export async function currentStream(
-  { broker }: ServiceContext,
+  { broker }: ApplicationContext,
   name: string,
   topicId?: number,
 ): Promise<TopicState> {

@@ -1,12 +1,15 @@
 // Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the maintenance
 // leader proposes the expiry.
 
-import type { BrokerCore } from '../../core/api.ts'
-import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
-import { acceptedOrThrow } from '../../service/propose.ts'
-import { commandOf } from '../../state/application.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationBroker,
+  acceptedOrThrow,
+  type BrokerLogger,
+  commandOf,
+  logUnexpected,
+  type TopicState,
+  unavailableCodes,
+} from '../../application-api.ts'
 import { rowsPerStream, type StreamCommand, streamsPerCommandMax } from './state/commands.ts'
 import { extendsAfter } from './state/deadlines.ts'
 import { streamState } from './state/stream-machine.ts'
@@ -22,7 +25,7 @@ const reconnectMs = 3000
 export class StreamExpiry {
   /** The streams that this broker has expired. */
   expired = 0
-  private readonly broker: BrokerCore
+  private readonly broker: ApplicationBroker
   private readonly logger: BrokerLogger | undefined
   /** Saves a lookup of the deadline for most reads. */
   private reportsAfter = new WeakMap<TopicState, number>()
@@ -32,7 +35,7 @@ export class StreamExpiry {
   /** The monotonic time from which this broker expires streams; undefined while it is not the maintenance leader. */
   private startsAt: number | undefined
 
-  constructor(broker: BrokerCore, logger: BrokerLogger | undefined) {
+  constructor(broker: ApplicationBroker, logger: BrokerLogger | undefined) {
     this.broker = broker
     this.logger = logger
   }

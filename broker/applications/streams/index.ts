@@ -2,9 +2,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { isStreamTopic } from '../../../wire/streams.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import type { Application } from '../../gateway/application.ts'
-import type { TopicChange } from '../../state/application.ts'
+import type { Application, ApplicationBroker, TopicChange } from '../../application-api.ts'
 import { checkContentType, contentTypeOf } from './content.ts'
 import { currentStream, streamEnd, unknownStream } from './directory.ts'
 import { expiryCheckMs, StreamExpiry } from './expiry.ts'
@@ -52,7 +50,7 @@ export const streams: Application = {
 }
 
 /** Apply trusts the config of a stream, which here comes from a file. @throws UNSUPPORTED_VERSION, INVALID_REQUEST */
-function checkRestoredStream(broker: BrokerCore, command: TopicChange): void {
+function checkRestoredStream(broker: ApplicationBroker, command: TopicChange): void {
   if (command.type !== 'restoreTopic' || !isStreamTopic(command.topic)) return
   broker.levels.require('a stream', streamsLevel)
   const { config, epochs, topic } = command

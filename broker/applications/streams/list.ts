@@ -2,8 +2,7 @@
 // the page: the names for a prefix with few streams, and the ids for one with many.
 
 import { type SlicerClock, TimeSlicer } from '../../../wire/async/time-slicer.ts'
-import type { ManagedTopicIndex } from '../../state/topics/managed-topics.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import type { ManagedTopicIndex, TopicState } from '../../application-api.ts'
 
 export interface StreamQuery {
   /** Of the topic's name. */

@@ -12,11 +12,13 @@ import {
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { streamLimits, streamTopic } from '../../../wire/streams.ts'
-import type { ApplicationOperation } from '../../gateway/application.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import { invalid } from '../../gateway/parse/fields.ts'
-import type { Caller } from '../../service/caller.ts'
-import { anyPrincipal, topic as topicRule } from '../../service/permissions.ts'
+import {
+  type AnyOperation,
+  type ApplicationOperation,
+  anyPrincipal,
+  invalid,
+  topicRule,
+} from '../../application-api.ts'
 import { checkValues, defaultContentType } from './content.ts'
 import { currentStream, streamClosed } from './directory.ts'
 import type { StreamExpiry } from './expiry.ts'
@@ -41,7 +43,7 @@ interface StreamRequest {
   readonly topicId: number | undefined
 }
 
-export function streamOperations(expiry: StreamExpiry): Record<string, ApplicationOperation> {
+export function streamOperations(expiry: StreamExpiry): Record<string, AnyOperation> {
   return {
     createStream: createOperation,
     appendStream: appendOperation(expiry),
@@ -56,7 +58,7 @@ const parseStream = (frame: Frame): StreamRequest => ({
   topicId: optUint(frame, 'topicId'),
 })
 
-const createOperation: FrameOperation<NewStream & { readonly ifNotExists: boolean }> = {
+const createOperation: ApplicationOperation<NewStream & { readonly ifNotExists: boolean }> = {
   api: 'produce',
   rule: mayCreate,
   parse: frame => {
@@ -101,7 +103,7 @@ function parseAppend(frame: Frame): StreamRequest & Append {
 }
 
 /** Without values or `close`, it only restarts the TTL and checks that the stream is still open. */
-const appendOperation = (expiry: StreamExpiry): FrameOperation<StreamRequest & Append> => ({
+const appendOperation = (expiry: StreamExpiry): ApplicationOperation<StreamRequest & Append> => ({
   api: 'produce',
   hasRecords: ({ values }) => values.length > 0,
   rule: mayAppend,
@@ -128,7 +130,7 @@ const appendOperation = (expiry: StreamExpiry): FrameOperation<StreamRequest & A
   },
 })
 
-const describeOperation: FrameOperation<StreamRequest> = {
+const describeOperation: ApplicationOperation<StreamRequest> = {
   api: 'fetch',
   rule: topicRule('describe'),
   parse: parseStream,
@@ -137,7 +139,7 @@ const describeOperation: FrameOperation<StreamRequest> = {
   }),
 }
 
-export const deleteOperation: FrameOperation<StreamRequest, Caller> = {
+export const deleteOperation: ApplicationOperation<StreamRequest> = {
   api: 'admin',
   auditedFields: ['topic'],
   rule: topicRule('delete'),
@@ -148,7 +150,7 @@ export const deleteOperation: FrameOperation<StreamRequest, Caller> = {
   },
 }
 
-const listOperation: FrameOperation<{ readonly prefix: string; readonly after: number }> = {
+const listOperation: ApplicationOperation<{ readonly prefix: string; readonly after: number }> = {
   api: 'admin',
   isListing: true,
   rule: anyPrincipal,

@@ -1,7 +1,6 @@
 // Authorization rules for streams (protocol.md 18). A stream has the permissions of its topic, `/NAME`.
 
-import { requireWrite } from '../../security/record-key.ts'
-import type { Rule } from '../../service/permissions.ts'
+import { type Rule, requireWrite } from '../../application-api.ts'
 import type { Append, NewStream } from './service.ts'
 
 export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, request) => {

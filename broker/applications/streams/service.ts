@@ -9,15 +9,19 @@ import {
   streamLimits,
   streamNameOf,
 } from '../../../wire/streams.ts'
-import type { Principal } from '../../security/principal.ts'
-import { hashOf } from '../../security/secrets.ts'
-import { checkTopicQuota, ownership } from '../../service/admin/topic-quota.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { proposeOrThrow, rejectionError } from '../../service/propose.ts'
-import { appendRecords } from '../../service/write/append.ts'
-import { ownerName } from '../../service/write/producer-owner.ts'
-import { commandOf } from '../../state/application.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import {
+  type ApplicationContext,
+  appendRecords,
+  checkTopicQuota,
+  commandOf,
+  hashOf,
+  ownerName,
+  ownership,
+  type Principal,
+  proposeOrThrow,
+  rejectionError,
+  type TopicState,
+} from '../../application-api.ts'
 import { buildBatches, checkContentType, contentTypeOf, mediaTypeOf } from './content.ts'
 import { partitionOfStream, unknownStream } from './directory.ts'
 import {
@@ -57,7 +61,7 @@ export interface Append {
  * @throws INVALID_TOPIC_NAME, UNSUPPORTED_VERSION, QUOTA_EXCEEDED, LIMIT_EXCEEDED, TOPIC_EXISTS
  */
 export async function createStream(
-  context: ServiceContext,
+  context: ApplicationContext,
   request: NewStream,
   principal: Principal,
 ): Promise<{ readonly topic: TopicState; readonly created: boolean }> {
@@ -108,7 +112,7 @@ export function streamExists(topic: string, hint?: string): LogloomError {
  * @throws UNKNOWN_TOPIC, STREAM_CLOSED, MESSAGE_TOO_LARGE, and the rejections of a writer or a `seq`
  */
 export function appendToStream(
-  context: ServiceContext,
+  context: ApplicationContext,
   topic: TopicState,
   append: Append,
 ): Promise<AppendResult> {
@@ -117,7 +121,7 @@ export function appendToStream(
 }
 
 async function propose(
-  context: ServiceContext,
+  context: ApplicationContext,
   { id: topicId, name }: TopicState,
   { close, reason, writer, seq }: Append,
   built: ReturnType<typeof buildBatches>,
@@ -144,7 +148,7 @@ async function propose(
   return decision.result as AppendResult
 }
 
-export async function deleteStream(context: ServiceContext, { id }: TopicState): Promise<void> {
+export async function deleteStream(context: ApplicationContext, { id }: TopicState): Promise<void> {
   const command = { type: 'deleteStream', topicId: id }
   await proposeOrThrow(
     context,

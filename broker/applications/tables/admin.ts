@@ -4,18 +4,19 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import { createTopic } from '../../service/admin/topic-admin.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { anyPrincipal } from '../../service/permissions.ts'
+import {
+  type ApplicationContext,
+  type ApplicationOperation,
+  anyPrincipal,
+  type Caller,
+} from '../../application-api.ts'
 import type { NoParams } from '../../service/requests.ts'
 import { notATable } from './find-table.ts'
 import { type CreateTableRequest, parseCreateTable } from './requests.ts'
 import { tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 
-export const createTableOperation: FrameOperation<CreateTableRequest, Caller> = {
+export const createTableOperation: ApplicationOperation<CreateTableRequest> = {
   api: 'admin',
   parse: parseCreateTable,
   rule: (access, { table }) => access.requireCreate(table),
@@ -23,7 +24,7 @@ export const createTableOperation: FrameOperation<CreateTableRequest, Caller> = 
   auditedFields: ['table', 'config'],
 }
 
-export const listTablesOperation: FrameOperation<NoParams, Caller> = {
+export const listTablesOperation: ApplicationOperation<NoParams> = {
   api: 'admin',
   parse: () => undefined,
   rule: anyPrincipal,
@@ -32,7 +33,7 @@ export const listTablesOperation: FrameOperation<NoParams, Caller> = {
 }
 
 async function createTable(
-  context: ServiceContext,
+  context: ApplicationContext,
   { table, config, ifNotExists, producer }: CreateTableRequest,
   caller: Caller,
 ): Promise<ServiceResponse<'createTable'>> {
@@ -43,7 +44,7 @@ async function createTable(
     ifNotExists,
     producer,
   }
-  const topic = await createTopic(context, request, caller).catch((error: unknown) => {
+  const topic = await context.createTopic(request, caller).catch((error: unknown) => {
     const existing = broker.topicByName(table)
     const isTaken = error instanceof LogloomError && error.code === 'TOPIC_EXISTS'
     throw isTaken && existing !== undefined && !isTable(existing)
@@ -55,7 +56,7 @@ async function createTable(
 }
 
 async function listTables(
-  { broker }: ServiceContext,
+  { broker }: ApplicationContext,
   _request: NoParams,
   { access }: Caller,
 ): Promise<ServiceResponse<'listTables'>> {

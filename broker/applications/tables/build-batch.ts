@@ -7,9 +7,7 @@ import {
   type RecordInput,
 } from '../../../wire/batches/batch-builder.ts'
 import { expiresHeader, leaseHeader } from '../../../wire/tables.ts'
-import type { AtomicWrite } from '../../service/write/append.ts'
-import { conditionsOf } from '../../state/application.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
+import { type AtomicWrite, conditionsOf, type PartitionBatch } from '../../application-api.ts'
 import { requireLimit } from './limits.ts'
 import type { Write } from './requests.ts'
 import type { Conditions } from './state/conditions.ts'

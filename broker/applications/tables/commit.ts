@@ -3,15 +3,16 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
+  type ApplicationContext,
+  conditionsOf,
+  type PartitionBatch,
+  type PartitionOffset,
   type PreparedPart,
+  type TopicState,
   type TransactionPart,
-  transactionOperation,
-} from '../../gateway/transaction.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { WritePolicy } from '../../service/write/write-policy.ts'
-import { conditionsOf } from '../../state/application.ts'
-import type { PartitionBatch, PartitionOffset } from '../../state/commands.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+  WritePolicy,
+} from '../../application-api.ts'
+import { transactionOperation } from '../../gateway/transaction.ts'
 import { tableBatch } from './build-batch.ts'
 import { tableNamed } from './find-table.ts'
 import { checkLease, checkWrite, requireLimit, throwIfRejected } from './limits.ts'
@@ -70,7 +71,7 @@ function respond(
 }
 
 /** Answers a commit that writes nothing, like a lookup. */
-async function testOnly(context: ServiceContext, request: TableCommitRequest): Promise<Frame> {
+async function testOnly(context: ApplicationContext, request: TableCommitRequest): Promise<Frame> {
   const { broker } = context
   await broker.fresh()
   const topics = request.tables.map(element => topicOf(context, element))
@@ -102,13 +103,13 @@ function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
 }
 
 /** If not, the local state may be stale. */
-function isKnown({ broker }: ServiceContext, { table, topicId }: TableCommit): boolean {
+function isKnown({ broker }: ApplicationContext, { table, topicId }: TableCommit): boolean {
   const topic = broker.topicByName(table)
   return topic !== undefined && isTable(topic) && (topicId ?? topic.id) === topic.id
 }
 
 function topicOf(
-  context: ServiceContext,
+  context: ApplicationContext,
   { table, topicId, checks = [] }: TableCommit,
 ): TopicState {
   const topic = tableNamed(context, table, checks.length === 0 ? topicId : undefined)
@@ -119,7 +120,7 @@ function topicOf(
 }
 
 function prepare(
-  context: ServiceContext,
+  context: ApplicationContext,
   request: TableCommitRequest,
   topics: readonly TopicState[],
   conditions: Conditions | undefined,
@@ -164,7 +165,7 @@ function conditionsFor(
   return conditions
 }
 
-function checkMessageBytes(context: ServiceContext, topic: TopicState, actual: number): void {
+function checkMessageBytes(context: ApplicationContext, topic: TopicState, actual: number): void {
   const limit = new WritePolicy(context, topic).bytesMax
   if (actual <= limit) return
   const name = limit === context.settings.batchBytesMax ? 'batchBytesMax' : 'max.message.bytes'

@@ -2,12 +2,15 @@
 // record, so the row is put again. The record's timestamp is the start of the TTL, by the clock that computed it.
 
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
+import {
+  type ApplicationBroker,
+  afterCorrection,
+  clockLeadMsMax,
+  isStep,
+  readPage,
+  type Task,
+} from '../../application-api.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import { readPage } from '../../engine/read/read-range.ts'
-import { afterCorrection } from '../../engine/time/after-correction.ts'
-import type { Task } from '../../host/background-tasks.ts'
-import { clockLeadMsMax, isStep } from '../../state/time/corrections.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { tryPropose } from './repair.ts'
 import type { RowHead } from './state/row-format.ts'
@@ -17,7 +20,7 @@ const pageRows = 100
 
 /** Puts the overdue rows again whose corrected expiry time has not come yet. @returns the others */
 export async function postponeExpiry(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   topicId: number,
   rows: readonly RowHead[],
 ): Promise<readonly RowHead[]> {
@@ -36,7 +39,7 @@ export async function postponeExpiry(
 }
 
 /** Finds the rows that would expire late, because log time was ahead when they were written. */
-export function expiryCorrectionTask(broker: BrokerCore): Task {
+export function expiryCorrectionTask(broker: ApplicationBroker): Task {
   const machine = broker.machineOf(tableState)
   return {
     name: 'row-expiry-correction',
@@ -59,7 +62,7 @@ export function expiryCorrectionTask(broker: BrokerCore): Task {
 
 /** The rows with their corrected expiry times. */
 async function correctRows(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   topicId: number,
   rows: readonly RowHead[],
 ): Promise<readonly RowHead[]> {
@@ -78,7 +81,7 @@ async function correctRows(
 
 /** `expiresAt` is that of the record at `offset`. */
 async function correctExpiry(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   topicId: number,
   offset: number,
   expiresAt: number,
@@ -108,7 +111,7 @@ async function correctExpiry(
 
 /** Does nothing if the row has changed, or already has this expiry time. */
 async function putAgain(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   topicId: number,
   { key, revision, expiresAt }: RowHead,
   signal?: AbortSignal,

@@ -5,10 +5,13 @@
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
+import {
+  type ApplicationBroker,
+  appendRecords,
+  rejectionError,
+  type Task,
+} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Task } from '../../host/background-tasks.ts'
-import { rejectionError } from '../../service/propose.ts'
-import { appendRecords } from '../../service/write/append.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { postponeExpiry } from './corrected-expiry.ts'
 import type { RowHead } from './state/row-format.ts'
@@ -21,9 +24,9 @@ const concurrentTablesMax = 8
 const tableCost = 50
 
 /** For each broker, the deletions in flight by topic id and revision. */
-const deletions = new WeakMap<BrokerCore, Map<string, Promise<void>>>()
+const deletions = new WeakMap<ApplicationBroker, Map<string, Promise<void>>>()
 /** For each broker, the number of rows that it has deleted. */
-export const expiredRows = new WeakMap<BrokerCore, number>()
+export const expiredRows = new WeakMap<ApplicationBroker, number>()
 
 export function rowExpiryTask(broker: BrokerCore): Task {
   return {
@@ -62,10 +65,10 @@ async function sweep(broker: BrokerCore): Promise<boolean> {
 
 /**
  * Resolves once each of these overdue rows has been deleted or overwritten. Concurrent calls share the work.
- * @throws like {@link BrokerCore.propose}
+ * @throws like {@link ApplicationBroker.propose}
  */
 export async function deleteOverdue(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   topicId: number,
   rows: readonly RowHead[],
 ): Promise<void> {
@@ -84,7 +87,7 @@ export async function deleteOverdue(
 }
 
 async function proposeTombstones(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   topicId: number,
   overdue: readonly RowHead[],
 ): Promise<void> {

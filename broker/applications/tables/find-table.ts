@@ -2,8 +2,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
+import type { ApplicationBroker, TopicState } from '../../application-api.ts'
 import { isTable } from './state/topic-rules.ts'
 
 /**
@@ -11,7 +10,7 @@ import { isTable } from './state/topic-rules.ts'
  * @throws INVALID_TOPIC_NAME, NOT_A_TABLE; UNKNOWN_TOPIC, also if the table does not have the id `topicId`
  */
 export function tableNamed(
-  { broker }: { readonly broker: BrokerCore },
+  { broker }: { readonly broker: ApplicationBroker },
   table: string,
   topicId?: number,
 ): TopicState {

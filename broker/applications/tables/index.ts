@@ -1,7 +1,8 @@
 // Tables: a transactional key-value store on compacted topics (docs/reference/tables.md, protocol.md 14).
 
 import { tableConfigKey } from '../../../wire/tables.ts'
-import type { Application } from '../../gateway/application.ts'
+import type { Application } from '../../application-api.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
 import { rowsPart } from './commit.ts'
 import { expiryCorrectionTask } from './corrected-expiry.ts'
@@ -16,7 +17,7 @@ import { streamRows } from './watch/event-stream.ts'
 import { watchOperation } from './watch/operation.ts'
 import { Watchers } from './watch/watchers.ts'
 
-export const tables: Application = {
+export const tables: Application<ServiceContext> = {
   state: tableState,
   start: context => {
     const watchers = new Watchers(context)

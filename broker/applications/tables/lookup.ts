@@ -1,12 +1,15 @@
 // `lookup`: a linearizable read of one row or one page of rows (protocol.md 14.2).
 
 import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
+import type {
+  ApplicationContext,
+  ApplicationOperation,
+  Call,
+  Caller,
+  PartitionState,
+} from '../../application-api.ts'
 import { withinQuota } from '../../load/read-quota.ts'
-import type { Call, Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
 import { checkListLimit } from '../../service/validation.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
 import { tableNamed } from './find-table.ts'
 import { checkKey, checkRange } from './limits.ts'
 import { mayLookup } from './permissions.ts'
@@ -29,7 +32,7 @@ export type LookupResponse = {
 
 const { pageBytesMax, pageRowsMax, rowKeyBytesMax, rowValueBytesMax } = tableLimits
 
-export const lookupOperation: FrameOperation<LookupRequest, Caller> = {
+export const lookupOperation: ApplicationOperation<LookupRequest> = {
   api: 'fetch',
   parse: parseLookup,
   hasByteStrings: () => true,
@@ -39,7 +42,7 @@ export const lookupOperation: FrameOperation<LookupRequest, Caller> = {
 
 /** Reserves output for the response in `call`. The caller has checked {@link mayLookup}. */
 export async function lookup(
-  context: ServiceContext,
+  context: ApplicationContext,
   request: LookupRequest,
   caller: Caller,
   call: Call,

@@ -1,8 +1,11 @@
 // Table metrics (docs/reference/metrics.md). All brokers have the same rows, so only the maintenance leader reports
 // their size.
 
-import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import {
+  type ApplicationContext,
+  cappedSeries,
+  type MetricRegistry,
+} from '../../application-api.ts'
 import { expiredRows } from './expiry.ts'
 import { usedBytes } from './size-limit.ts'
 import { tableState } from './state/table-machine.ts'
@@ -11,7 +14,7 @@ import type { Watchers } from './watch/watchers.ts'
 
 export function tableMetrics(
   registry: MetricRegistry,
-  { broker, settings }: ServiceContext,
+  { broker, settings }: ApplicationContext,
   watchers: Watchers,
 ): void {
   const machine = broker.machineOf(tableState)

@@ -2,10 +2,9 @@
 // grants instead, which allow part of the key space and nothing on the topic.
 
 import { compareKeys, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../wire/tables.ts'
-import type { Access } from '../../security/authorizer.ts'
+import type { Access, Rule } from '../../application-api.ts'
 import { type Grant, splitRowName } from '../../security/grant.ts'
 import { grantedKeys } from '../../security/record-key.ts'
-import type { Rule } from '../../service/permissions.ts'
 import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
 
 export const mayLookup: Rule<LookupRequest> = (access, { table, key, range = allKeys }) =>

@@ -3,10 +3,9 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { tableLimits } from '../../../wire/tables.ts'
+import type { ApplicationContext, OwnedBatch } from '../../application-api.ts'
 import { decompressStored } from '../../batches/decompress-stored.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import type { OwnedBatch } from '../../service/topic-hooks.ts'
 import { checkTablesSize } from './size-limit.ts'
 import { checkTableBatchHeader, decodeTableBatch, type TableRecord } from './state/table-batch.ts'
 
@@ -17,7 +16,7 @@ const { tableBatchBytesMax, tableBatchRecordsMax } = tableLimits
  * @throws INVALID_RECORD, MESSAGE_TOO_LARGE, BATCH_CORRUPT, UNSUPPORTED_CODEC, LIMIT_EXCEEDED
  */
 export function prepareBatches(
-  context: ServiceContext,
+  context: ApplicationContext,
   batches: readonly OwnedBatch[],
   isAtomic: boolean,
 ): readonly OwnedBatch[] | Promise<readonly OwnedBatch[]> {
@@ -52,7 +51,7 @@ export function prepareBatches(
   return addRemaining()
 }
 
-function checkRecords(context: ServiceContext, batches: readonly OwnedBatch[]): void {
+function checkRecords(context: ApplicationContext, batches: readonly OwnedBatch[]): void {
   const byTable = new Map<number, (readonly TableRecord[])[]>()
   for (const { batch, topicId } of batches) {
     const records = decodeTableBatch(batch)

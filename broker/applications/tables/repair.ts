@@ -11,14 +11,20 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyAfter, tableLimits } from '../../../wire/tables.ts'
+import {
+  type AtomicWrite,
+  acceptedOrThrow,
+  appendRecords,
+  type Command,
+  commandOf,
+  degraded,
+  type Finding,
+  type PartitionState,
+  type Task,
+  type TopicState,
+} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Task } from '../../host/background-tasks.ts'
-import { degraded, type Finding } from '../../host/health.ts'
-import { acceptedOrThrow } from '../../service/propose.ts'
-import { type AtomicWrite, appendRecords } from '../../service/write/append.ts'
-import { commandOf } from '../../state/application.ts'
-import type { Command } from '../../state/commands.ts'
-import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
+import type { ApplicationBroker } from '../../service/application-context.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
@@ -124,7 +130,7 @@ async function rewrite(broker: BrokerCore, topic: TopicState, signal: AbortSigna
 
 /** Waits while the broker is overloaded. @returns false if a row has changed, or the table was deleted */
 export async function tryPropose(
-  broker: BrokerCore,
+  broker: ApplicationBroker,
   change: Command | AtomicWrite,
   signal?: AbortSignal,
 ): Promise<boolean> {

@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyText } from '../../../wire/tables.ts'
-import type { ServiceContext } from '../../service/context.ts'
+import type { ApplicationContext } from '../../application-api.ts'
 import { type TableMachine, tableState } from './state/table-machine.ts'
 
 /** A put, or a delete if it has no value. */
@@ -22,7 +22,7 @@ export function usedBytes({ total }: TableMachine): number {
 
 /** Accepts changes that fit, and changes that do not make the table larger. @throws LIMIT_EXCEEDED */
 export function checkTablesSize(
-  { broker, settings }: Pick<ServiceContext, 'broker' | 'settings'>,
+  { broker, settings }: Pick<ApplicationContext, 'broker' | 'settings'>,
   topicId: number,
   changes: readonly Change[],
 ): void {

@@ -5,8 +5,7 @@
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type KeyRange, keyAfter, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
-import type { BrokerCore } from '../../core/api.ts'
-import type { Rejection } from '../../state/decisions.ts'
+import type { ApplicationBroker, Rejection } from '../../application-api.ts'
 import { deleteOverdue } from './expiry.ts'
 import { type Check, type Conditions, holds, type TableChecks } from './state/conditions.ts'
 import type { RowHead } from './state/row-format.ts'
@@ -18,12 +17,12 @@ const { pageRowsMax } = tableLimits
 
 /** One request's view of the tables. Its time is fixed, so rows that keep expiring cannot hold it up. */
 export class UnexpiredRows {
-  private readonly broker: BrokerCore
+  private readonly broker: ApplicationBroker
   private readonly machine: TableMachine
   private readonly now: number
   private readonly deadline: number
 
-  constructor(broker: BrokerCore) {
+  constructor(broker: ApplicationBroker) {
     this.broker = broker
     this.machine = broker.machineOf(tableState)
     this.now = broker.clockGuard.expiryTime

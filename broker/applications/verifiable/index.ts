@@ -5,10 +5,9 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
+import { type Application, rejectionError, type ServiceRules } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Application } from '../../gateway/application.ts'
-import { rejectionError } from '../../service/propose.ts'
-import type { ServiceRules } from '../../service/topic-hooks.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { mayForget, requireDurableLog } from './durability.ts'
 import { type HashExecutor, HashThread } from './hash-thread.ts'
 import { Hasher } from './hasher.ts'
@@ -21,7 +20,9 @@ import { verifiableFindings, verifiableMetrics } from './status.ts'
 import { TreeReader } from './tree-reader.ts'
 
 /** The simulation passes an executor without a thread. */
-export const verifiableWith = (newExecutor: (broker: BrokerCore) => HashExecutor): Application => ({
+export const verifiableWith = (
+  newExecutor: (broker: BrokerCore) => HashExecutor,
+): Application<ServiceContext> => ({
   state: verifiableState,
   start: context => {
     const { broker } = context

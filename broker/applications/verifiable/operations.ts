@@ -5,18 +5,20 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, optUint, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { latin1Bytes } from '../../batches/latin1.ts'
-import type { FrameOperation } from '../../gateway/operations.ts'
-import { invalid, topicPartitionOf } from '../../gateway/parse/fields.ts'
-import type { Caller } from '../../service/caller.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import { anyPrincipal, topic } from '../../service/permissions.ts'
-import { existingTopic } from '../../service/read/fetch.ts'
 import {
+  anyPrincipal,
+  type Caller,
+  existingTopic,
+  invalid,
   lastStableOffset,
+  latin1Bytes,
   type PartitionState,
   type TopicState,
-} from '../../state/topics/topics.ts'
+  topicPartitionOf,
+  topicRule,
+} from '../../application-api.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { ServiceContext } from '../../service/context.ts'
 import { requireDurableLog } from './durability.ts'
 import type { Hasher } from './hasher.ts'
 import type { Signing } from './signing.ts'
@@ -68,10 +70,15 @@ export function verifiableOperations(
     return { ...signing.sign(tree, frontier), end: lastStableOffset(state) }
   }
   return {
-    fetchCheckpoint: { api: 'fetch', rule: topic('read'), parse: parseTreeRequest, handle: sign },
+    fetchCheckpoint: {
+      api: 'fetch',
+      rule: topicRule('read'),
+      parse: parseTreeRequest,
+      handle: sign,
+    },
     fetchTile: {
       api: 'fetch',
-      rule: topic('read'),
+      rule: topicRule('read'),
       parse: frame => ({ ...parseTreeRequest(frame), tile: parseTile(frame) }),
       async handle(context, request, _, call) {
         const { tile } = request

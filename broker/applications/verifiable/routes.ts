@@ -1,10 +1,15 @@
 // The HTTP API of c2sp.org/tlog-tiles, with the prefix /topics/T/partitions/P (docs/reference/http.md).
 
 import { hash } from 'node:crypto'
-import { invalid } from '../../gateway/http/http-error.ts'
-import { type HttpRequest, respond } from '../../gateway/http/request.ts'
-import type { Route } from '../../gateway/http/routes.ts'
-import { parseQuery, parseUintParam, percentDecode } from '../../gateway/query.ts'
+import {
+  type ApplicationRequest,
+  type ApplicationRoute,
+  badRequest,
+  parseQuery,
+  parseUintParam,
+  percentDecode,
+  respond,
+} from '../../application-api.ts'
 import type { VerifiableOperations } from './operations.ts'
 import { parseTilePath } from './tlog/tiles.ts'
 
@@ -13,7 +18,7 @@ const prefix = '/topics/{topic}/partitions/{partition}'
 export function verifiableRoutes({
   fetchCheckpoint,
   fetchTile,
-}: VerifiableOperations): readonly Route[] {
+}: VerifiableOperations): readonly ApplicationRoute[] {
   return [
     {
       method: 'GET',
@@ -40,7 +45,7 @@ export function verifiableRoutes({
         const path = percentDecode(names[2] ?? '').toString()
         const tile = parseTilePath(path)
         if (tile === undefined)
-          throw invalid(
+          throw badRequest(
             `${path.slice(0, 60)} is not a tile path such as 0/x001/234 or entries/000.p/17`,
           )
         const reply = await http.send('fetchTile', fetchTile, { ...targetOf(http, names), ...tile })
@@ -58,7 +63,7 @@ export function verifiableRoutes({
   ]
 }
 
-function targetOf(http: HttpRequest, [topic, partition]: readonly string[]): object {
+function targetOf(http: ApplicationRequest, [topic, partition]: readonly string[]): object {
   parseQuery(http.query, [])
   return { topic, partition: parseUintParam('partition', partition) }
 }

@@ -6,12 +6,9 @@
 import { createPrivateKey, hash, type KeyObject } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { invalidConfig } from '../../config/setting-value.ts'
+import { commandOf, invalidConfig, proposeOrThrow, type TopicState } from '../../application-api.ts'
 import { secretFile } from '../../security/secret-file.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { proposeOrThrow } from '../../service/propose.ts'
-import { commandOf } from '../../state/application.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
 import type { Tree } from './state/tree.ts'
 import {
   type Signer,

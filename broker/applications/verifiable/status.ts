@@ -1,11 +1,16 @@
 // The health findings and metrics of verifiable topics (docs/reference/metrics.md).
 
 import { LogloomError } from '../../../wire/errors.ts'
+import {
+  cappedSeries,
+  degraded,
+  type Finding,
+  isHidden,
+  type MetricRegistry,
+  type TopicState,
+} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { degraded, type Finding } from '../../host/health.ts'
-import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
 import type { ServiceContext } from '../../service/context.ts'
-import { isHidden, type TopicState } from '../../state/topics/topics.ts'
 import { durabilityProblem, durableHint } from './durability.ts'
 import type { Hasher } from './hasher.ts'
 import type { Signing } from './signing.ts'

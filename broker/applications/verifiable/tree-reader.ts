@@ -2,11 +2,9 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { latin1Of } from '../../batches/latin1.ts'
+import { latin1Of, readRange, type TopicState } from '../../application-api.ts'
 import { decodeStoredSync } from '../../batches/stored-batch.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { readRange } from '../../engine/read/read-range.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
 import { sizeOf, type Tree } from './state/tree.ts'
 import { type Frontier, leafHash } from './tlog/merkle.ts'
 import { frontierOf, type Tile, tileWidth } from './tlog/tiles.ts'

@@ -2,11 +2,16 @@
 // is loaded with the first client.
 
 import { backendOf } from '../../../loglets/durability.ts'
-import { invalidConfig } from '../../config/setting-value.ts'
+import {
+  type Application,
+  type ApplicationService,
+  degraded,
+  type Finding,
+  invalidConfig,
+  noted,
+  type Task,
+} from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { Application, ApplicationService } from '../../gateway/application.ts'
-import type { Task } from '../../host/background-tasks.ts'
-import { degraded, type Finding, noted } from '../../host/health.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
 import { propose } from './propose.ts'
@@ -18,7 +23,7 @@ import { zookeeperState } from './state/machine.ts'
 /** `health` reports the tree as nearly full above this fraction of `zookeeperBytesMax`. */
 const nearlyFull = 0.9
 
-export const zookeeper: Application = {
+export const zookeeper: Application<ServiceContext> = {
   state: zookeeperState,
   ports: ['zookeeperPort'],
   start: context => {

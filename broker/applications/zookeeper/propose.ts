@@ -1,9 +1,8 @@
 // Proposes the commands of the ZooKeeper machine.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { acceptedOrThrow, commandOf } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { acceptedOrThrow } from '../../service/propose.ts'
-import { commandOf } from '../../state/application.ts'
 import { type ZooKeeperCommand, zookeeperState } from './state/machine.ts'
 
 /** Resolves with the command's result once it is applied. @throws its rejection, or like {@link BrokerCore.propose} */

@@ -3,7 +3,7 @@
 //   a server of its placement lacks entries           that server fetches them
 //   a server is gone or draining, or one is missing   another server fetches all entries, then the placement changes
 //
-// A server that is only down keeps its replicas. The placement of the open segment is the placement monitor's job.
+// A server that is only down keeps its replicas. The placement of the open segment is the placement monitor's task.
 
 import type { Segment } from '../../../loglets/chain.ts'
 import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-messages.ts'

@@ -38,10 +38,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     maxBytes,
     format: 'records',
   } as const
-  const reply = await http.call('fetch', request, {
-    handle: (context, fetchRequest, caller, call) =>
-      fetch(context, fetchRequest, caller, call, { budget }),
-  })
+  const reply = await http.fetch(request, { budget })
   const { items, next } = await decodeItems(http, topic, partition, reply)
   const gaps = items.filter(item => item['gap'] !== undefined)
   const texts = items.flatMap(({ text }) => (text === undefined ? [] : [text as string]))

@@ -12,6 +12,7 @@ import {
   type Operation,
   operations,
 } from '../../service/operations.ts'
+import { type FetchOptions, fetch } from '../../service/read/fetch.ts'
 import {
   type IncomingRequest,
   type Outcome,
@@ -68,6 +69,10 @@ export class HttpRequest {
     const standard = operations[op] as Operation<Requests[Op]>
     const operation = handle === undefined ? standard : { ...standard, handle }
     return this.run({ op, operation, parse: () => request, bytes })
+  }
+
+  fetch(request: Requests['fetch'], options: FetchOptions): Promise<Frame> {
+    return this.call('fetch', request, { handle: (...args) => fetch(...args, options) })
   }
 
   /** Like {@link call}, for an application's operation, with the fields of its WebSocket frame. */

@@ -19,7 +19,7 @@ export interface RouteContext {
   readonly isSecure: boolean
 }
 
-export interface Route {
+export interface Route<Request = HttpRequest> {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
   /** `{name}` matches one path segment. `{name+}` matches the rest of the path, and `run` gets it undecoded. */
   readonly path: string
@@ -37,7 +37,7 @@ export interface Route {
   /** Notable statuses besides 200, with their descriptions. */
   readonly statuses?: Readonly<Record<number, string>>
   readonly run: (
-    http: HttpRequest,
+    http: Request,
     names: readonly string[],
     context: RouteContext,
   ) => Promise<void> | void

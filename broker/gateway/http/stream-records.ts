@@ -182,14 +182,7 @@ class EventStream {
     const request = { topic: topic.name, partition, from, maxWaitMs: 0, maxBytes }
     let reply: Frame
     try {
-      reply = await http.call(
-        'fetch',
-        { ...request, format: 'records' },
-        {
-          handle: (_, fetchRequest, __, call) =>
-            fetch(context, fetchRequest, caller, call, { reader, budget }),
-        },
-      )
+      reply = await http.fetch({ ...request, format: 'records' }, { reader, budget })
     } catch (error) {
       const gap = error instanceof LogloomError ? gapOf(error, from) : undefined
       if (gap === undefined) throw error

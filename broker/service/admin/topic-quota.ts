@@ -33,7 +33,7 @@ export function ownerOf({ config }: TopicState): string {
 
 /** @throws QUOTA_EXCEEDED if adding `more` would exceed the quota of `owner` */
 export function checkTopicQuota(
-  broker: StateView,
+  broker: Pick<StateView, 'topics' | 'managedTopics'>,
   quotaOf: QuotaOf,
   owner: string,
   more: { readonly topics: number; readonly partitions: number },

@@ -8,6 +8,7 @@ import { detachFromCache, type OffsetSpec } from '../../engine/read/reader.ts'
 import { withinQuota } from '../../load/read-quota.ts'
 import type { PastRange } from '../../state/topics/past.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
+import type { ApplicationContext } from '../application-context.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import type { FetchRequest } from '../requests.ts'
@@ -151,7 +152,10 @@ function trimmedSince(
 }
 
 /** Finds a topic without auto-creating it. */
-export async function existingTopic(context: ServiceContext, name: string): Promise<TopicState> {
+export async function existingTopic(
+  context: ApplicationContext,
+  name: string,
+): Promise<TopicState> {
   checkTopicName(name)
   return context.topics.find(name)
 }
@@ -161,7 +165,7 @@ export async function existingTopic(context: ServiceContext, name: string): Prom
  * `alsoWatch` subscribes to further events and returns the functions that unsubscribe.
  */
 export function appendOrTimeout(
-  { broker, timers }: ServiceContext,
+  { broker, timers }: ApplicationContext,
   caller: Caller,
   partitions: readonly (readonly [topicId: number, partition: number])[],
   ms: number,

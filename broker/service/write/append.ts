@@ -4,7 +4,7 @@
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
 import type { ApplicationCommand, Command, PartitionBatch } from '../../state/commands.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ApplicationContext } from '../application-context.ts'
 
 /** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
 export type Mutable<T> = { -readonly [K in keyof T]: T[K] }
@@ -12,7 +12,7 @@ export type ProduceCommand = Mutable<Extract<Command, { type: 'produce' }>>
 type PublishCommand = Extract<Command, { type: 'publish' }>
 
 /** Without `stats`, nothing is counted. */
-type Target = Pick<ServiceContext, 'broker'> & Partial<Pick<ServiceContext, 'stats'>>
+type Target = Pick<ApplicationContext, 'broker'> & Partial<Pick<ApplicationContext, 'stats'>>
 
 /** A command for `ApplicationMachine.prepare`, and the batches that it may append. */
 export interface WriteAction {

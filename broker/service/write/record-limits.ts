@@ -4,18 +4,18 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { limitOf } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ApplicationContext } from '../application-context.ts'
 import type { ReadFormat } from '../read/items.ts'
 
 type Configured = Pick<TopicState, 'config'>
 
 /** The largest batch of any topic. Nodes below `kafka4Level` cannot serve batches above `batchBytesMax`. */
-export function topicBatchBytesMax({ broker, settings }: ServiceContext): number {
+export function topicBatchBytesMax({ broker, settings }: ApplicationContext): number {
   return broker.levels.has(kafka4Level) ? settings.topicBatchBytesMax : settings.batchBytesMax
 }
 
 /** The largest batch that a topic accepts. */
-export function messageBytesMax(context: ServiceContext, { config }: Configured): number {
+export function messageBytesMax(context: ApplicationContext, { config }: Configured): number {
   const limit = config['max.message.bytes']
   if (limit === undefined) return context.settings.batchBytesMax
   return Math.min(Number(limit), topicBatchBytesMax(context))
@@ -23,7 +23,7 @@ export function messageBytesMax(context: ServiceContext, { config }: Configured)
 
 /** The error for a batch of `actual` bytes, which names the limit in effect and how to raise it. */
 export function batchTooLarge(
-  context: ServiceContext,
+  context: ApplicationContext,
   topic: TopicState,
   actual: number,
 ): LogloomError {
@@ -41,7 +41,7 @@ export function batchTooLarge(
 
 /** The format for reading this topic. */
 export function forTopic(
-  context: ServiceContext,
+  context: ApplicationContext,
   topic: TopicState | undefined,
   format: ReadFormat,
 ): ReadFormat {

@@ -14,7 +14,7 @@ import type { Access } from '../../security/authorizer.ts'
 import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
 import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { ApplicationContext } from '../application-context.ts'
 import { type EndUserRules, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
 import {
   batchTooLarge,
@@ -45,7 +45,7 @@ export class WritePolicy {
   readonly hooks: TopicServiceHooks | undefined
   /** The time that replaces the records' timestamps. Only Kafka's format supports `LogAppendTime`. */
   readonly appendTime: number | undefined
-  private readonly context: ServiceContext
+  private readonly context: ApplicationContext
   private readonly access: Access | undefined
   private readonly keys: AllowedKeys | undefined
   /** Defined if the caller is an end user: its token has a subject, or is limited to some keys. */
@@ -53,7 +53,7 @@ export class WritePolicy {
   private readonly timestamps: TimestampRange = anyTimestamp
 
   /** Without `access`, only the rules of the topic apply. @throws AUTHORIZATION_FAILED */
-  constructor(context: ServiceContext, topic: TopicState, access?: Access, format?: 'kafka') {
+  constructor(context: ApplicationContext, topic: TopicState, access?: Access, format?: 'kafka') {
     this.context = context
     this.topic = topic
     this.access = access

@@ -13,8 +13,8 @@ export type AckType = keyof typeof ackTypes
 export const internalAckTypes = { undo: 5, deadLetter: 6 } as const
 
 /**
- * Types from `actionsLevel` on. `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes a
- * record whose dead letter is in the same publish.
+ * Types from `actionsLevel` on. `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes
+ * a record whose dead letter is in the same publish.
  */
 export const isolationAckTypes = { start: 7, startAlone: 8, deadLettered: 9 } as const
 

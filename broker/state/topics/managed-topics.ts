@@ -70,8 +70,8 @@ function takeValues(entries: Iterable<Entry<TopicState>>, limit: number): readon
 }
 
 /**
- * The offset of a managed topic's first record, even if an operator has trimmed it: a read from the beginning must see that
- * gap. It is 0 unless the end of the log was once discarded.
+ * The offset of a managed topic's first record, even if an operator has trimmed it: a read from the beginning must see
+ * that gap. It is 0 unless the end of the log was once discarded.
  */
 export function beginningOf(topic: TopicState): number {
   const start = topic.partitions[0]?.start ?? 0

@@ -10,7 +10,7 @@ import { type Frame, rawBatch, valuesOf } from '../../support/broker/gateway/raw
 
 it('returns batches that stay intact when the tail cache reuses its memory', async () => {
   const contexts: ServiceContext[] = []
-  const spy: Application = {
+  const spy: Application<ServiceContext> = {
     start: context => {
       contexts.push(context)
       return {}

@@ -4,8 +4,7 @@
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
 import { type Frame, packFrame } from '../../../../wire/frames/frame.ts'
-import type { Rows } from '../../../state/application.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import { type Rows, unpackTrusted } from '../../../application-api.ts'
 import {
   type Counters,
   expiryKey,

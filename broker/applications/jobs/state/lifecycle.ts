@@ -8,9 +8,12 @@
 // A record cannot be taken out of its topic, so a cancellation stays until a worker has acknowledged that record.
 
 import { failedTopicName, workersGroupName } from '../../../../wire/jobs.ts'
-import type { ActionPublish, ApplicationHost } from '../../../state/application.ts'
-import type { PartitionOffset } from '../../../state/commands.ts'
-import { topicPartitionKey } from '../../../state/share/share-group.ts'
+import {
+  type ActionPublish,
+  type ApplicationHost,
+  type PartitionOffset,
+  topicPartitionKey,
+} from '../../../application-api.ts'
 import type { DueJob, JobAction, ResolvedJob } from './commands.ts'
 import { nextUnresolved, resolve } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'

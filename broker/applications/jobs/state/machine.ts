@@ -10,24 +10,23 @@ import {
   pausedConfigKey,
   workersGroupName,
 } from '../../../../wire/jobs.ts'
-import type {
-  ApplicationHost,
-  ApplicationMachine,
-  ApplicationSnapshot,
-  PreparedAction,
-  StateApplication,
-  TopicRules,
-} from '../../../state/application.ts'
 import {
+  type ApplicationHost,
+  type ApplicationMachine,
+  type ApplicationSnapshot,
   type ApplyContext,
   done,
+  isHidden,
   type Outcome,
+  type PreparedAction,
   type Rejection,
   rejected,
+  type StateApplication,
+  type TopicRules,
+  type TopicState,
   unknownTopic,
-} from '../../../state/decisions.ts'
-import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+  unpackTrusted,
+} from '../../../application-api.ts'
 import { type JobCommand, type JobPublishCommand, jobsLevel } from './commands.ts'
 import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'

@@ -4,9 +4,12 @@
 
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
-import type { ApplicationSnapshot } from '../../../state/application.ts'
-import { SortedMap } from '../../../state/sorted-map.ts'
+import {
+  type ApplicationSnapshot,
+  latin1Bytes,
+  latin1Of,
+  SortedMap,
+} from '../../../application-api.ts'
 import type { JobStore, RowListener, StoredRow } from './job-store.ts'
 import { sectionKey, sections } from './rows.ts'
 

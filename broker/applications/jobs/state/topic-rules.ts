@@ -1,10 +1,15 @@
 // What `logloom.jobs` means for a topic: it is never compacted, and it keeps its unfinished jobs.
 
 import { jobsConfigKey, workersGroupName } from '../../../../wire/jobs.ts'
-import type { ApplicationHost, TopicChange } from '../../../state/application.ts'
-import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { topicPartitionKey } from '../../../state/share/share-group.ts'
-import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
+import {
+  type ApplicationHost,
+  mergeConfig,
+  type Rejection,
+  rejected,
+  type TopicChange,
+  type TopicState,
+  topicPartitionKey,
+} from '../../../application-api.ts'
 import { jobsLevel } from './commands.ts'
 import { nextUnresolved } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'

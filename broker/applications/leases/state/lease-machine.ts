@@ -6,17 +6,19 @@
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { keyAfter, tableLimits } from '../../../../wire/tables.ts'
-import type { ApplicationMachine, Rows, StateApplication } from '../../../state/application.ts'
 import {
+  type ApplicationMachine,
+  applicationsLevel,
   done,
   limitReached,
+  minterOwnerIn,
   type Outcome,
   type Rejection,
+  type Rows,
   rejected,
-} from '../../../state/decisions.ts'
-import { applicationsLevel } from '../../../state/feature-level.ts'
-import { minterOwnerIn } from '../../../state/producers/subject-owner.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+  type StateApplication,
+  unpackTrusted,
+} from '../../../application-api.ts'
 
 export type Lease = {
   readonly ttlMs: number

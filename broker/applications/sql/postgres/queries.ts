@@ -4,8 +4,8 @@
 // Flush, so the next message can be read first. That saves most describe executions, since a result describes itself,
 // and lets a lone statement run in autocommit mode, where the session retries it after a conflict.
 
-import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
+import type { Clock } from '../../../application-api.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
 import { classify, classifyAll, endsTransaction } from '../session/statement.ts'

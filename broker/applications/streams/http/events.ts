@@ -3,8 +3,7 @@
 
 import { runSliced, scanChunkBytes } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { HttpRequest } from '../../../gateway/http/request.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
 import { contentTypeOf, isJson, mediaTypeOf } from '../content.ts'
 import { streamKeys } from '../state/stream-topics.ts'
 import { contentOf, nextCursor, type Page, readPage, waitForChange } from './pages.ts'
@@ -17,7 +16,7 @@ const keepaliveMs = 15_000
 
 /** `first` is the page at `from`. */
 export async function sendEvents(
-  http: HttpRequest,
+  http: ApplicationRequest,
   stream: TopicState,
   from: number,
   first: Page,
@@ -50,7 +49,7 @@ export async function sendEvents(
 }
 
 async function waitForMore(
-  http: HttpRequest,
+  http: ApplicationRequest,
   stream: TopicState,
   end: number,
   endsAt: number,

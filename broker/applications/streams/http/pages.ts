@@ -2,10 +2,12 @@
 // unreadable values, and the next one fails.
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
-import type { HttpRequest } from '../../../gateway/http/request.ts'
-import { appendOrTimeout, fetch } from '../../../service/read/fetch.ts'
-import { RecordBudget } from '../../../service/read/items.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import {
+  type ApplicationRequest,
+  appendOrTimeout,
+  RecordBudget,
+  type TopicState,
+} from '../../../application-api.ts'
 import { contentTypeOf, isJson } from '../content.ts'
 import { partitionOfStream, unknownStream } from '../directory.ts'
 import { isClosedStream } from '../state/stream-topics.ts'
@@ -24,8 +26,12 @@ export interface Page {
 const pageElementsMax = 60_000
 
 /** @throws UNKNOWN_TOPIC, OFFSET_TRIMMED, AUTHORIZATION_FAILED */
-export async function readPage(http: HttpRequest, stream: TopicState, from: number): Promise<Page> {
-  const { context, caller } = http
+export async function readPage(
+  http: ApplicationRequest,
+  stream: TopicState,
+  from: number,
+): Promise<Page> {
+  const { context } = http
   if (context.broker.topicById(stream.id) === undefined) throw unknownStream(stream.name)
   if (from === partitionOfStream(stream).next) return pageOf(stream, [], from)
   const budget = new RecordBudget({
@@ -39,10 +45,7 @@ export async function readPage(http: HttpRequest, stream: TopicState, from: numb
     maxWaitMs: 0,
     format: 'records',
   } as const
-  const reply = await http.call('fetch', request, {
-    handle: (_, __, ___, call) =>
-      fetch(context, request, caller, call, { managed: stream, budget }),
-  })
+  const reply = await http.fetch(request, { managed: stream, budget })
   context.applications.managedTopics?.onRead(stream)
   const values: Uint8Array[] = []
   for (const { gap, offset, value } of reply['items'] as readonly Frame[]) {
@@ -73,7 +76,7 @@ const [arrayStart, comma, arrayEnd] = [Buffer.from('['), Buffer.from(','), Buffe
  * @throws AUTHORIZATION_FAILED
  */
 export async function waitForChange(
-  { context, caller }: HttpRequest,
+  { context, caller }: ApplicationRequest,
   stream: TopicState,
   end: number,
   deadline: number,
@@ -94,7 +97,7 @@ const cursorEpoch = Date.UTC(2024, 9, 9)
 const cursorIntervalMs = 20_000
 
 /** A value that changes the URL of the next live read, so that a cache cannot return the same response forever. */
-export function nextCursor({ context }: HttpRequest, previous: string | undefined): string {
+export function nextCursor({ context }: ApplicationRequest, previous: string | undefined): string {
   const { clock, random } = context.broker
   const current = Math.floor((clock.wall() - cursorEpoch) / cursorIntervalMs)
   const given = /^\d{1,15}$/.test(previous ?? '') ? Number(previous) : -1

@@ -4,10 +4,13 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { streamNameOf, streamTopic } from '../../../../wire/streams.ts'
-import { invalid, sendError } from '../../../gateway/http/http-error.ts'
-import type { HttpRequest } from '../../../gateway/http/request.ts'
-import { percentDecode } from '../../../gateway/query.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import {
+  type ApplicationRequest,
+  badRequest,
+  percentDecode,
+  sendError,
+  type TopicState,
+} from '../../../application-api.ts'
 import { streamKeys, streamStateOf } from '../state/stream-topics.ts'
 
 export const pathPrefix = '/v1/stream/'
@@ -30,21 +33,23 @@ export function topicOfPath(rest: string): string {
   return streamTopic(rest.includes('%') ? percentDecode(rest).toString() : rest)
 }
 
-export function headerOf({ message }: HttpRequest, name: string): string | undefined {
+export function headerOf({ message }: ApplicationRequest, name: string): string | undefined {
   const value = message.headers[name]
   return Array.isArray(value) ? value.join(', ') : value
 }
 
 /** A header that is a non-negative integer without a sign or leading zeros. @throws INVALID_REQUEST */
 export function uintHeader(
-  http: HttpRequest,
+  http: ApplicationRequest,
   name: string,
   max = Number.MAX_SAFE_INTEGER,
 ): number | undefined {
   const text = headerOf(http, name)
   if (text === undefined) return undefined
   if (/^(0|[1-9]\d*)$/.test(text) && Number(text) <= max) return Number(text)
-  throw invalid(`${name}: ${JSON.stringify(text.slice(0, 40))} is not an integer from 0 to ${max}`)
+  throw badRequest(
+    `${name}: ${JSON.stringify(text.slice(0, 40))} is not an integer from 0 to ${max}`,
+  )
 }
 
 export function formatOffset(topicId: number, offset: number): string {
@@ -56,7 +61,7 @@ export function parseOffset(text: string): { readonly topicId: number; readonly 
   const [, topicId, offset] = /^(\d{10})_(\d{16})$/.exec(text) ?? []
   if (Number.isSafeInteger(Number(offset)))
     return { topicId: Number(topicId), offset: Number(offset) }
-  throw invalid(
+  throw badRequest(
     `${JSON.stringify(text.slice(0, 60))} is not an offset`,
     'use -1, now, or the Stream-Next-Offset of an earlier response',
   )
@@ -72,7 +77,11 @@ export function closedHeaders(topic: TopicState): Headers {
 }
 
 /** Sends a response without content. */
-export function sendStatus({ response }: HttpRequest, status: number, headers: Headers): void {
+export function sendStatus(
+  { response }: ApplicationRequest,
+  status: number,
+  headers: Headers,
+): void {
   response.writeHead(status, { 'cache-control': 'no-store', ...headers })
   response.end()
 }
@@ -84,7 +93,7 @@ export function gone({ name }: TopicState, problem: string): LogloomError {
 }
 
 /** Sends an error for which the protocol has its own status or headers. @throws any other */
-export function sendProtocolError(http: HttpRequest, error: unknown): Promise<void> {
+export function sendProtocolError(http: ApplicationRequest, error: unknown): Promise<void> {
   const mapped = error instanceof LogloomError ? statusOf(error) : undefined
   if (mapped === undefined || http.response.headersSent) throw error
   const [status, headers = {}] = mapped

@@ -1,12 +1,15 @@
 // HEAD and GET of the Durable Streams protocol: metadata, catch-up reads and long polls.
 
 import { LogloomError } from '../../../../wire/errors.ts'
-import { invalid } from '../../../gateway/http/http-error.ts'
-import { type HttpRequest, respond } from '../../../gateway/http/request.ts'
-import type { Operation } from '../../../service/operations.ts'
-import { topic as topicRule } from '../../../service/permissions.ts'
-import { beginningOf } from '../../../state/topics/managed-topics.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import {
+  type ApplicationOperation,
+  type ApplicationRequest,
+  badRequest,
+  beginningOf,
+  respond,
+  type TopicState,
+  topicRule,
+} from '../../../application-api.ts'
 import { contentTypeOf } from '../content.ts'
 import { currentStream, partitionOfStream } from '../directory.ts'
 import { describeStream } from '../service.ts'
@@ -29,7 +32,7 @@ const longPollMs = 15_000
  */
 const cacheControl = 'private, no-cache'
 
-export async function head(http: HttpRequest, topic: string): Promise<void> {
+export async function head(http: ApplicationRequest, topic: string): Promise<void> {
   const stream = await find(http, topic, 'describe')
   const { contentType, endOffset, expiresAt, state, ttlMs } = describeStream(stream)
   sendStatus(http, 200, {
@@ -41,7 +44,7 @@ export async function head(http: HttpRequest, topic: string): Promise<void> {
   })
 }
 
-export async function get(http: HttpRequest, topic: string): Promise<void> {
+export async function get(http: ApplicationRequest, topic: string): Promise<void> {
   checkDestination(http)
   const { offset, live, cursor } = parseParameters(http.query)
   const position = offset === '-1' || offset === 'now' ? undefined : parseOffset(offset)
@@ -78,11 +81,11 @@ export async function get(http: HttpRequest, topic: string): Promise<void> {
 
 /** Finds the stream in a request of its own, which is authorized and counts toward the quotas. */
 async function find(
-  http: HttpRequest,
+  http: ApplicationRequest,
   topic: string,
   permission: 'describe' | 'read',
 ): Promise<TopicState> {
-  const operation: Operation<{ readonly topic: string }> = {
+  const operation: Omit<ApplicationOperation<{ readonly topic: string }>, 'parse'> = {
     api: 'fetch',
     rule: topicRule(permission),
     handle: async context => ({ stream: await currentStream(context, topic) }),
@@ -106,18 +109,18 @@ function etagOf({ id, createdAt }: TopicState, from: number, page: Page): string
 function parseParameters(query: string) {
   const parameters = new URLSearchParams(query)
   const [offset, live, cursor] = ['offset', 'live', 'cursor'].map(name => {
-    if (parameters.getAll(name).length > 1) throw invalid(`parameter ${name} is repeated`)
+    if (parameters.getAll(name).length > 1) throw badRequest(`parameter ${name} is repeated`)
     return parameters.get(name) ?? undefined
   })
   if (live !== undefined && live !== 'long-poll' && live !== 'sse')
-    throw invalid(`live=${live.slice(0, 40)}: use long-poll or sse`)
+    throw badRequest(`live=${live.slice(0, 40)}: use long-poll or sse`)
   if (live !== undefined && offset === undefined)
-    throw invalid(`live=${live} needs an offset`, 'add offset=-1 or offset=now')
+    throw badRequest(`live=${live} needs an offset`, 'add offset=-1 or offset=now')
   return { offset: offset ?? '-1', live, cursor }
 }
 
 /** The response headers do not keep a page of the same origin from loading the content as a script or a worker. */
-function checkDestination(http: HttpRequest): void {
+function checkDestination(http: ApplicationRequest): void {
   const destination = headerOf(http, 'sec-fetch-dest') ?? 'empty'
   if (destination === 'empty' || destination === 'document') return
   const message = `a browser cannot load a stream as ${JSON.stringify(destination.slice(0, 40))}`

@@ -1,8 +1,7 @@
 // The routes of the Durable Streams protocol (docs/reference/streams.md), without forks and subscriptions. Each path
 // names a stream, so no other topic can be reached.
 
-import type { HttpRequest } from '../../../gateway/http/request.ts'
-import type { Route } from '../../../gateway/http/routes.ts'
+import type { ApplicationRequest, ApplicationRoute } from '../../../application-api.ts'
 import { pathPrefix, securityHeaders, sendProtocolError, topicOfPath } from './protocol.ts'
 import { get, head } from './read.ts'
 import { post, put, remove } from './write.ts'
@@ -24,10 +23,10 @@ const exposedHeaders = [
 ]
 
 const route = (
-  method: Route['method'],
-  handle: (http: HttpRequest, topic: string) => Promise<void>,
-  description: Pick<Route, 'summary' | 'parameters' | 'headers' | 'body' | 'statuses'>,
-): Route => ({
+  method: ApplicationRoute['method'],
+  handle: (http: ApplicationRequest, topic: string) => Promise<void>,
+  description: Pick<ApplicationRoute, 'summary' | 'parameters' | 'headers' | 'body' | 'statuses'>,
+): ApplicationRoute => ({
   method,
   path: `${pathPrefix}{name+}`,
   responseSchema: 'Bytes',
@@ -40,7 +39,7 @@ const route = (
 
 const closed = { 'Stream-Closed': 'true: close the stream after the body' }
 
-export const streamRoutes: readonly Route[] = [
+export const streamRoutes: readonly ApplicationRoute[] = [
   route('PUT', put, {
     summary: 'Create a stream, with the body as its initial content',
     headers: {

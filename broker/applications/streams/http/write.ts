@@ -5,10 +5,12 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../../wire/streams.ts'
 import { parseIsoTime } from '../../../../wire/text/iso-time.ts'
 import { elementsOf } from '../../../../wire/text/json-text.ts'
-import { invalid } from '../../../gateway/http/http-error.ts'
-import type { HttpRequest } from '../../../gateway/http/request.ts'
-import type { Operation } from '../../../service/operations.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import {
+  type ApplicationOperation,
+  type ApplicationRequest,
+  badRequest,
+  type TopicState,
+} from '../../../application-api.ts'
 import { contentTypeOf, decodeJson, defaultContentType, isJson, mediaTypeOf } from '../content.ts'
 import { currentStream, partitionOfStream, streamClosed } from '../directory.ts'
 import { deleteOperation } from '../operations.ts'
@@ -33,15 +35,18 @@ const valueBytesMax = 256 << 10
 /** Bounds the time to build the batches of one request. */
 const valuesMax = 10_000
 
-export async function put(http: HttpRequest, topic: string): Promise<void> {
+export async function put(http: ApplicationRequest, topic: string): Promise<void> {
   if (headerOf(http, 'stream-forked-from') !== undefined)
-    throw invalid('Stream-Forked-From: forks are not supported', 'create a stream, and copy to it')
+    throw badRequest(
+      'Stream-Forked-From: forks are not supported',
+      'create a stream, and copy to it',
+    )
   const options = { topic, ...parseOptions(http) }
   const close = parseClose(http)
   const body = await readBody(http)
   const initial = body.length > 0 || close !== undefined ? { values: [body], close } : undefined
   let outcome: Awaited<ReturnType<typeof createStream>> | undefined
-  const operation: Operation<NewStream> = {
+  const operation: Omit<ApplicationOperation<NewStream>, 'parse'> = {
     api: 'produce',
     rule: mayCreate,
     handle: async (context, _, { principal }) => {
@@ -65,17 +70,17 @@ export async function put(http: HttpRequest, topic: string): Promise<void> {
   })
 }
 
-export async function post(http: HttpRequest, topic: string): Promise<void> {
+export async function post(http: ApplicationRequest, topic: string): Promise<void> {
   const [close, writer] = [parseClose(http), parseWriter(http)]
   const seq = checkText('Stream-Seq', headerOf(http, 'stream-seq'))
   const body = await readBody(http)
   const contentType = headerOf(http, 'content-type')
   const hasBody = body.length > 0
   if (!hasBody && close === undefined)
-    throw invalid('the body is empty', 'send the content to append, or Stream-Closed: true')
+    throw badRequest('the body is empty', 'send the content to append, or Stream-Closed: true')
   if (hasBody && !contentType)
-    throw invalid('the request has no Content-Type', 'send that of the stream')
-  const operation: Operation<Append & { readonly topic: string }> = {
+    throw badRequest('the request has no Content-Type', 'send that of the stream')
+  const operation: Omit<ApplicationOperation<Append & { readonly topic: string }>, 'parse'> = {
     api: 'produce',
     hasRecords: () => hasBody,
     rule: mayAppend,
@@ -95,7 +100,7 @@ export async function post(http: HttpRequest, topic: string): Promise<void> {
   })
 }
 
-export async function remove(http: HttpRequest, topic: string): Promise<void> {
+export async function remove(http: ApplicationRequest, topic: string): Promise<void> {
   await http.send('deleteStream', deleteOperation, { stream: streamNameOf(topic) })
   sendStatus(http, 204, {})
 }
@@ -104,7 +109,7 @@ type Appended = AppendResult & { readonly topicId: number }
 
 /** Tries the stream that this broker knows first, which saves a check of the log's tail. */
 async function append(
-  { context }: HttpRequest,
+  { context }: ApplicationRequest,
   request: Append & { readonly topic: string },
   body: Uint8Array,
   contentType: string,
@@ -114,7 +119,7 @@ async function append(
   const appendTo = async (stream: TopicState): Promise<Appended> => {
     const values = await valuesOf(body, contentType)
     if (body.length > 0 && values.length === 0)
-      throw invalid('the body is an empty array', 'send at least one element')
+      throw badRequest('the body is an empty array', 'send at least one element')
     return {
       topicId: stream.id,
       ...(await appendToStream(context, stream, { ...request, values })),
@@ -134,7 +139,7 @@ async function append(
   throw new LogloomError('CONFLICT', message, { expected, actual }, { hint: `send ${expected}` })
 }
 
-function readBody(http: HttpRequest): Promise<Uint8Array> {
+function readBody(http: ApplicationRequest): Promise<Uint8Array> {
   const bytesMax = http.context.settings.frameBytesMax
   return http.body({ name: 'frameBytesMax', bytesMax, hint: 'append it in several requests' })
 }
@@ -163,14 +168,14 @@ async function valuesOf(body: Uint8Array, contentType: string): Promise<Append['
   return values
 }
 
-function parseOptions(http: HttpRequest): Omit<NewStream, 'topic'> {
+function parseOptions(http: ApplicationRequest): Omit<NewStream, 'topic'> {
   const seconds = uintHeader(http, 'stream-ttl', streamLimits.streamTtlMsMax / 1000)
   const time = headerOf(http, 'stream-expires-at')
   const expiresAt = time === undefined ? undefined : (parseIsoTime(time) ?? -1)
   if (seconds !== undefined && time !== undefined)
-    throw invalid('set Stream-TTL or Stream-Expires-At, not both')
+    throw badRequest('set Stream-TTL or Stream-Expires-At, not both')
   if (expiresAt !== undefined && !(expiresAt >= 0 && expiresAt < 1e15))
-    throw invalid(
+    throw badRequest(
       `Stream-Expires-At: ${JSON.stringify(time?.slice(0, 40))} is not a time`,
       'use RFC 3339, such as 2027-01-31T08:00:00Z',
     )
@@ -178,21 +183,21 @@ function parseOptions(http: HttpRequest): Omit<NewStream, 'topic'> {
   return { contentType, ttlMs: seconds === undefined ? undefined : seconds * 1000, expiresAt }
 }
 
-function parseClose(http: HttpRequest): 'ended' | undefined {
+function parseClose(http: ApplicationRequest): 'ended' | undefined {
   return headerOf(http, 'stream-closed')?.toLowerCase() === 'true' ? 'ended' : undefined
 }
 
-function parseWriter(http: HttpRequest): Writer | undefined {
+function parseWriter(http: ApplicationRequest): Writer | undefined {
   const id = checkText('Producer-Id', headerOf(http, 'producer-id'))
   const [epoch, sequence] = [uintHeader(http, 'producer-epoch'), uintHeader(http, 'producer-seq')]
   if ((id ?? epoch ?? sequence) === undefined) return undefined
   if (!id || epoch === undefined || sequence === undefined)
-    throw invalid('send all of Producer-Id, Producer-Epoch and Producer-Seq, or none')
+    throw badRequest('send all of Producer-Id, Producer-Epoch and Producer-Seq, or none')
   return { id: writerId(http.caller.principal, id), epoch, sequence }
 }
 
 /** The gateway has checked the Host header. */
-function locationOf(http: HttpRequest, topic: string): string {
+function locationOf(http: ApplicationRequest, topic: string): string {
   const path = pathPrefix + streamNameOf(topic)
   const host = headerOf(http, 'host')
   const isSecure = 'encrypted' in http.message.socket || http.context.settings.tlsTerminatedUpstream

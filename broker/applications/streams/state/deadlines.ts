@@ -1,9 +1,7 @@
 // When a stream expires. A stream with a TTL expires between `ttlMs` and `ttlMs + slack` after its last use, so that a
 // busy one needs a new deadline only once per slack.
 
-import { clockLeadMsMax } from '../../../state/time/corrections.ts'
-import { numberOf } from '../../../state/topics/topic-policy.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import { clockLeadMsMax, numberOf, type TopicState } from '../../../application-api.ts'
 import { streamKeys, streamStateOf } from './stream-topics.ts'
 
 /** How long a stream waits for its initial content, in case its broker fails in between. */

@@ -5,26 +5,25 @@
 // reported as a duplicate even after the stream was closed. Nothing expires while a snapshot is running.
 
 import { isStreamTopic, streamLimits, streamNameOf } from '../../../../wire/streams.ts'
-import type {
-  ApplicationHost,
-  ApplicationMachine,
-  LimitUsage,
-  PreparedAction,
-  StateApplication,
-  TopicRules,
-} from '../../../state/application.ts'
 import {
+  type ApplicationHost,
+  type ApplicationMachine,
   type ApplyContext,
   done,
+  isHidden,
+  type LimitUsage,
   limitReached,
   type Outcome,
+  type PreparedAction,
   type Rejection,
   rejected,
+  type StateApplication,
+  type TimeCorrection,
+  type TopicRules,
+  type TopicState,
+  topicRestoring,
   unknownTopic,
-} from '../../../state/decisions.ts'
-import { topicRestoring } from '../../../state/restore/restore-machine.ts'
-import type { TimeCorrection } from '../../../state/time/corrections.ts'
-import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
+} from '../../../application-api.ts'
 import {
   type AppendResult,
   type AppendStream,

@@ -10,9 +10,7 @@
 import { getU32, putU32, putU64 } from '../../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { streamLimits } from '../../../../wire/streams.ts'
-import { latin1Of } from '../../../batches/latin1.ts'
-import type { Rows } from '../../../state/application.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import { latin1Of, type Rows, unpackTrusted } from '../../../application-api.ts'
 
 export type StreamRow = {
   /** Unix time in ms; null if it never expires. */

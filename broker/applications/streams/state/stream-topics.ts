@@ -2,11 +2,16 @@
 //
 //   creating ─► open ─► ended or failed        any state ─► deleted, while a snapshot may still read it
 
-import { Knob } from '../../../../loglets/knob.ts'
 import { isStreamTopic, type StreamState } from '../../../../wire/streams.ts'
-import type { TopicView } from '../../../state/application.ts'
-import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { partitionsMax, type TopicState, type TopicStatus } from '../../../state/topics/topics.ts'
+import {
+  Knob,
+  partitionsMax,
+  type Rejection,
+  rejected,
+  type TopicState,
+  type TopicStatus,
+  type TopicView,
+} from '../../../application-api.ts'
 
 /** Streams leave some partitions and ids unused, so that topics can still be created. */
 export const streamsMax = new Knob('streams.count', partitionsMax - 10_000)

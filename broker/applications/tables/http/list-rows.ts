@@ -2,15 +2,15 @@
 
 import { type DecodedFields, schemaMembers } from '../../../../wire/schemas.ts'
 import { keyAfter } from '../../../../wire/tables.ts'
-import { invalid } from '../../../gateway/http/http-error.ts'
-import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
-import type { HttpRequest } from '../../../gateway/http/request.ts'
 import {
+  badRequest,
   parseBoolParam,
   parseQuery,
   parseUintParam,
   percentDecode,
-} from '../../../gateway/query.ts'
+} from '../../../application-api.ts'
+import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
+import type { HttpRequest } from '../../../gateway/http/request.ts'
 import { type ClientRow, type LookupResponse, lookupOperation } from '../lookup.ts'
 
 const keyNames = ['key', 'prefix', 'from', 'to'] as const
@@ -86,7 +86,7 @@ export function rowText(
 function resumeAfter(cursor: string | undefined, reverse = false): KeyParameters {
   if (cursor === undefined) return {}
   if (!/^([\da-f]{2})+$/.test(cursor))
-    throw invalid(`cursor=${cursor.slice(0, 60)} is not the "next" of a page`)
+    throw badRequest(`cursor=${cursor.slice(0, 60)} is not the "next" of a page`)
   const last = Buffer.from(cursor, 'hex')
   return reverse ? { to: last } : { from: keyAfter(last) }
 }

@@ -1,7 +1,7 @@
 // Entity tags, If-Match and If-None-Match (RFC 9110, 8.8.3 and 13).
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { invalid } from '../../../gateway/http/http-error.ts'
+import { badRequest } from '../../../application-api.ts'
 
 /** `*`, or entity tags with their quotes and any `W/`. */
 type Tags = readonly string[]
@@ -42,7 +42,7 @@ function parseTags(name: string, text: string | undefined): Tags | undefined {
   if (text === '*') return [text]
   const tags = text.match(tagPattern)
   if (tags !== null && /^[ \t,]*$/.test(text.replaceAll(tagPattern, ''))) return tags
-  throw invalid(
+  throw badRequest(
     `${name}: ${text.slice(0, 60)} is neither * nor a list of entity tags`,
     `send the ETag with its double quotes, as in ${name}: "3-17"`,
   )

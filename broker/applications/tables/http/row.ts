@@ -5,9 +5,8 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { tableLimits } from '../../../../wire/tables.ts'
 import { durationExamples, parseDuration } from '../../../../wire/text/units.ts'
-import { invalid } from '../../../gateway/http/http-error.ts'
-import { type BodyLimit, type HttpRequest, respond } from '../../../gateway/http/request.ts'
-import { parseQuery } from '../../../gateway/query.ts'
+import { badRequest, parseQuery, respond } from '../../../application-api.ts'
+import type { BodyLimit, HttpRequest } from '../../../gateway/http/request.ts'
 import type { Handler } from '../../../service/operations.ts'
 import { commitOperation } from '../commit.ts'
 import { type LookupResponse, lookup, lookupOperation } from '../lookup.ts'
@@ -61,7 +60,7 @@ export async function putRow(http: HttpRequest, table: string, key: Uint8Array):
   const ttlMs = parseTtl(parseQuery(http.query, ['ttl'])['ttl'])
   const { headers } = http.message
   if (headers['content-range'] !== undefined)
-    throw invalid('Content-Range is not supported: send the whole value')
+    throw badRequest('Content-Range is not supported: send the whole value')
   const preconditions = parsePreconditions(headers)
   const value = await http.body(valueLimit)
   const written = await commitRow(http, table, { key, value, ttlMs }, preconditions)
@@ -132,5 +131,5 @@ function parseTtl(text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   const ms = parseDuration(text)
   if (ms !== undefined) return ms
-  throw invalid(`ttl=${text.slice(0, 60)} is not a duration such as ${durationExamples}`)
+  throw badRequest(`ttl=${text.slice(0, 60)} is not a duration such as ${durationExamples}`)
 }

@@ -5,22 +5,20 @@
 // indexes such rows and fails checks that cover them. row-format.ts defines the layout in the store.
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/tables.ts'
-import type {
-  ApplicationHost,
-  ApplicationMachine,
-  Rows,
-  StateApplication,
-  TopicHooks,
-  TopicView,
-} from '../../../state/application.ts'
 import {
+  type ApplicationHost,
+  type ApplicationMachine,
+  applicationsLevel,
   done,
   type Outcome,
   type Rejection,
+  type Rows,
   rejected,
+  type StateApplication,
+  type TopicHooks,
+  type TopicView,
   unknownTopic,
-} from '../../../state/decisions.ts'
-import { applicationsLevel } from '../../../state/feature-level.ts'
+} from '../../../application-api.ts'
 import { type LeaseMachine, leaseExpired, leaseState } from '../../leases/state/lease-machine.ts'
 import {
   type Check,

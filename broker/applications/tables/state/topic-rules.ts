@@ -2,9 +2,13 @@
 // only partition forever, and a topic cannot become one later, because apply cannot read its earlier batches.
 
 import { tableConfigKey } from '../../../../wire/tables.ts'
-import type { TopicChange } from '../../../state/application.ts'
-import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
+import {
+  mergeConfig,
+  type Rejection,
+  rejected,
+  type TopicChange,
+  type TopicState,
+} from '../../../application-api.ts'
 import { noKafkaTransactions } from './table-batch.ts'
 
 type Config = TopicState['config']

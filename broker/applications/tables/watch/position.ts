@@ -2,7 +2,7 @@
 // have the same id in different logs.
 
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
+import type { TopicState } from '../../../application-api.ts'
 
 export function positionOf({ id, createdAt }: TopicState, offset: number): string {
   return `${id}-${createdAt}-${offset}`

@@ -9,11 +9,10 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { type KeyRange, keyAfter, rangeOfPrefix } from '../../../../wire/tables.ts'
+import type { Call, Caller, PartitionState, TopicState } from '../../../application-api.ts'
 import type { PushScheduler, PushSource } from '../../../gateway/push-scheduler.ts'
 import { deferRequest } from '../../../load/request-scheduler.ts'
-import type { Call, Caller } from '../../../service/caller.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
-import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
 import { type ClientRow, lookup } from '../lookup.ts'
 import { requireRows } from '../permissions.ts'
 import { tableState } from '../state/table-machine.ts'

@@ -3,9 +3,13 @@
 
 import { tableConfigKey } from '../../../../wire/tables.ts'
 import { verifiableConfigKey } from '../../../../wire/verifiable.ts'
-import type { TopicChange } from '../../../state/application.ts'
-import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
+import {
+  mergeConfig,
+  type Rejection,
+  rejected,
+  type TopicChange,
+  type TopicState,
+} from '../../../application-api.ts'
 
 /** The feature level that added this application. */
 export const verifiableLevel = 20

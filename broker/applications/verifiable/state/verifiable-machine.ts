@@ -8,24 +8,22 @@
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { rangeOfPrefix } from '../../../../wire/tables.ts'
 import { isInternalTopicName } from '../../../../wire/topic-name.ts'
-import type {
-  ApplicationHost,
-  ApplicationMachine,
-  StateApplication,
-  TopicChange,
-  TopicRules,
-} from '../../../state/application.ts'
 import {
+  type ApplicationHost,
+  type ApplicationMachine,
   type ApplyContext,
   done,
   limitReached,
   type Outcome,
   type Rejection,
   rejected,
+  type StateApplication,
+  type TopicChange,
+  type TopicRules,
+  type TopicState,
   unknownTopic,
-} from '../../../state/decisions.ts'
-import type { TopicState } from '../../../state/topics/topics.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+  unpackTrusted,
+} from '../../../application-api.ts'
 import { checkConfigChange, isVerifiable, verifiableLevel } from './topic-rules.ts'
 import { hashedTo, type Tree, treeLevels } from './tree.ts'
 

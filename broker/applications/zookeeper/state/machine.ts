@@ -5,14 +5,17 @@
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import type {
-  ApplicationMachine,
-  ApplicationSnapshot,
-  Rows,
-  StateApplication,
-} from '../../../state/application.ts'
-import { done, type Outcome, type Rejection, rejected } from '../../../state/decisions.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import {
+  type ApplicationMachine,
+  type ApplicationSnapshot,
+  done,
+  type Outcome,
+  type Rejection,
+  type Rows,
+  rejected,
+  type StateApplication,
+  unpackTrusted,
+} from '../../../application-api.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import { type Identities, openAcl } from './acl.ts'
 import { containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'

@@ -6,9 +6,7 @@
 // they can be rolled back.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
-import type { Rows } from '../../../state/application.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import { latin1Bytes, latin1Of, type Rows, unpackTrusted } from '../../../application-api.ts'
 import {
   childrenPrefix,
   containerPrefix,

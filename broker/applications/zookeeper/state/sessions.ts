@@ -1,8 +1,7 @@
 // The replicated part of sessions. Each is a lease, which decides when it expires.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
-import type { Rows } from '../../../state/application.ts'
-import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import { type Rows, unpackTrusted } from '../../../application-api.ts'
 import { sessionName, sessionPrefix } from './keys.ts'
 
 export type Session = {

@@ -4,9 +4,12 @@
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { JuteError } from '../../../../wire/zookeeper/jute.ts'
-import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
-import type { ApplicationSnapshot } from '../../../state/application.ts'
-import { SortedMap } from '../../../state/sorted-map.ts'
+import {
+  type ApplicationSnapshot,
+  latin1Bytes,
+  latin1Of,
+  SortedMap,
+} from '../../../application-api.ts'
 import { openAcl, resolveAcl } from './acl.ts'
 import { nodeKey, nodePrefix, pathOfNodeKey } from './keys.ts'
 import { limits } from './limits.ts'

@@ -1,19 +1,19 @@
 // A complete application in one file: named counters with a command, an operation, a route, a task and a metric.
 
-import type { Application } from '../../../../broker/gateway/application.ts'
-import type { FrameOperation } from '../../../../broker/gateway/operations.ts'
-import { producerOf } from '../../../../broker/gateway/parse/fields.ts'
-import { degraded } from '../../../../broker/host/health.ts'
-import { anyPrincipal } from '../../../../broker/service/permissions.ts'
-import { proposeOrThrow } from '../../../../broker/service/propose.ts'
 import {
+  type Application,
+  type ApplicationOperation,
+  anyPrincipal,
+  applicationsLevel,
   commandOf,
+  degraded,
+  type Outcome,
+  producerOf,
+  proposeOrThrow,
   type Rows,
+  rejected,
   type StateApplication,
-} from '../../../../broker/state/application.ts'
-import { type Outcome, rejected } from '../../../../broker/state/decisions.ts'
-import { applicationsLevel } from '../../../../broker/state/feature-level.ts'
-import type { ProducerIdentity } from '../../../../broker/state/producers/producer-identity.ts'
+} from '../../../../broker/application-api.ts'
 import { str, uint } from '../../../../wire/frames/fields.ts'
 
 export const countMax = 1_000_000
@@ -50,20 +50,21 @@ export const counterState: StateApplication<CounterMachine> = {
   open: ({ rows }) => new CounterMachine(rows),
 }
 
-const increment: FrameOperation<Add & { readonly producer: ProducerIdentity | undefined }> = {
-  api: 'admin',
-  rule: anyPrincipal,
-  auditedFields: ['name', 'by'],
-  parse: frame => ({
-    name: str(frame, 'name').slice(0, 100),
-    by: uint(frame, 'by'),
-    producer: producerOf(frame),
-  }),
-  handle: async (context, { producer, ...add }) => {
-    const command = commandOf(counterState, { type: 'add', ...add }, producer && { producer })
-    return { ...(await proposeOrThrow(context, command)).result }
-  },
-}
+const increment: ApplicationOperation<Add & { readonly producer: ReturnType<typeof producerOf> }> =
+  {
+    api: 'admin',
+    rule: anyPrincipal,
+    auditedFields: ['name', 'by'],
+    parse: frame => ({
+      name: str(frame, 'name').slice(0, 100),
+      by: uint(frame, 'by'),
+      producer: producerOf(frame),
+    }),
+    handle: async (context, { producer, ...add }) => {
+      const command = commandOf(counterState, { type: 'add', ...add }, producer && { producer })
+      return { ...(await proposeOrThrow(context, command)).result }
+    },
+  }
 
 export const counter: Application = {
   state: counterState,

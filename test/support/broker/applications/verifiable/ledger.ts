@@ -9,6 +9,7 @@ import { auditTree } from '../../../../../broker/cli/proof/audit.ts'
 import { RemoteTree, type SignedTree } from '../../../../../broker/cli/proof/remote-tree.ts'
 import type { Application } from '../../../../../broker/gateway/application.ts'
 import type { Task } from '../../../../../broker/host/background-tasks.ts'
+import type { ServiceContext } from '../../../../../broker/service/context.ts'
 import {
   type StartBrokerOptions,
   startBrokerWith,
@@ -36,7 +37,7 @@ export async function startLedger({
   ...options
 }: StartBrokerOptions & { readonly token?: string } = {}) {
   let task: Task | undefined
-  const manual: Application = {
+  const manual: Application<ServiceContext> = {
     ...verifiable,
     start: context => {
       const service = verifiable.start(context)

@@ -1,0 +1,39 @@
+// What the service side of an application sees of the broker. The helpers in application-api.ts take it too.
+
+import type { Settings } from '../config/settings.ts'
+import type { BrokerCore } from '../core/api.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import type { LoadControl } from '../load/load-control.ts'
+import type { GatewayStats } from '../load/stats.ts'
+import type { Timers } from '../load/timers.ts'
+import type { Authenticator } from '../security/authenticator.ts'
+import type { Authorizer } from '../security/authorizer.ts'
+import type { Caller } from './caller.ts'
+import type { CreateTopicRequest } from './requests.ts'
+import type { HandlerResponse } from './responses.ts'
+import type { TopicDirectory } from './topic-directory.ts'
+import type { ApplicationHooks } from './topic-hooks.ts'
+
+type LogMember = 'propose' | 'fresh' | 'applied' | 'levels' | 'isOldest' | 'isReadOnly'
+type TimeMember = 'clock' | 'random' | 'clockGuard' | 'now'
+type TopicMember = 'topics' | 'topicById' | 'topicByName' | 'managedTopic' | 'managedTopics'
+type StateMember = 'machineOf' | 'shareGroup' | 'read' | 'entriesFrom' | 'lagRecords' | 'onAppend'
+
+export type ApplicationBroker = Pick<BrokerCore, LogMember | TimeMember | TopicMember | StateMember>
+
+export interface ApplicationContext {
+  readonly broker: ApplicationBroker
+  readonly settings: Settings
+  readonly logger: BrokerLogger
+  readonly timers: Timers
+  readonly stats: Pick<GatewayStats, 'produced' | 'fetched' | 'throttled'>
+  readonly authenticator: Pick<Authenticator, 'isCurrent'>
+  readonly authorizer: Pick<Authorizer, 'accessOf'>
+  /** The quotas of principals. */
+  readonly load: Pick<LoadControl, 'accounts'>
+  readonly topics: Pick<TopicDirectory, 'find' | 'partition'>
+  /** The hooks of all applications. Not available until they have started. */
+  readonly applications: ApplicationHooks
+  /** Runs the handler of the operation, for a caller that is already authorized. */
+  createTopic(request: CreateTopicRequest, caller: Caller): Promise<HandlerResponse<'createTopic'>>
+}
