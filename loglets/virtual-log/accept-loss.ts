@@ -1,4 +1,4 @@
-// Records a loss that an operator has accepted (architecture.md 4.6).
+// Records a loss that an operator has accepted (docs/design/log.md).
 //
 //   lsn   |-------|--missing--|-------|--------|--missing--|---------|·········|--new segment-->
 //                                newest state   |------------discarded----------|

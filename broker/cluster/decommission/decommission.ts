@@ -1,4 +1,4 @@
-// Takes a node out of a cluster with fixed peers (architecture.md 4.7).
+// Takes a node out of a cluster with fixed peers (docs/design/log.md).
 //
 //   member ── drain ──► draining ── the repair moves its replicas ──► drained ── remove ──► removed
 //      ▲─────── cancel ─────┘

@@ -1,4 +1,4 @@
-// A broker's part in keeping native loglets replicated (architecture.md 4.5). Each broker polls the log servers'
+// A broker's part in keeping native loglets replicated (docs/design/log.md). Each broker polls the log servers'
 // inventories for its health and metrics. The broker that monitors the placement also runs the repairs.
 
 import { type Chain, lastSegment, type Segment } from '../../../loglets/chain.ts'

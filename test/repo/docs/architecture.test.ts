@@ -30,9 +30,18 @@ it('has every section that comments cite', () => {
 })
 
 it('names only paths that exist', () => {
-  const paths = captures(page, /`((?:broker|loglets|client|wire|test)\/[\w./-]*)`/g)
+  const details = join(rootDirectory, 'docs/design')
+  const pages = readdirSync(details).map(name => readFileSync(join(details, name), 'utf8'))
+  const paths = captures(
+    [page, ...pages].join('\n'),
+    /`((?:broker|loglets|client|wire|test)\/[\w./-]*)`/g,
+  )
   expect(paths).not.toEqual([])
   expect(paths.filter(path => !existsSync(join(rootDirectory, path)))).toEqual([])
+})
+
+it('can be read in a quarter of an hour, at 200 words a minute', () => {
+  expect(page.match(/\S*\w\S*/g)?.length).toBeLessThan(15 * 200)
 })
 
 it('lists every folder of the broker', () => {
