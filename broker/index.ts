@@ -1,6 +1,7 @@
 // The `logloom` package entry point: an embeddable broker.
 
 export { resolveSettings, settingsTable } from './applications/settings.ts'
+export type { LogletFactory } from './backends/loglet-modules.ts'
 export { Broker } from './broker.ts'
 export {
   type RunningLogServer,

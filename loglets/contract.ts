@@ -328,6 +328,18 @@ export abstract class LogletError extends Error {
     this.name = new.target.name
     this.outcome = outcome
   }
+
+  /** A provider may import another copy of this package, whose errors are recognized by their code. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (!(value instanceof Error && 'outcome' in value && 'code' in value)) return false
+    // biome-ignore lint/complexity/noThisInStatic: the subclass after `instanceof`
+    const { prototype } = this
+    const inherits = (base: object): boolean => Object.prototype.isPrototypeOf.call(base, value)
+    if (inherits(LogletError.prototype)) return inherits(prototype)
+    const code = String(value.code)
+    if (prototype === LogletError.prototype) return code.startsWith('LOGLET_')
+    return prototype === errorClasses[code]?.prototype
+  }
 }
 
 /** The loglet accepts no more appends. `refused` only if this append never started; otherwise `unknown`. */
@@ -382,6 +394,17 @@ export class LogletSpecError extends LogletError {
   constructor(message: string) {
     super(message, 'refused')
   }
+}
+
+const errorClasses: Readonly<Record<string, { readonly prototype: LogletError }>> = {
+  LOGLET_SEALED: LogletSealedError,
+  LOGLET_REFUSED: LogletRefusedError,
+  LOGLET_FAILED: LogletFailedError,
+  LOGLET_UNAVAILABLE: LogletUnavailableError,
+  LOGLET_LOST: LogletLostError,
+  LOGLET_CLOSED: LogletClosedError,
+  LOGLET_EXISTS: LogletExistsError,
+  LOGLET_SPEC: LogletSpecError,
 }
 
 /** Largest entry that a loglet accepts, in bytes. The broker's own entries stay below it. */

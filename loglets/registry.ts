@@ -4,7 +4,7 @@
 // Leaves of a striped loglet have the ids `<id>.<i>`, or `<id>.<i>.<j>` when nested. An id is added to the chain only
 // after every leaf exists, so a crash during `create` leaves an orphan, never a partial segment.
 
-import type { LogletSource } from './chain.ts'
+import type { Chain, LogletSource } from './chain.ts'
 import {
   type Inspection,
   type Loglet,
@@ -26,6 +26,7 @@ import {
   leafOf,
   leavesOf,
   parseSpec,
+  redactSpec,
   type StripedSpec,
   stripesMax,
   withLeaves,
@@ -43,6 +44,9 @@ function covers(scope: Scope, needed: Scope): boolean {
 
 /** One placement string per leaf, in leaf order. */
 export type Placement = readonly string[]
+
+/** The chain refers to a kind that has no provider in this process. */
+export class MissingProviderError extends LogletSpecError {}
 
 export class LogletRegistry {
   private readonly providers: ReadonlyMap<string, LogletProvider>
@@ -75,6 +79,27 @@ export class LogletRegistry {
       throw new LogletSpecError(
         `${specText} is local to one ${specScope}, but this log spans a ${needed}: choose a loglet with that scope`,
       )
+  }
+
+  /** Whether the spec's kind has a provider, or a reason why this log cannot use it. */
+  knows(specText: string): boolean {
+    const kind = leafKindOf(specText)
+    return this.providers.has(kind) || Object.hasOwn(this.unavailable, kind)
+  }
+
+  /** Loglets that only await their deletion are not needed. @throws {MissingProviderError} naming each kind */
+  requireProviders({ segments, checkpoints = [] }: Pick<Chain, 'segments' | 'checkpoints'>): void {
+    const missing = [...segments, ...checkpoints].filter(({ spec }) => !this.knows(spec))
+    const needs = [...new Set(missing.map(({ spec }) => leafKindOf(spec)))].map(kind => {
+      const [first, ...others] = segments.filter(({ spec }) => leafKindOf(spec) === kind)
+      const user = first ? `segment ${first.index} (${redactSpec(first.spec)})` : 'its checkpoints'
+      return `"${kind}" for ${user}${others.length > 0 ? ` and ${others.length} more` : ''}`
+    })
+    if (needs.length > 0) {
+      throw new MissingProviderError(
+        `the log needs a loglet provider that is not loaded: ${needs.join('; ')}`,
+      )
+    }
   }
 
   /** The scope of the spec's leaves. */
@@ -260,7 +285,7 @@ export class LogletRegistry {
     const reason = isAddressed ? undefined : this.unavailable[leaf.kind]
     throw new LogletSpecError(
       reason === undefined
-        ? `there is no loglet "${name}" in this version: ${remedy}`
+        ? `there is no loglet "${name}" in this version: ${remedy}; or add its module to logletModules`
         : `"${name}" is not available for this log: ${reason}; ${remedy}`,
     )
   }

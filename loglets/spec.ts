@@ -34,7 +34,7 @@ const specLengthMax = 1024
 const levelsMax = 6
 const stripedExample = 'for example striped:2:file, or striped:2:native in a cluster'
 
-const namePattern = /^[a-z][a-z0-9-]{0,31}$/
+export const namePattern = /^[a-z][a-z0-9-]{0,31}$/
 const keyPattern = /^[a-z][a-z0-9.-]{0,63}$/
 
 export const isStriped = (spec: LogletSpec): spec is StripedSpec => 'inner' in spec
@@ -91,6 +91,14 @@ export function leafOf(spec: LogletSpec): LeafSpec {
 /** The kind of the leaves of a valid spec: `file` for `striped:2:file`. */
 export function leafKindOf(text: string): string {
   return /^(?:striped:[^:]*:)*([^:,]*)/.exec(text)?.[1] ?? text
+}
+
+/** Masks what looks like a secret: `USER:PASSWORD@`, and options such as `password=`. The spec may be invalid. */
+export function redactSpec(text: string): string {
+  if (text.length > specLengthMax) return `a spec of ${text.length} characters`
+  return text
+    .replace(/(:\/\/[^:/?]*:)(?!\d+[/,?]).*@/s, '$1***@')
+    .replace(/((?:passw(?:or)?d|secret|token|(?:access|api|secret).?key)=)[^&]+/gi, '$1***')
 }
 
 function levelsOf(spec: LogletSpec): number {

@@ -272,7 +272,7 @@ export class ClusterNode {
       void this.roster.broadcast()
       return
     }
-    await this.pendingImport?.handOver(openStandalone)
+    await this.pendingImport?.handOver(registry, openStandalone)
     await awaitLog(this.membership, this.ports.clock)
   }
 

@@ -28,6 +28,7 @@ import {
 import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -71,11 +72,15 @@ export class LogImport {
    * Moves the chain, retrying while the cluster is unavailable. `openStandalone` opens the log as a standalone broker.
    * @throws DATA_DIR_FOREIGN, UNSUPPORTED_VERSION
    */
-  async handOver(openStandalone: () => Promise<VirtualLog>): Promise<void> {
+  async handOver(
+    registry: LogletRegistry,
+    openStandalone: () => Promise<VirtualLog>,
+  ): Promise<void> {
     const { standaloneLog, metaStore, config, store, dirs } = this.options
     const { self: node, metastore: name } = config
     const { from, isLocal, enter: onLeft } = standaloneLog
     const prepare = async (chain: Chain): Promise<Chain> => {
+      registry.requireProviders(chain)
       if (!isLocal) return chain
       const log = await openStandalone()
       try {

@@ -144,6 +144,7 @@ const storage = {
 } as const satisfies Record<string, Setting>
 
 const backends = {
+  logletModules: list('paths or package names of modules that provide custom loglets'),
   zookeeperAuthFile: text('', 'file with `USER:PASSWORD` for ZooKeeper digest authentication'),
   zookeeperTlsCaFile: text('', 'CA (PEM) for ZooKeeper URLs with `?tls=true`'),
   zookeeperTlsCertFile: text('', 'client certificate (PEM) for ZooKeeper'),

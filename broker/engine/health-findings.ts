@@ -34,9 +34,13 @@ export function stallFindings(applier: Applier, proposer: Proposer): readonly Fi
   return [{ ...finding('no write has completed', proposer.stalledMs), isServing: true }]
 }
 
-/** Reports foreign ownership, weak durability, and volatile or lost segments. */
+/** Reports foreign ownership, a missing provider, weak durability, and volatile or lost segments. */
 export function logFindings(log: VirtualLog, durableSpec: string | undefined): readonly Finding[] {
   const findings = [...ownershipFindings(log.ownershipProblem)]
+  if (log.missingProvider !== undefined) {
+    const remedy = 'add the module to logletModules, and restart this broker'
+    findings.push(unavailable(`${remedy}: ${log.missingProvider.message}`))
+  }
   const open = lastSegment(log.chain).spec
   const { unsyncedMs: ms, durability } = log.registry.properties(open)
   if (ms > 0 && ms < Infinity) findings.push(noted(`the log is ${open}: ${durability}`))

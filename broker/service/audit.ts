@@ -2,6 +2,7 @@
 // broker/security/denial-log.ts instead. Fields are allowlisted per operation, so no secret can be logged. A no-op has
 // its own outcome, and a rejected request never looks as if it had created something.
 
+import { redactSpec } from '../../loglets/spec.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ServiceContext } from './context.ts'
@@ -21,6 +22,12 @@ const fields =
       keys.filter(key => request[key] !== undefined).map(key => [key, truncate(request[key])]),
     )
 
+/** A spec with a password is rejected, but the attempt is logged. */
+const withSpec =
+  (select: FieldSelector): FieldSelector =>
+  ({ spec, ...rest }) =>
+    select({ ...rest, spec: typeof spec === 'string' ? redactSpec(spec) : spec })
+
 const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelector>([
   ['createTopic', fields('topic', 'partitions', 'config')],
   ['deleteTopic', fields('topic')],
@@ -35,11 +42,11 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['restoreState', fields('restore', 'kind')],
   ['finishRestore', fields('restore', 'topics')],
   ['dropRestore', fields('restore')],
-  ['switchLog', fields('spec', 'expectedIndex')],
+  ['switchLog', withSpec(fields('spec', 'expectedIndex'))],
   ['sealLog', fields()],
   ['confirmTime', fields('time')],
   ['drainLogDir', fields('dir', 'node')],
-  ['moveSegment', fields('index', 'spec')],
+  ['moveSegment', withSpec(fields('index', 'spec'))],
   ['trimLog', fields('lsn', 'force')],
   ['closeConnection', fields('connection')],
   ['abortTransaction', fields('transaction')],

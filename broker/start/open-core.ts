@@ -4,12 +4,14 @@ import { existsSync } from 'node:fs'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
+import { redactSpec } from '../../loglets/spec.ts'
 import { abortable } from '../../wire/async/abortable.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { applications as registered } from '../applications/index.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
+import type { LogletModules } from '../backends/loglet-modules.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
@@ -59,6 +61,7 @@ export interface CoreOptions {
   /** Undefined for a broker that keeps nothing on disk. */
   readonly directory: DataDirectory | undefined
   readonly backends: OpenBackends
+  readonly modules?: LogletModules
   /** By default, the registered ones. */
   readonly applications?: readonly Application[]
   /** The admin token, if all nodes are expected to share it. */
@@ -146,6 +149,14 @@ export async function openCore(
     ? openReadOnlyLog(settings, backends, backendLoglets, logger, onCheckDeferred)
     : openLog({ ...host, cluster, backendLoglets, observer, onCheckDeferred }))
   cleanups.push(() => log.close())
+  for (const spec of new Set(await log.pendingSpecs())) {
+    if (log.registry.knows(spec)) continue
+    const hint = 'add its module to logletModules until they are deleted'
+    logger.warn(
+      { spec: redactSpec(spec), hint },
+      'unused loglets remain, because their provider is not loaded',
+    )
+  }
   const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
   if (directory !== undefined && readOnly === undefined)
     await establishOwnership(log, directory, usage, logger)
@@ -182,7 +193,10 @@ export async function openCore(
     dataDir: readOnly ? undefined : logDirs?.dirs.data,
     quotaStore: backends.quotaStore,
     needsStoreCheck,
-    prove: probe,
+    prove: async spec => {
+      more.modules?.rejectSecrets(spec)
+      await probe(spec)
+    },
     findings: () => [
       ...backends.findings(),
       ...(cluster?.findings() ?? logDirFindings(logDirStatus())),

@@ -8,6 +8,7 @@ import { isStoreFull, releaseBallast } from '../../loglets/block/ballast.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { applications as registered } from '../applications/index.ts'
 import { resolveSettings } from '../applications/settings.ts'
+import { LogletModules } from '../backends/loglet-modules.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
@@ -137,7 +138,7 @@ async function startOnce(
 ): Promise<RunningBroker> {
   const {
     logger = silent,
-    engines: custom,
+    engines,
     onFatal: report,
     onCertificates = () => {},
     onRemoved = () => {},
@@ -152,17 +153,25 @@ async function startOnce(
   if (inMemory) rejectLogDirs(settings)
   const config = clusterConfigOf(settings)
   const owner = ownerOf(settings, config)
-  const directory = inMemory
-    ? undefined
-    : await openDataDirectory(settings.data, {
-        // A cache is not tied to a node.
-        ...(config?.isDiscovered === true ? { initialOwner: owner } : { membership: owner }),
-        allowStandalone: config !== undefined,
-        onLost: onFatal,
-      })
-  const cleanups: (() => Promise<void>)[] = []
+  const modules = new LogletModules(logger)
+  let directory: DataDirectory | undefined
+  const cleanups: (() => Promise<void>)[] = [() => modules.close()]
   let hasFreedSpace = false
   try {
+    await modules.load(settings.logletModules, engines?.loglets)
+    for (const spec of [settings.loglet, settings.tierTo]) modules.rejectSecrets(spec)
+    const custom = {
+      registers: engines?.registers ?? [],
+      loglets: [...(engines?.loglets ?? []), ...modules.providers],
+    }
+    directory = inMemory
+      ? undefined
+      : await openDataDirectory(settings.data, {
+          // A cache is not tied to a node.
+          ...(config?.isDiscovered === true ? { initialOwner: owner } : { membership: owner }),
+          allowStandalone: config !== undefined,
+          onLost: onFatal,
+        })
     const backends = openBackends({ settings, logger, custom, directory })
     cleanups.push(() => backends.close())
     const prepare = async (): Promise<void> => {
@@ -171,7 +180,7 @@ async function startOnce(
       else await prepareStorage({ settings: given, directory, custom, logger, onFatal })
     }
     const callbacks = { onRemoved, logger, onFatal, onCertificates, prepare, applications, lastRun }
-    return await start(settings, config, directory, backends, callbacks, cleanups).catch(
+    return await start(settings, config, directory, backends, modules, callbacks, cleanups).catch(
       async (error: unknown) => {
         const bucket =
           isStoreFull(error) && backends.quotaStore(settings.storage || settings.loglet)
@@ -213,6 +222,7 @@ async function start(
   config: ClusterConfig | undefined,
   directory: DataDirectory | undefined,
   backends: OpenBackends,
+  modules: LogletModules,
   { logger, onFatal, onRemoved, onCertificates, prepare, applications, lastRun }: Callbacks,
   /** Cleanup functions to run if startup fails. */
   cleanups: (() => Promise<void>)[],
@@ -250,6 +260,7 @@ async function start(
       config: settings.readOnly ? undefined : config,
       directory,
       backends,
+      modules,
       applications,
       sharedToken,
       previousIncarnation: lastRun.incarnation,
@@ -360,6 +371,7 @@ async function start(
       await cluster?.close()
       await logDirs?.close()
       await backends.close()
+      await modules.close()
       certificate?.close()
       directory?.release()
       logger.info({}, 'the broker has stopped')

@@ -10,6 +10,7 @@ import {
 import { isIoError } from '../../loglets/file/io-monitor.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import { MissingProviderError } from '../../loglets/registry.ts'
 import { isInBucket } from '../../loglets/s3/s3-address.ts'
 import { ForeignSealError } from '../../loglets/virtual-log/foreign-seal.ts'
 import { AddressOccupiedError } from '../../loglets/virtual-log/occupied.ts'
@@ -37,6 +38,12 @@ const translations: readonly Translation[] = [
   ],
   [LogElsewhereError, 'DATA_DIR_FOREIGN'],
   [ForeignMetaStoreError, 'DATA_DIR_FOREIGN'],
+  [
+    MissingProviderError,
+    'INVALID_SPEC',
+    'add its module to logletModules (--loglet-modules); to stop using it, ' +
+      'run `logloom log switch SPEC` and `logloom log move all SPEC` while it is loaded',
+  ],
   [LogletSpecError, 'INVALID_SPEC'],
   [LogletLostError, 'LOG_LOST'],
   [LogletFailedError, 'DATA_DIR_UNWRITABLE', 'check the data disk'],

@@ -18,7 +18,13 @@ import {
   type Segment,
   segmentAt,
 } from '../chain.ts'
-import { type Loglet, LogletClosedError, LogletLostError, type Lsn } from '../contract.ts'
+import {
+  type Loglet,
+  LogletClosedError,
+  LogletLostError,
+  LogletUnavailableError,
+  type Lsn,
+} from '../contract.ts'
 import { backendOf } from '../durability.ts'
 import { type MetaStore, MetaStoreCorruptError } from '../metastore/metastore.ts'
 import type { Clock, Random } from '../ports/ports.ts'
@@ -54,6 +60,8 @@ export class ChainView {
   readonly closing = new AbortController()
   /** Set once all processes of a shared log know the chain's notes, so that this one may start them. */
   mayStartNotes = false
+  /** Set while the latest chain cannot be adopted because it needs a provider that this process lacks. */
+  missingProvider: Error | undefined
   private current: Chain | undefined
   private tailReader: SegmentReader | undefined
   private readers = new Map<string, SegmentReader>()
@@ -264,6 +272,7 @@ export class ChainView {
   private async adoptNow(chain: Chain): Promise<void> {
     if (this.current !== undefined && chain.version <= this.current.version) return
     if (this.closing.signal.aborted) throw this.closing.signal.reason
+    this.requireProviders(chain)
     const readers = new Map<string, SegmentReader>()
     const opened: SegmentReader[] = []
     try {
@@ -295,6 +304,22 @@ export class ChainView {
       void closing.then(() => this.leaving.delete(id))
     }
     for (const listener of this.listeners) listener(chain)
+  }
+
+  /** For an open log this is an outage, which ends if another process moves the segments. */
+  private requireProviders({ segments }: Chain): void {
+    try {
+      this.options.registry.requireProviders({ segments })
+      this.missingProvider = undefined
+    } catch (cause) {
+      if (this.current === undefined) throw cause
+      const error = new LogletUnavailableError((cause as Error).message, cause)
+      if (this.missingProvider === undefined) {
+        this.options.onEvent({ type: 'stuck', segment: this.last.segment, error })
+      }
+      this.missingProvider = error
+      throw error
+    }
   }
 
   private async openSegment(segment: Segment): Promise<SegmentReader> {

@@ -68,7 +68,9 @@ const confirmAfterMs = 200
 export async function checkCompleteness(options: CompletenessOptions): Promise<Completeness> {
   let previous = ''
   for (let pass = 0; pass < passesMax; pass++) {
-    const result = await new Pass(options, await options.readChain()).run()
+    const chain = await options.readChain()
+    options.registry.requireProviders(chain)
+    const result = await new Pass(options, chain).run()
     const { missing, absent, checkpointProblems } = result
     const findings = [...[...missing, ...absent].map(({ detail }) => detail), ...checkpointProblems]
     if (lacksState(result)) findings.push(`${result.stateAt}`)

@@ -517,6 +517,11 @@ export class VirtualLog {
     return [...notes, ...(this.chain.notes ?? [])].map(({ spec }) => spec)
   }
 
+  /** Why this process cannot follow the latest chain, if it lacks a provider. */
+  get missingProvider(): Error | undefined {
+    return this.view.missingProvider
+  }
+
   /** Why this process may not change the log's remote segments, as of the last check; undefined if it may. */
   get ownershipProblem(): Error | undefined {
     return this.view.ownership.problem

@@ -10,7 +10,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'broker/applications/zookeeper/': 'must not store the log on its own ZooKeeper port',
   'broker/cluster/standalone-log.ts':
     "log servers adopt the files of a standalone broker's own loglets",
-  'broker/cluster/cluster-node.ts':
+  'broker/cluster/node/node-membership.ts':
     '`storage` is a bucket, where a node looks for a metastore that has moved',
   'broker/config/storage-defaults.ts': '`storage` is a bucket',
   'broker/start/move-segments.ts': '`storage` is a bucket, to which the segments must move',
@@ -21,8 +21,8 @@ const exceptions: Readonly<Record<string, string>> = {
 
 const kind = `'(s3|memory|native|file|zookeeper|etcd|kafka)(:/*)?'`
 const kindTests = [
-  // These variables hold a metastore, a protocol and the reason for shedding load.
-  `(?<!\\b(metastore|protocol|source|reason)) [!=]== ${kind}`,
+  // These variables hold a metastore, a protocol, a batch format and the reason for shedding load.
+  `(?<!\\b(metastore|protocol|format|source|reason)) [!=]== ${kind}`,
   `(case |\\.(startsWith|includes|has)\\()${kind}`,
   `(Set\\(|Kinds: .* = )\\[${kind}|${kind}\\]\\.includes`,
   '\\b(isInBucket|isNative)\\(',

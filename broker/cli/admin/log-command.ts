@@ -34,6 +34,7 @@ interface TrimOptions {
 interface VerifyOptions {
   readonly data?: string
   readonly logDirs?: string
+  readonly logletModules?: string
 }
 
 export function addLogCommand(program: Command): void {
@@ -118,6 +119,10 @@ export function addLogCommand(program: Command): void {
     .description('read the whole log and report corrupt ranges')
     .option('--data <dir>', "verify a stopped broker's data directory offline")
     .option('--log-dirs <list>', 'with --data: its log directories, if they are at other paths now')
+    .option(
+      '--loglet-modules <list>',
+      'with --data: modules of custom loglets, as for `logloom start`',
+    )
     .addHelpText('after', examples('logloom log verify', 'logloom log verify --data ./.logloom'))
     .action((o: VerifyOptions, command: Command) => verify({ ...o, ...globalsOf(command) }))
 }
@@ -212,6 +217,7 @@ async function verifyDirectory(
     data,
     (done, all) => line.show('verifying', { done, total: all, unit: 'entries' }),
     o.logDirs?.split(','),
+    o.logletModules,
   ).finally(() => line.end())
 }
 

@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeChain } from '../../../loglets/chain.ts'
-import { lsn } from '../../../loglets/contract.ts'
+import { LogletError, type LogletProvider, lsn } from '../../../loglets/contract.ts'
 import { backendOf } from '../../../loglets/durability.ts'
 import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../../loglets/file/log-dirs-provider.ts'
@@ -17,31 +17,40 @@ import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import { overlayDisk } from '../../../loglets/ports/overlay-disk.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
+import { leafKindOf } from '../../../loglets/spec.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { resolveSettings } from '../../applications/settings.ts'
+import { LogletModules } from '../../backends/loglet-modules.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
 import { type DataDirectory, openDataDirectory } from '../../host/data-directory.ts'
 import { inspectLogDirs } from '../../host/log-dir-inspection.ts'
+import { silentLogger } from '../../host/logger.ts'
 import { currentBootId } from '../../host/process-liveness.ts'
+import { readSettingsFile } from '../../host/settings-file.ts'
+import { toLogloomError } from '../../start/startup-errors.ts'
 
 const readBytes = 4 << 20
 const memoryBytesMax = 1 << 20
 
 /**
  * Verifies a data directory. `onProgress` receives the number of positions read and the total. `logDirs`
- * defaults to the paths that the broker used last.
+ * defaults to the paths that the broker used last. `logletModules` defaults to that setting, and is loaded only if
+ * the log has other kinds than `file` and `memory`.
  * @throws INVALID_REQUEST if it contains no log, DATA_DIR_LOCKED, DATA_DIR_NEWER
  */
 export async function verifyOffline(
   data: string,
   onProgress: (done: number, total: number) => void = () => {},
   logDirs?: readonly string[],
+  logletModules?: string,
 ): Promise<VerifyResult> {
   if (!existsSync(join(data, 'VERSION')) || !existsSync(join(data, 'metastore'))) {
     const hint = 'use the directory that was passed to `logloom start --data`'
     throw new LogloomError('INVALID_REQUEST', `${data} contains no log`, {}, { hint })
   }
   const directory = await openDataDirectory(data)
+  const modules = new LogletModules(silentLogger)
   try {
     if (directory.clusterId !== undefined)
       throw new LogloomError(
@@ -51,13 +60,24 @@ export async function verifyOffline(
         {},
         { hint: 'start the nodes and run `logloom log verify --url …` against one of them' },
       )
-    const log = await openLog(directory, logDirs)
+    const log = await openLog(directory, logDirs, async () => {
+      const sources = {
+        flags: { logletModules },
+        env: { LOGLOOM_LOGLET_MODULES: process.env['LOGLOOM_LOGLET_MODULES'] },
+        file: { logletModules: readSettingsFile()['logletModules'] },
+      }
+      await modules.load(resolveSettings(sources).logletModules)
+      return modules.providers
+    })
     try {
       return await readAll(log, onProgress)
     } finally {
       await log.close()
     }
+  } catch (error) {
+    throw error instanceof LogletError ? toLogloomError(error) : error
   } finally {
+    await modules.close()
     directory.release()
   }
 }
@@ -65,6 +85,7 @@ export async function verifyOffline(
 async function openLog(
   directory: DataDirectory,
   logDirs: readonly string[] | undefined,
+  loadProviders: () => Promise<readonly LogletProvider[]>,
 ): Promise<VirtualLog> {
   const { path } = directory
   const disk = overlayDisk(nodeDisk(path))
@@ -72,23 +93,30 @@ async function openLog(
   const { value } = await metaStore.read()
   if (value === undefined) throw new LogloomError('INVALID_REQUEST', `${path} contains no log`)
   const { segments } = decodeChain(value)
-  const remote = segments.find(({ spec }) => backendOf(spec) !== undefined)
-  if (remote !== undefined)
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      `segment ${remote.index} is on ${remote.spec}, not in ${path}`,
-      {},
-      { hint: 'start a broker on the directory, and run `logloom log verify --url …` against it' },
-    )
   const onFatal = (error: Error): never => {
     throw error
   }
   const boot = currentBootId()
   const dirs = inspectLogDirs(directory, logDirs, new Set(segments.flatMap(dirIdsOf)))
   const file = new LogDirsProvider({ dirs, clock: nodeClock, boot, onFatal })
+  const local = [file, new MemoryLogletProvider({ bytesMax: memoryBytesMax })]
+  const isLocal = segments.every(({ spec }) => local.some(({ kind }) => kind === leafKindOf(spec)))
+  const registry = new LogletRegistry([...local, ...(isLocal ? [] : await loadProviders())])
+  const remote = segments.find(({ spec }) => backendOf(spec) !== undefined && !registry.knows(spec))
+  if (remote !== undefined) {
+    const hint =
+      'start a broker on the directory, and run `logloom log verify --url …` against it; ' +
+      'for a custom loglet, pass --loglet-modules'
+    const message = `segment ${remote.index} is on ${remote.spec}, not in ${path}`
+    throw new LogloomError('INVALID_REQUEST', message, {}, { hint })
+  }
   return VirtualLog.open({
-    metaStore,
-    registry: new LogletRegistry([file, new MemoryLogletProvider({ bytesMax: memoryBytesMax })]),
+    // Without the notes, no orphan is deleted: a module's store has no overlay.
+    metaStore: {
+      read: () => metaStore.read(),
+      write: (next, version) => metaStore.write(next, version),
+    },
+    registry,
     clock: nodeClock,
     random: nodeRandom,
     initialSpec: 'file',
