@@ -36,6 +36,7 @@ export const runList: TestList = {
       'integration/browser': 'browser chat console',
       'integration/client': 'package producer/retries reader/as-of',
       'integration/docs': 'samples',
+      'integration/examples': 'postgres-loglet',
       'integration/grafana': 'values',
       'integration/sql': `clients/libraries clients/node-postgres differential/events differential/imports
         differential/round-trip postgres/differential postgres/translation read/schemas read/times read/types

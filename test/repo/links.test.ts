@@ -20,6 +20,7 @@ const pages = [
   'examples/docker/README.md',
   'examples/inventory/README.md',
   'examples/kubernetes/README.md',
+  'examples/postgres-loglet/README.md',
   'examples/replicated-object/README.md',
   ...docs.filter(name => name.endsWith('.md')).map(name => `docs/${name}`),
 ]

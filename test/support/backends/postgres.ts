@@ -6,14 +6,21 @@ import { chownSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { freePort } from '../../../../../bench/free-port.ts'
+import { freePort } from '../../../bench/free-port.ts'
 
 const root = '/usr/lib/postgresql'
 /** PostgreSQL does not run as root. */
 const nobody = 65_534
 
+export interface Postgres {
+  readonly port: number
+  /** Stops the server without a checkpoint, so that it starts with crash recovery. */
+  restart(): Promise<void>
+  close(): Promise<void>
+}
+
 /** It trusts the user `ann`, whose database is `postgres`. Text is ordered by code point, as in DuckDB. */
-export async function startPostgres(): Promise<{ port: number; close(): Promise<void> }> {
+export async function startPostgres(): Promise<Postgres> {
   const versions = readdirSync(root)
   const bin = join(root, versions.includes('15') ? '15' : (versions.at(-1) ?? ''), 'bin')
   const cwd = mkdtempSync(join(tmpdir(), 'logloom-postgres-'))
@@ -25,21 +32,31 @@ export async function startPostgres(): Promise<{ port: number; close(): Promise<
   const port = await freePort()
   const settings = ['timezone=UTC', 'fsync=off', 'jit=off'].flatMap(each => ['-c', each])
   const args = ['-D', 'data', '-h', '127.0.0.1', '-p', `${port}`, '-k', '', ...settings]
-  const child = spawn(join(bin, 'postgres'), args, options)
-  const exited = once(child, 'exit')
-  await new Promise<void>((resolve, reject) => {
-    let log = ''
-    child.stderr.on('data', (chunk: Buffer) => {
-      log = log.slice(-2000) + chunk.toString()
-      if (log.includes('ready to accept connections')) resolve()
+  const start = async (): Promise<() => Promise<void>> => {
+    const child = spawn(join(bin, 'postgres'), args, options)
+    const exited = once(child, 'exit')
+    await new Promise<void>((resolve, reject) => {
+      let log = ''
+      child.stderr.on('data', (chunk: Buffer) => {
+        log = log.slice(-2000) + chunk.toString()
+        if (log.includes('ready to accept connections')) resolve()
+      })
+      exited.then(() => reject(new Error(`PostgreSQL has exited: ${log}`)), reject)
     })
-    exited.then(() => reject(new Error(`PostgreSQL has exited: ${log}`)), reject)
-  })
+    return async () => {
+      child.kill('SIGQUIT')
+      await exited
+    }
+  }
+  let stop = await start()
   return {
     port,
+    restart: async () => {
+      await stop()
+      stop = await start()
+    },
     close: async () => {
-      child.kill('SIGINT')
-      await exited
+      await stop()
       rmSync(cwd, { recursive: true })
     },
   }
