@@ -11,6 +11,7 @@
 import { LogletFailedError, LogletRefusedError, LogletSealedError } from '../../loglets/contract.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { AppendError, type VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { assert } from '../../wire/assert.ts'
 import { InFlightMap } from '../../wire/async/in-flight-map.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Command, Decision } from '../state/commands.ts'
@@ -229,17 +230,25 @@ export class Proposer {
     if (isOwn || (this.appending === 0 && this.entries.size > 0))
       this.progressAt = this.options.clock.now()
     if (!isOwn) return
-    const entry = this.entries.get(applied.sequence)
+    const { sequence, decisions } = applied
+    const entry = this.entries.get(sequence)
     if (entry === undefined) return
+    assert(this.entries.get(sequence - 1) === undefined, 'entries apply in order', sequence)
+    if (entry.rejection === undefined) {
+      assert(decisions.length === entry.proposals.length, 'each proposal has a decision', sequence)
+    } else {
+      const type = entry.encoded.parsed.commands[0]?.command.type
+      assert(type === 'void', 'a refused entry never takes effect', sequence)
+    }
     entry.applied = true
     if (entry.committedAt !== undefined)
       this.measure(entry, 'apply', this.options.clock.now() - entry.committedAt)
     this.rejectingWith = undefined
-    this.entries.delete(applied.sequence)
+    this.entries.delete(sequence)
     this.release(entry)
     if (entry.rejection !== undefined) for (const p of entry.proposals) p.reject(entry.rejection)
     else if (entry.seal !== undefined) this.resolveDelayed(entry, entry.seal, applied)
-    else this.results.deliver(entry.proposals, i => applied.decisions[i] as Decision)
+    else this.results.deliver(entry.proposals, i => decisions[i] as Decision)
     if (this.entries.size === 0) this.wakeIdle()
   }
 
@@ -301,7 +310,20 @@ export class Proposer {
     })
   }
 
-  private flush(): void {
+  /** Nothing awaits a flush, so it reports its own errors. */
+  private flush(settlesRefused = false): void {
+    try {
+      if (settlesRefused) this.settleRefused()
+      this.sendQueued()
+      const { queue, queueBytes, entries, inFlightBytes } = this
+      assert(queue.length > 0 || queueBytes === 0, 'no bytes are queued without a proposal')
+      assert(entries.size > 0 || inFlightBytes === 0, 'no bytes are in flight without an entry')
+    } catch (error) {
+      this.options.onFatal(error as Error)
+    }
+  }
+
+  private sendQueued(): void {
     while (
       this.queue.length > 0 &&
       this.session !== undefined &&
@@ -323,6 +345,7 @@ export class Proposer {
         if (!this.isPacing && isPaced(options, load)) void this.flushLater()
         return
       }
+      assert(this.entries.get(this.nextSequence) === undefined, 'a sequence has one entry')
       this.sendEntry(this.takeProposals(targetBytes))
     }
   }
@@ -427,8 +450,7 @@ export class Proposer {
       this.appending--
       // Another append that is still being refused will set it again.
       this.rejectingWith = undefined
-      if (this.settling) this.settleRefused()
-      this.flush()
+      this.flush(this.settling)
     }
   }
 
@@ -516,6 +538,7 @@ export class Proposer {
         holes.push(entry)
         continue
       }
+      assert(!entry.uncertain, 'a sequence that may be in the log is not reused', entry.sequence)
       this.nextSequence--
       this.entries.delete(entry.sequence)
       this.release(entry)

@@ -13,6 +13,7 @@
 // is taken. Fillers are conditional too, so that a hole is filled once, however many writers wait for it.
 
 import { setMaxListeners } from 'node:events'
+import { assert } from '../../wire/assert.ts'
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import {
@@ -106,6 +107,8 @@ export class StripedLoglet implements Loglet {
   /** One stripe is sealed, so the whole loglet is about to be. */
   private sealSeen = false
   private closed: Promise<void> | undefined
+  /** Set by a failed assertion. */
+  private failure: LogletFailedError | undefined
   /** The first position at which a stripe lost acked entries. Later entries on other stripes are unusable. */
   private lostFrom: Position | undefined
   /** Number of positions that the next read covers; grows while reads use all of it. */
@@ -271,6 +274,7 @@ export class StripedLoglet implements Loglet {
   /** Why no append can start. */
   private refusal(): LogletError | undefined {
     if (this.closed !== undefined) return closedError('refused')
+    if (this.failure !== undefined) return this.failure
     if (this.sealSeen) {
       this.sealInBackground()
       return new LogletSealedError('this striped loglet is sealed', 'refused')
@@ -281,13 +285,20 @@ export class StripedLoglet implements Loglet {
   private send(stripe: number, append: Append): void {
     const loglet = this.stripes[stripe] as Loglet
     const { frame, limit, caller } = append
+    const committed = this.tails.committedOn(stripe)
     this.tails.onSent(stripe)
     const conditional =
       limit === undefined ? undefined : loglet.appendBelow?.(frame, position(limit))
     void (conditional ?? loglet.append(frame)).then(
       result => {
-        if (typeof result === 'number') this.onAppended(stripe, result, caller)
-        else this.onConflict(stripe, result.next, append)
+        try {
+          if (typeof result === 'number') {
+            assert(result >= committed, "an append lands after its stripe's known tail", result)
+            this.onAppended(stripe, result, caller)
+          } else this.onConflict(stripe, result.next, append)
+        } catch (error) {
+          this.fail(error, caller)
+        }
         this.onAppendSettled(stripe)
       },
       error => {
@@ -332,9 +343,25 @@ export class StripedLoglet implements Loglet {
   /** After each append to a stripe: acks what is complete, and starts filling holes. */
   private onAppendSettled(stripe: number): void {
     this.tails.onSettled(stripe)
-    this.pending.ackBelow(this.tails.ackableTail)
-    if (this.tails.isIdle) for (const wake of this.drained.splice(0)) wake()
+    const { ackableTail, isIdle } = this.tails
+    const { tail, sealed } = this.watch
+    try {
+      assert(!sealed, 'appends settle before the sealed tail is published', tail)
+      assert(ackableTail <= tail, 'acks do not pass the published tail', tail)
+      assert(!isIdle || ackableTail === tail, 'only appends in flight delay acks', tail)
+      this.pending.ackBelow(ackableTail)
+    } catch (error) {
+      this.fail(error)
+    }
+    if (isIdle) for (const wake of this.drained.splice(0)) wake()
     if (this.filling === undefined && this.isBlocked) this.filling = this.fill()
+  }
+
+  /** Fails the waiting and all later appends with LOGLET_FAILED, which stops a broker. */
+  private fail(cause: unknown, caller?: Caller): void {
+    this.failure ??= new LogletFailedError(asError(cause).message, 'unknown', cause)
+    caller?.reject(this.failure)
+    this.pending.rejectAll(this.failure)
   }
 
   /** Merges a stripe's committed tail. */

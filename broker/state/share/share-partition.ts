@@ -10,6 +10,7 @@
 // any others; the fetching broker finds no record and acknowledges them as gaps.
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
+import { assert } from '../../../wire/assert.ts'
 import {
   type AcquireRequest,
   type AcquireResult,
@@ -308,8 +309,10 @@ export class SharePartition {
     let offset = log.next
     for (const each of this.suspects ?? []) offset = Math.min(offset, each)
     if (offset === log.next || this.locked.size >= recordLocksMax) return undefined
-    const delivery = this.records.get(offset) as Delivery
-    this.mutableReady().splice(above(this.ready, offset) - 1, 1)
+    const delivery = this.readyRecord(offset)
+    const index = above(this.ready, offset) - 1
+    assert(this.ready[index] === offset, 'a suspect is ready for redelivery', offset)
+    this.mutableReady().splice(index, 1)
     this.deliver(new Acquisition(request, rules), offset, delivery)
     this.delivered++
     if (delivery.count > 1) this.redelivered++
@@ -320,6 +323,7 @@ export class SharePartition {
   acquire(request: AcquireRequest, rules: DeliveryRules, log: PartitionLog): AcquireResult {
     const acquisition = new Acquisition(request, rules)
     if (this.acquireReady(acquisition, rules, log)) this.acquireNew(acquisition, log)
+    assert(this.delayed >= 0, 'each locked or ready record is counted once', this.end)
     const { records, redelivered } = acquisition
     this.delivered += records
     this.redelivered += redelivered
@@ -360,7 +364,7 @@ export class SharePartition {
       // The record was removed by compaction.
       if (batch === undefined || offset < batch.base) this.finish(offset, 'archived')
       else {
-        this.deliver(acquisition, offset, this.records.get(offset) as Delivery)
+        this.deliver(acquisition, offset, this.readyRecord(offset))
         acquisition.isIsolated = isIsolated
       }
     }
@@ -397,6 +401,21 @@ export class SharePartition {
     acquisition.deliver(offset, delivery)
     this.suspects?.delete(offset)
     this.lock(offset, delivery)
+  }
+
+  private readyRecord(offset: number): Delivery {
+    const delivery = this.records.get(offset)
+    assert(delivery !== undefined, 'a finished record is not redelivered', offset)
+    assert(!this.locked.has(offset), 'a ready record is not locked', offset)
+    assert(delivery.until === undefined, 'a ready record is not delayed', offset)
+    return delivery
+  }
+
+  private lockedRecord(offset: number): Delivery {
+    const delivery = this.locked.get(offset)
+    assert(delivery !== undefined, 'only a locked record is released or renewed', offset)
+    assert(delivery === this.records.get(offset), 'a locked record is unfinished', offset)
+    return delivery
   }
 
   private add(offset: number, delivery: Delivery): void {
@@ -436,7 +455,7 @@ export class SharePartition {
 
   /** Releases a locked record for redelivery. */
   release(offset: number, delayMs: number, time: number, rules: DeliveryRules): void {
-    const delivery = this.records.get(offset) as Delivery
+    const delivery = this.lockedRecord(offset)
     // The member has survived the record.
     delivery.expiredLocks = 0
     this.unlock(offset, delivery, delayMs, time, rules)
@@ -444,7 +463,7 @@ export class SharePartition {
 
   /** Sets the stage of a locked record, if it was acquired with isolation. */
   setStage(offset: number, stage: Stage): void {
-    const delivery = this.records.get(offset) as Delivery
+    const delivery = this.lockedRecord(offset)
     if (delivery.stage === undefined) return
     delivery.stage = stage
     this.changed(offset)
@@ -452,21 +471,21 @@ export class SharePartition {
 
   /** Releases a locked record without counting the delivery. */
   undo(offset: number): void {
-    const delivery = this.records.get(offset) as Delivery
+    const delivery = this.lockedRecord(offset)
     delivery.count--
     this.makeReady(offset, delivery)
   }
 
   /** Releases a locked record as if it had reached the delivery limit. */
   deadLetter(offset: number, time: number, rules: DeliveryRules): void {
-    const delivery = this.records.get(offset) as Delivery
+    const delivery = this.lockedRecord(offset)
     delivery.count = Math.max(delivery.count, rules.deliveryCountLimit)
     this.unlock(offset, delivery, 0, time, rules)
   }
 
   /** Extends the lock of a record to `until`. */
   renew(offset: number, until: number): void {
-    const delivery = this.records.get(offset) as Delivery
+    const delivery = this.lockedRecord(offset)
     delivery.until = until
     this.lock(offset, delivery)
   }

@@ -1,6 +1,7 @@
 // Planted bugs for mutation testing: each is one change to the production code that the simulation must detect. `find`
 // must match exactly once, so update an entry when its code changes.
 
+import { assertionBugs } from './assertion-bugs.ts'
 import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
 import { limitBugs } from './limit-bugs.ts'
@@ -19,11 +20,14 @@ export interface PlantedBug {
   readonly scenario: string
   /** A test file that must detect it instead, because the scenario reaches the necessary state too rarely. */
   readonly test?: string
+  /** A part of the message with which the scenario must fail. */
+  readonly failure?: string
   /** Its seeds lower limits. Those of the other bugs do not, so a new limit does not change which seed finds them. */
   readonly lowersLimits?: true
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
+  ...assertionBugs,
   ...kafkaBugs,
   ...limitBugs,
   ...serviceBugs,

@@ -111,6 +111,7 @@ export async function hunt(bug: PlantedBug, seeds: number, seconds: number): Pro
   const run = { scenario, lowersLimits, seconds }
   const verdict = await simulate(await bundle(bug.name, bug), { ...run, from: 1, seeds })
   if (verdict.outcome !== 'found') return verdict
+  if (!verdict.message.includes(bug.failure ?? '')) return { ...verdict, outcome: 'broken' }
   unchanged ??= bundle('unchanged')
   const key = `${scenario} ${lowersLimits} ${verdict.seeds}`
   const control =

@@ -387,3 +387,15 @@ describe('a memory loglet', () => {
     })
   })
 })
+
+it('fails permanently when a stripe acks a position twice', async () => {
+  const { inner } = await stripesOf(1)
+  const stripe = Object.assign(inner[0] as Loglet, { append: async () => position(0) })
+  const striped = await StripedLoglet.over([stripe])
+  await striped.append([bytes(0)])
+  const failure = { code: 'LOGLET_FAILED', message: expect.stringContaining('assertion failed') }
+  await expect(striped.append([bytes(1)])).rejects.toMatchObject(failure)
+  stripe.append = async () => position(1)
+  await expect(striped.append([bytes(2)])).rejects.toMatchObject(failure)
+  await striped.close()
+})
