@@ -101,8 +101,13 @@ export class RecordTail<V> {
     this.#publish()
     try {
       // Compaction can leave a range without records, so look further back until there are some.
-      for (let count = last; window.hasOlder; count = Math.min(2 * count, maxRecords)) {
+      for (let count = last; window.hasOlder; count *= 2) {
         const pages = await Promise.all(window.olderRanges(count).map(each => this.#readPage(each)))
+        // The step has gone too far past the empty range, so its page is incomplete. Halve it.
+        if (pages.some(({ records }) => records.length > maxRecords)) {
+          count /= 4
+          continue
+        }
         const size = window.trim().length
         for (const page of pages) window.prepend(page)
         const newSize = window.trim(Math.min(size + last, maxRecords)).length
@@ -123,8 +128,8 @@ export class RecordTail<V> {
     const { partition, from, to } = range
     const records: ReadRecord<V>[] = []
     const gaps: RecordGap[] = []
-    for await (const record of this.#read({ partition, from, until: to }, gap => gaps.push(gap)))
-      records.push(record)
+    const options = { partition, from, until: to, limit: this.#settings.maxRecords + 1 }
+    for await (const record of this.#read(options, gap => gaps.push(gap))) records.push(record)
     return { ...range, records, gaps }
   }
 

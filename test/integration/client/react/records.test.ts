@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { topic } from '../../../../client/index.ts'
 import { LogloomProvider, type RecordsResult, useRecords } from '../../../../client/react/index.ts'
+import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { mount, newName, options, probe, range, World } from './setup.ts'
 
 const world = new World()
@@ -32,6 +33,30 @@ describe('useRecords', () => {
     const result = await hook.until(endsWith(10))
     expect(values(result)).toEqual([8, 9, 10])
     expect(result).toMatchObject({ hasOlder: true, isFull: false, gaps: [], error: undefined })
+  })
+
+  it('pages past a stored batch that spans a billion offsets, which producers can no longer write', async () => {
+    const name = await world.topicWith(...range(0, 30))
+    const { broker } = world.broker
+    const headers = { 'logloom.job.id': 'a' }
+    const batch = encodeBatch([{ value: '30', headers }], {
+      now: Number.MAX_SAFE_INTEGER,
+      span: 1e9,
+    })
+    const topicId = broker.topicByName(name)?.id as number
+    await broker.propose({
+      type: 'produce',
+      topicId,
+      partition: 0,
+      batch,
+      header: readBatchHeader(batch),
+    })
+    await world.send(name, 31)
+    const hook = probe(() => useRecords<number>(name, { as: 'json', last: 3, maxRecords: 10 }))
+    mount(provide(hook.element()))
+    let result = await loadOlder(hook)
+    while (!result.isFull) result = await loadOlder(hook)
+    expect(values(result)).toEqual(range(22, 32))
   })
 
   it.each(['empty', 'missing'])('finishes loading a topic that is %s', async kind => {
