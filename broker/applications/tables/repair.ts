@@ -12,6 +12,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { keyAfter, tableLimits } from '../../../wire/tables.ts'
 import {
+  type ApplicationBroker,
   type AtomicWrite,
   acceptedOrThrow,
   appendRecords,
@@ -24,7 +25,6 @@ import {
   type TopicState,
 } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import type { ApplicationBroker } from '../../service/application-context.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
