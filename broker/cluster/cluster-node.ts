@@ -83,7 +83,6 @@ export class ClusterNode {
   private availability: Availability | undefined
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
-  private place: (spec: string) => readonly string[] | undefined = () => undefined
   private readonly stopping = new AbortController()
   private watching: Promise<void> = Promise.resolve()
   private readonly reconcilingMembers: Promise<void>
@@ -312,7 +311,7 @@ export class ClusterNode {
   /** The cluster findings for `health`. */
   findings(): readonly Finding[] {
     return [
-      ...membershipFindings(this, this.place),
+      ...membershipFindings(this),
       ...this.replication.findings(),
       ...(this.availability?.findings() ?? []),
       ...changeFindings(this.membership),
@@ -388,16 +387,12 @@ export class ClusterNode {
   }
 
   /** Attaches the log: it is refreshed when another node changes the chain, and its placement is monitored. */
-  async serve(
-    log: VirtualLog,
-    place: (spec: string) => readonly string[] | undefined,
-  ): Promise<void> {
+  async serve(log: VirtualLog): Promise<void> {
     this.membership.log = log
     // A node without a log server runs sequencers too.
     log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
-    this.place = place
     await this.pendingImport?.fence(log)
-    this.watching = this.replication.run(log, place)
+    this.watching = this.replication.run(log)
   }
 
   /** Begins stopping the tasks that use the log. Call it before closing the log, which ends a running copy. */

@@ -208,7 +208,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     },
   )
   opened = log
-  await cluster.serve(log, spec => registry.place(spec))
+  await cluster.serve(log)
   const probe = async (spec: string): Promise<void> => {
     rejectLocalSpec({ storage: cluster.membership.movedTo ?? settings.storage }, spec)
     registry.validate(spec)

@@ -32,10 +32,9 @@ export function missingQuorum({ log, view }: NodeMembership): string | undefined
 }
 
 /** The findings about nodes, quorums and replicas. */
-export function membershipFindings(
-  { membership, replication, net, isReplayable }: HealthSources,
-  place: (spec: string) => readonly string[] | undefined,
-): readonly Finding[] {
+export function membershipFindings(sources: HealthSources): readonly Finding[] {
+  const { membership, replication, net, isReplayable } = sources
+  const { place } = replication
   const { config, log, discovery, metaStore, notMemberError } = membership
   const segments = log?.chain.segments ?? []
   // A log has few specs, but may have thousands of segments.

@@ -66,7 +66,7 @@ export class Replication {
   private readonly tracker = new ReplicaTracker()
   private readonly polls = new SerialQueue()
   private log: VirtualLog | undefined
-  private place: PlacementMonitorOptions['place'] = () => undefined
+  readonly place: PlacementMonitorOptions['place'] = spec => this.log?.registry.place(spec)
   private last: Observation | undefined
   private refreshing: Promise<boolean> | undefined
   private wakeUp = new AbortController()
@@ -90,14 +90,13 @@ export class Replication {
   }
 
   /** Runs until the signal is aborted. Never rejects. */
-  async run(log: VirtualLog, place: PlacementMonitorOptions['place']): Promise<void> {
+  async run(log: VirtualLog): Promise<void> {
     const { options } = this
     this.log = log
-    this.place = place
     const monitored = {
       ...options,
       log,
-      place,
+      place: this.place,
       self: options.net.self,
       // Once all nodes are upgraded, the level is about to rise.
       isRepaired: () =>

@@ -225,7 +225,7 @@ export class RepairCluster {
     })
     const healer = new Healer({ log, clock, random, onError: () => {} })
     node.running = { log, net, dirs, healer, replication }
-    void replication.run(log, spec => registry.place(spec))
+    void replication.run(log)
   }
 
   /** Appends through one node, and reconfigures the log if necessary, as a broker does. */
