@@ -72,11 +72,11 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
       builtIn.flatMap(({ metastore }) => metastore ?? []),
       custom?.registers,
     ),
-    createLogletProviders: sequencing =>
-      merged(
-        builtIn.map(backend => backend.createLogletProvider(sequencing)),
-        custom?.loglets,
-      ),
+    createLogletProviders: sequencing => {
+      const own = builtIn.map(backend => backend.createLogletProvider(sequencing))
+      const others = custom?.loglets.map(provider => inheritProperties(provider, own))
+      return merged(own, others)
+    },
     setFence: fence => {
       writeFence = fence
     },
@@ -93,6 +93,17 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
       await Promise.all(builtIn.map(backend => backend.close()))
     },
   }
+}
+
+/** A provider that replaces a built-in one has that one's properties, unless it declares its own. */
+function inheritProperties(custom: LogletProvider, own: readonly LogletProvider[]): LogletProvider {
+  const replaced = own.find(({ kind }) => kind === custom.kind)
+  if (replaced === undefined || !custom.addressed || 'properties' in custom) return custom
+  const get = (_: unknown, key: keyof LogletProvider): unknown => {
+    const owner = key === 'properties' ? replaced : custom
+    return typeof owner[key] === 'function' ? owner[key].bind(owner) : owner[key]
+  }
+  return new Proxy(replaced, { get } as ProxyHandler<LogletProvider>)
 }
 
 /** Merges built-in and custom providers, keeping one of each kind. */

@@ -120,6 +120,18 @@ describe('a custom provider', () => {
     expect(broker.checkpointStats).toBeDefined()
   })
 
+  it('has the properties of a built-in one that it replaces', () => {
+    const loglets = new SharedBackend().engines.loglets.map(each => ({ ...each, kind: 'etcd' }))
+    const backends = openBackends({
+      settings: resolveSettings(),
+      logger: silentLogger,
+      custom: { loglets, registers: [] },
+    })
+    const replaced = new LogletRegistry(backends.createLogletProviders(undefined))
+    expect(replaced.properties('etcd://a/log').lowCapacity).toBe(true)
+    expect(() => replaced.validate('etcd://A')).toThrow('shared://')
+  })
+
   it('gets no checkpoints with lowCapacity', async () => {
     expect((await start({ lowCapacity: true })).checkpointStats).toBeUndefined()
   })
