@@ -22,11 +22,12 @@ const commits = {
   'level 21': 'aed1e8aab80ff394d871ea0ae70ce1169b39ba36',
   'level 23': '4771a2c0629221589155531f44356e01cce107d0',
   '0.10.0': 'fb956dd2ef0a1770068812427a829a885d7e755a',
+  '0.11.0': 'a89b2d8db7a26b7f98eaf7cbb735b7b08c477f4c',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.10.0'
+export const lastRelease = '0.11.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]

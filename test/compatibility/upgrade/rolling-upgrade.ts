@@ -32,13 +32,23 @@ import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
 
 export async function checkRollingUpgrade(
-  version: '0.2.0' | '0.6.0' | '0.7.0' | '0.8.1' | '0.9.1' | 'level 21' | typeof lastRelease,
+  version:
+    | '0.2.0'
+    | '0.6.0'
+    | '0.7.0'
+    | '0.8.1'
+    | '0.9.1'
+    | 'level 21'
+    | '0.10.0'
+    | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        zookeeper: ['0.9.1', 'level 21', lastRelease].includes(version) ? true : 'upgraded',
+        zookeeper: ['0.9.1', 'level 21', '0.10.0', lastRelease].includes(version)
+          ? true
+          : 'upgraded',
       })
       const client = await thisClient.connect(cluster.urls)
       const clients = new Clients(cluster.urls)
@@ -57,7 +67,8 @@ export async function checkRollingUpgrade(
             jobs,
           ],
           'level 21': [jobs, streams],
-          [lastRelease]: [ungated(zookeeperSessions(cluster)), confirmedTime],
+          '0.10.0': [ungated(zookeeperSessions(cluster)), confirmedTime],
+          [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime)],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
