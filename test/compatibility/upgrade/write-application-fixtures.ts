@@ -1,8 +1,7 @@
 // Writes the fixtures for stored-applications.test.ts: ZooKeeper nodes and a verifiable topic, in a snapshot and in the
 // data directory of a killed broker. They are apart from those of write-fixture.ts, whose log does not always sync.
 //
-// Usage: node dist/test/compatibility/upgrade/write-application-fixtures.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/format-N
+// Usage: node dist/test/compatibility/upgrade/write-application-fixtures.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
@@ -24,9 +23,7 @@ import { releaseIn } from './release.ts'
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error(
-    'usage: write-application-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
-  )
+  throw new Error('usage: write-application-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const { cli, client } = await releaseIn(folder)
 
 await withDirectory(async directory => {

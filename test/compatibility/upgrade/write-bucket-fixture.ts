@@ -1,8 +1,7 @@
 // Writes a fixture for stored-buckets.long.test.ts: the bucket of a broker with `--storage`, left by kill -9. It holds
 // the metastore, two checkpoints, a trim, a merged, a sealed and an open segment, and entries after the checkpoints.
 //
-// Usage: node dist/test/compatibility/upgrade/write-bucket-fixture.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/buckets/NAME.json.gz
+// Usage: node dist/test/compatibility/upgrade/write-bucket-fixture.js BUILT-RELEASE test/fixtures/buckets/NAME.json.gz
 
 import { writeFile } from 'node:fs/promises'
 import { gzipSync } from 'node:zlib'
@@ -58,7 +57,7 @@ async function fill({ client, openConnection }: Release, url: string, s3: FakeS3
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error('usage: write-bucket-fixture.js FOLDER-OF-THE-BUILT-RELEASE FILE')
+  throw new Error('usage: write-bucket-fixture.js BUILT-RELEASE FILE')
 const release = await releaseIn(folder)
 const s3 = await startFakeS3()
 const storage = `s3://${bucket}/log?endpoint=${s3.endpoint}`

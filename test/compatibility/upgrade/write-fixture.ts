@@ -2,8 +2,7 @@
 // the content that the release reported. Run it once for each new format; existing fixtures never change.
 //
 // The release runs at a fixed date, long before a test opens the files.
-// Usage: npm run build:all && node dist/test/compatibility/upgrade/write-fixture.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/format-N
+// Usage: npm run build:all && node dist/test/compatibility/upgrade/write-fixture.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
@@ -351,5 +350,5 @@ async function writeMore(
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error('usage: write-fixture.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
+  throw new Error('usage: write-fixture.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 await main(folder, target)

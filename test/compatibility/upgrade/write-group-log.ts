@@ -2,7 +2,7 @@
 // hash after each entry. Later releases must match them, or brokers would diverge during a rolling upgrade.
 //
 // Usage, after `npm run build:all`:
-//   node dist/test/compatibility/upgrade/write-group-log.js FOLDER-OF-THE-BUILT-RELEASE test/fixtures/format-N
+//   node dist/test/compatibility/upgrade/write-group-log.js BUILT-RELEASE test/fixtures/format-N
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -71,7 +71,7 @@ function writeLog({ makeMachine, entries, batches }: Release, seed: number): Has
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error('usage: write-group-log.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
+  throw new Error('usage: write-group-log.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const release = await releaseIn(folder)
 const written = Array.from({ length: logs }, (_, seed) => writeLog(release, seed))
 await writeFile(join(target, 'groups.log.gz'), packLogs(written))

@@ -1,7 +1,7 @@
 // Writes the fixtures for stored-jobs.test.ts: jobs in each state, in a snapshot and in the data directory of a killed
 // broker. The queue `due` has a running job, and schedules that are overdue when a test opens them.
 //
-// Usage: node dist/test/compatibility/upgrade/write-job-fixtures.js FOLDER-OF-THE-BUILT-RELEASE test/fixtures/format-N
+// Usage: node dist/test/compatibility/upgrade/write-job-fixtures.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { releaseIn } from './release.ts'
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error('usage: write-job-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
+  throw new Error('usage: write-job-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const pathOf = (suffix: string): string => resolve(target, `jobs.${suffix}`)
 if (existsSync(pathOf('json'))) throw new Error(`${pathOf('json')} exists, and must not change`)
 const { cli, client } = await releaseIn(folder)

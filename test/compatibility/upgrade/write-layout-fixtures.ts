@@ -1,8 +1,7 @@
 // Writes the fixtures for stored-layouts.long.test.ts: a standalone broker and a cluster node, each with two log
 // directories and left by kill -9. Each archive holds those directories, `data/` and `contents.json`.
 //
-// Usage: node dist/test/compatibility/upgrade/write-layout-fixtures.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/format-N
+// Usage: node dist/test/compatibility/upgrade/write-layout-fixtures.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -65,9 +64,7 @@ async function writeFixture(release: Release, name: string, archive: string): Pr
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error(
-    'usage: write-layout-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
-  )
+  throw new Error('usage: write-layout-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const release = await releaseIn(folder)
 for (const name of Object.keys(layouts)) {
   const archive = resolve(target, `${name}.tar.gz`)

@@ -2,7 +2,7 @@
 // moved, a sealed and an open segment, left by kill -9. Each archive holds `data/`, `backend.json` and `contents.json`.
 //
 // Usage, with LOGLOOM_TEST_ENGINES set:
-//   node dist/test/compatibility/upgrade/write-loglet-fixtures.js FOLDER-OF-THE-BUILT-RELEASE test/fixtures/format-N
+//   node dist/test/compatibility/upgrade/write-loglet-fixtures.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -95,9 +95,7 @@ async function writeFixture(release: Release, backend: Backend, archive: string)
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error(
-    'usage: write-loglet-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
-  )
+  throw new Error('usage: write-loglet-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const release = await releaseIn(folder)
 for (const [name, start] of Object.entries(backends)) {
   const archive = resolve(target, `${name}.tar.gz`)

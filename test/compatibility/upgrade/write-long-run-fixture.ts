@@ -1,8 +1,7 @@
 // Writes the fixture for stored-long-run.test.ts: the data directory of a killed broker, with a copied segment that has
 // filler markers. After a downtime of 30 days, log time was corrected. After another one, the clock is still doubted.
 //
-// Usage: node dist/test/compatibility/upgrade/write-long-run-fixture.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/format-N
+// Usage: node dist/test/compatibility/upgrade/write-long-run-fixture.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -15,9 +14,7 @@ import { releaseIn } from './release.ts'
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined) {
-  throw new Error(
-    'usage: write-long-run-fixture.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
-  )
+  throw new Error('usage: write-long-run-fixture.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 }
 const archive = resolve(target, 'long-run.tar.gz')
 if (existsSync(archive)) throw new Error(`${archive} exists, and must not change`)

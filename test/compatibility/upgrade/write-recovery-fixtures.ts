@@ -3,8 +3,7 @@
 //   drained.tar.gz          `data/` of n2, which joined n1 and backfilled its replicas before n1 was removed
 //   accepted-loss.json.gz   a bucket that lost one block before its checkpoints and one after them
 //
-// Usage: node dist/test/compatibility/upgrade/write-recovery-fixtures.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/format-N
+// Usage: node dist/test/compatibility/upgrade/write-recovery-fixtures.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -26,9 +25,7 @@ import { releaseIn } from './release.ts'
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error(
-    'usage: write-recovery-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
-  )
+  throw new Error('usage: write-recovery-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const { cli, client } = await releaseIn(folder)
 const running: BrokerProcess[] = []
 

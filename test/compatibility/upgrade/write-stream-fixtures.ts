@@ -1,8 +1,7 @@
 // Writes the fixtures for stored-streams.test.ts: streams in each state and revoked subjects, in a snapshot and in the
 // data directory of a killed broker. The streams below `short/` are overdue when a test opens them.
 //
-// Usage: node dist/test/compatibility/upgrade/write-stream-fixtures.js FOLDER-OF-THE-BUILT-RELEASE
-// test/fixtures/format-N
+// Usage: node dist/test/compatibility/upgrade/write-stream-fixtures.js BUILT-RELEASE test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -17,9 +16,7 @@ import { appendAs, readStreamState, type StreamFixture } from './stream-state.ts
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error(
-    'usage: write-stream-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
-  )
+  throw new Error('usage: write-stream-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const pathOf = (suffix: string): string => resolve(target, `streams.${suffix}`)
 if (existsSync(pathOf('json'))) throw new Error(`${pathOf('json')} exists, and must not change`)
 const { cli, client } = await releaseIn(folder)
