@@ -16,6 +16,11 @@ const slowest = [
   'integration/broker/cli/produce-consume',
   'integration/broker/security/authentication',
   'integration/broker/snapshot/command',
+  // Vitest starts small files last, and these only call a long suite.
+  'chaos/reliability/supply-chain',
+  'integration/broker/applications/streams/conformance',
+  'integration/sql/differential/events',
+  'integration/sql/differential/imports',
 ]
 
 /** Only detects hangs. Tests share the CPU, so one that takes 45 s alone can take several minutes on a slow machine. */

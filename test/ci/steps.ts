@@ -36,7 +36,13 @@ type Command = readonly [program: string, ...args: string[]]
 /** Only detects hangs. */
 const stepTimeoutMs = 45 * 60_000
 const outputLengthMax = 100_000
-const vitest = ['node', 'node_modules/vitest/vitest.mjs', 'run'] as const
+/** The cache saves each stage from transforming the sources again. `npm ci` deletes it. */
+const vitest = [
+  'node',
+  'node_modules/vitest/vitest.mjs',
+  'run',
+  '--experimental.fsModuleCache',
+] as const
 
 export async function runStage(stage: Stage): Promise<Counts> {
   const { script, onNode, files, longer, programs = [], guard, workers = 2 } = stage
