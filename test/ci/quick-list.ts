@@ -30,15 +30,13 @@ const slowTests = testFiles({
   'unit/broker/applications': 'streams/list zookeeper/machine zookeeper/write-request',
   'unit/broker/batches': 'crc32c decompress',
   'unit/broker/cluster': 'placement-monitor repair/slow-disks',
-  'unit/broker/engine':
-    'append-window checkpoint persister read-plan space-gate tail-cache time-search',
-  'unit/broker/kafka': `codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients
-    topic-resolver`,
+  'unit/broker/engine': 'append-window checkpoint persister read-plan tail-cache time-search',
+  'unit/broker/kafka':
+    'codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients',
   'unit/broker/load': 'accounts',
   'unit/broker/maintenance': `cleaner/aborted-batches cleaner/compaction cleaner/relocation merging/block-merger
     retention-steps tiering/tier-plan tiering/tiering`,
   'unit/broker/security': 'authorizer producer-limits state',
-  'unit/broker/service': 'sequential-reader shared-reads',
   'unit/broker/state': `batch-index checkpoints/faults checkpoints/incremental classic-groups-model entry-heads
     group-restarts groups-model index-cursor lanes large-commit long-row member-steps rows share-delays share-model
     store-compaction store transactions-model`,

@@ -7,8 +7,8 @@ const files = sourceFiles('test')
 const imports = importsOf('test')
 const folderOf = (file: string): string | undefined => /^test\/([^/]+)/.exec(file)?.[1]
 const brokerOrProcess =
-  /^(broker\/(index|broker|start\/start-broker)\.ts|bench\/launch\/.*|node:child_process)$/
-const server = /create\w*Server\(|new WebSocketServer|\.listen\(/
+  /^(broker\/(index|start\/start-broker)\.ts|bench\/launch\/.*|node:child_process)$/
+const startCall = /\bBroker\.open\(|create\w*Server\(|new WebSocketServer|\.listen\(/
 
 it('each test is in the folder of a kind, and other files may also be in support/', () => {
   const kind = /^test\/(unit|integration|simulation|chaos|compatibility|repo|ci)\//
@@ -19,7 +19,7 @@ it('each test is in the folder of a kind, and other files may also be in support
 it('unit tests start no broker, server or process, even through their helpers', () => {
   const users = new Set([
     ...imports.filter(({ target }) => brokerOrProcess.test(target)).map(({ file }) => file),
-    ...files.filter(file => server.test(codeOf(file))),
+    ...files.filter(file => startCall.test(codeOf(file))),
   ])
   // The loop also visits the files that it adds.
   for (const user of users) {
