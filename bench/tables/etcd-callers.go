@@ -1,4 +1,4 @@
-// The etcd counterpart of callers.ts, with etcd's own client. stores.ts builds it in the module test/support/backends/etcd.
+// The etcd counterpart of callers.ts, with etcd's own client. stores.ts builds it in test/support/backends/etcd.
 // Usage: etcd-callers CALLERS KEYS VALUE_BYTES URL…
 package main
 

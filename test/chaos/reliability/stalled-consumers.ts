@@ -180,7 +180,9 @@ export const run: Suite = ({ form, seconds = form === 'short' ? 4 : 30 }) =>
     ].filter(Boolean)
     return {
       name: 'stalled-consumers',
-      command: `node dist/test/chaos/reliability/stalled-consumers.js${form === 'short' ? ' --short' : ''} --seconds ${seconds}`,
+      command:
+        `node dist/test/chaos/reliability/stalled-consumers.js${form === 'short' ? ' --short' : ''} ` +
+        `--seconds ${seconds}`,
       seconds: Math.round((performance.now() - begun) / 1000),
       counts,
       figures,

@@ -81,7 +81,7 @@ const script = new Script(fs.readFileSync(modules, 'utf8'), {
   filename: modules,
   ...(isCompiled ? { cachedData: fs.readFileSync(compiled) } : {}),
 })
-if (script.cachedDataRejected) process.emitWarning('V8 rejected the code cache: see test/support/broker/cli/one-file.ts')
+if (script.cachedDataRejected) process.emitWarning('V8 rejected the code cache: see one-file.ts')
 if (process.env.WRITE_CODE_CACHE === '1')
   process.once('exit', () => {
     v8.setFlagsFromString('--heap-growing-percent=0')
