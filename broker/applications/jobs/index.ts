@@ -91,11 +91,11 @@ function rulesOf(broker: ApplicationBroker): ServiceRules {
   return {
     forEndUser(topic, access) {
       const role = topic.config[jobsConfigKey]
-      // A topic that existed before its first worker lacks the setting.
-      if (role !== 'true' && role !== 'failed' && !failedTopicOf(broker, topic)) return undefined
-      const keyGrantHint =
-        'the topic holds jobs, whose handlers see no key: add the job from your backend'
       const reservedHeaders = [jobIdHeader, repeatHeader]
+      // Workers can also process an ordinary topic, such as a chat, whose writers must keep their access.
+      if (role === undefined) return failedTopicOf(broker, topic) && { reservedHeaders }
+      const keyGrantHint =
+        'handlers of jobs see no key: add the job from your backend, or unset logloom.jobs on the topic'
       if (role !== 'failed') return { keyGrantHint, reservedHeaders }
       // A worker copies the headers of a job to its dead letter.
       const queue = topic.name.slice(0, -failedTopicName('').length)

@@ -99,8 +99,9 @@ const cases: readonly Case[] = [
   // The broker corrects a Kafka batch.
   { by: users, maxTimestamp: now - 100, error: /the header says/, except: [/^Kafka/, null] },
 
+  { by: ['keyed'], topic: 'older', headers: { 'logloom.job.id': 'a' }, error: reserved },
   ...['queue', 'older', 'queue.failed'].flatMap((topic): Case[] => [
-    { by: ['keyed'], topic, error: /its grant has a key/ },
+    { by: ['keyed'], topic, error: topic === 'older' ? null : /its grant has a key/ },
     { by: ['subject'], topic, error: null },
     {
       by: ['backend'],
