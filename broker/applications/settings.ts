@@ -16,7 +16,11 @@ import { zookeeperSettings } from './zookeeper/settings.ts'
 
 const others = { ...tableSettings, ...jobSettings, ...verifiableSettings }
 const declared = { ...others, ...sqlSettings, ...zookeeperSettings }
-type ApplicationSettings = { readonly [K in keyof typeof declared]: Setting & (typeof declared)[K] }
+/** Without the literal types of a declaration. */
+type Widened<T> = Setting & (T extends 'number' ? { type: T; default: number } : { type: T })
+type ApplicationSettings = {
+  readonly [K in keyof typeof declared]: Widened<(typeof declared)[K]['type']>
+}
 
 declare module '../config/settings-table.ts' {
   interface DeclaredSettings extends ApplicationSettings {}

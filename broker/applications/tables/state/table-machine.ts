@@ -85,7 +85,7 @@ export type RowsRewritten = {
 
 export const tableState: StateApplication<TableMachine> = {
   name: 'tables',
-  contents: 'tables',
+  contents: 'tables, rows',
   prefix: 33,
   commands: { rowsRewritten: { code: 136, level: applicationsLevel } },
   open: host => new TableMachine(host),
