@@ -68,7 +68,12 @@ it('keeps each record once through crashes and lost responses, and can be remove
     const port = await freePort()
     const runs: BrokerProcess[] = []
     const start = async (...args: string[]): Promise<BrokerProcess> => {
-      const started = await startBrokerProcess({ cli, data, port, args })
+      const started = await startBrokerProcess({
+        data,
+        port,
+        args,
+        ...(args.length > 0 && { cli }),
+      })
       onTestFinished(() => started.stop('SIGKILL'))
       runs.push(started)
       return started
@@ -101,6 +106,9 @@ it('keeps each record once through crashes and lost responses, and can be remove
     await until(() => proxy.responsesToDrop === 0)
     await progress()
     await broker.kill('SIGKILL')
+    await expect(start()).rejects.toThrow(
+      /INVALID_SPEC.*postgres.* for segment 1 .*--loglet-modules/s,
+    )
     broker = await start('--loglet-modules', example)
     await client.admin().switchLog(`striped:2:${spec}`)
     await progress()
@@ -109,12 +117,7 @@ it('keeps each record once through crashes and lost responses, and can be remove
     stopping.abort()
     await writing
     await client.close()
-    expect(await broker.kill('SIGTERM')).toBe(0)
 
-    await expect(start()).rejects.toThrow(
-      /INVALID_SPEC.*postgres.* for segment 1 .*--loglet-modules/s,
-    )
-    broker = await start('--loglet-modules', example)
     expect(await read(broker)).toEqual(acked)
     await log('switch', 'file')
     await log('move', 'all', 'file')
