@@ -103,7 +103,7 @@ function inheritProperties(custom: LogletProvider, own: readonly LogletProvider[
     const owner = key === 'properties' ? replaced : custom
     return typeof owner[key] === 'function' ? owner[key].bind(owner) : owner[key]
   }
-  return new Proxy(replaced, { get } as ProxyHandler<LogletProvider>)
+  return new Proxy<LogletProvider>(replaced, { get })
 }
 
 /** Merges built-in and custom providers, keeping one of each kind. */

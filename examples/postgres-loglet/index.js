@@ -2,7 +2,7 @@
 // PGPASSWORD and PGSSLMODE, because a spec is stored in the log.
 
 import { LogletExistsError, LogletSpecError, LogletUnavailableError } from 'logloom/loglets'
-import pg from 'pg'
+import { Pool } from 'pg'
 import { deleteEntries, PostgresLoglet } from './loglet.js'
 
 // The lock orders brokers that set up a database at the same time. Entries are not compressed (EXTERNAL), so that
@@ -41,7 +41,7 @@ export default function createProvider({ logger }) {
   /** Runs one statement, and never retries: after an error, it may have committed or may still commit. */
   async function query({ address = '' }, text, values) {
     if (!pools.has(address)) {
-      const pool = new pg.Pool({ ...parseAddress(address), ...poolOptions })
+      const pool = new Pool({ ...parseAddress(address), ...poolOptions })
       // Without a listener, this event would end the process.
       pool.on('error', ({ message }) =>
         logger.warn({ address, error: message }, 'lost an idle PostgreSQL connection'),

@@ -43,7 +43,7 @@ export class PostgresLoglet {
     this.#appends = Promise.allSettled([appended]).then(() => {
       this.#backlogBytes -= bytes.length
     })
-    return await appended
+    return appended
   }
 
   async #insert(bytes) {

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, connect as dial } from 'node:net'
 import { join } from 'node:path'
-import pg from 'pg'
+import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { LogletModules } from '../../../broker/backends/loglet-modules.ts'
@@ -130,9 +130,13 @@ it('keeps each record once through crashes and lost responses, and can be remove
   }))
 
 async function sql(database: string, text: string): Promise<unknown[]> {
-  const client = new pg.Client({ host: '127.0.0.1', port: postgres.port, database })
+  const client = new Client({ host: '127.0.0.1', port: postgres.port, database })
   await client.connect()
-  return (await client.query(text).finally(() => client.end())).rows
+  try {
+    return (await client.query(text)).rows
+  } finally {
+    await client.end()
+  }
 }
 
 /** Can close a connection instead of forwarding the response to an append, which has then committed. */
