@@ -65,7 +65,8 @@ export async function openReadOnlyLog(
   const ports = { clock: nodeClock, random: nodeRandom }
   const open = async (): Promise<OpenLog> => {
     const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
-    const registry = new LogletRegistry([memory, ...backendLoglets])
+    const local = 'a read-only broker reads only storage backends'
+    const registry = new LogletRegistry([memory, ...backendLoglets], { file: local, native: local })
     const loss = await checkStore({
       onDeferred: onCheckDeferred,
       ...ports,

@@ -6,13 +6,14 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeChain } from '../../../loglets/chain.ts'
+import { decodeChain, type Segment } from '../../../loglets/chain.ts'
 import { LogletError, type LogletProvider, lsn } from '../../../loglets/contract.ts'
 import { backendOf } from '../../../loglets/durability.ts'
 import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../../loglets/file/log-dirs-provider.ts'
 import { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
+import { forkLog } from '../../../loglets/metastore/fork.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import { overlayDisk } from '../../../loglets/ports/overlay-disk.ts'
@@ -100,8 +101,10 @@ async function openLog(
   const dirs = inspectLogDirs(directory, logDirs, new Set(segments.flatMap(dirIdsOf)))
   const file = new LogDirsProvider({ dirs, clock: nodeClock, boot, onFatal })
   const local = [file, new MemoryLogletProvider({ bytesMax: memoryBytesMax })]
-  const isLocal = segments.every(({ spec }) => local.some(({ kind }) => kind === leafKindOf(spec)))
-  const registry = new LogletRegistry([...local, ...(isLocal ? [] : await loadProviders())])
+  const isLocal = ({ spec }: Segment): boolean =>
+    local.some(({ kind }) => kind === leafKindOf(spec))
+  const loaded = segments.every(isLocal) ? [] : await loadProviders()
+  const registry = new LogletRegistry([...local, ...loaded])
   const remote = segments.find(({ spec }) => backendOf(spec) !== undefined && !registry.knows(spec))
   if (remote !== undefined) {
     const hint =
@@ -110,17 +113,12 @@ async function openLog(
     const message = `segment ${remote.index} is on ${remote.spec}, not in ${path}`
     throw new LogloomError('INVALID_REQUEST', message, {}, { hint })
   }
-  return VirtualLog.open({
-    // Without the notes, no orphan is deleted: a module's store has no overlay.
-    metaStore: {
-      read: () => metaStore.read(),
-      write: (next, version) => metaStore.write(next, version),
-    },
-    registry,
-    clock: nodeClock,
-    random: nodeRandom,
-    initialSpec: 'file',
-  })
+  const ports = { clock: nodeClock, random: nodeRandom }
+  // A module's store has no overlay. A fork creates no loglet there, and without the notes no orphan is deleted.
+  const chain = isLocal(segments.at(-1) as Segment)
+    ? { read: metaStore.read.bind(metaStore), write: metaStore.write.bind(metaStore) }
+    : await forkLog({ readChain: async () => decodeChain(value), registry, ports, spec: 'memory' })
+  return VirtualLog.open({ ...ports, metaStore: chain, registry, initialSpec: 'file' })
 }
 
 async function readAll(

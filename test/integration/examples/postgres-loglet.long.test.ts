@@ -9,6 +9,7 @@ import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { LogletModules } from '../../../broker/backends/loglet-modules.ts'
+import { verifyOffline } from '../../../broker/cli/admin/verify-offline.ts'
 import { silentLogger } from '../../../broker/host/logger.ts'
 import { connect } from '../../../client/index.ts'
 import { runLogletConformance } from '../../../loglets/conformance/index.ts'
@@ -106,6 +107,13 @@ it('keeps each record once through crashes and lost responses, and can be remove
     await until(() => proxy.responsesToDrop === 0)
     await progress()
     await broker.kill('SIGKILL')
+    // The last loglet is sealed, as after a crash during a switch. An offline check must not complete that switch.
+    const invertSeals = 'UPDATE logloom_loglets SET sealed = NOT sealed RETURNING id'
+    const loglets = await sql('log', invertSeals)
+    const verified = await verifyOffline(data, undefined, undefined, example)
+    expect(verified).toMatchObject({ damaged: [] })
+    expect(verified.entries).toBeGreaterThanOrEqual(acked.length / 10)
+    expect(new Set(await sql('log', invertSeals))).toEqual(new Set(loglets))
     await expect(start()).rejects.toThrow(
       /INVALID_SPEC.*postgres.* for segment 1 .*--loglet-modules/s,
     )
