@@ -7,11 +7,10 @@ import type { GatewayStats } from '../load/stats.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, partitionsIn } from '../state/groups/group.ts'
 import { groupLabel } from './group-label.ts'
+import type { LogSources } from './log-metrics.ts'
 
-export interface KafkaExporterOptions {
-  readonly broker: () => BrokerCore | undefined
+export interface KafkaExporterOptions extends Pick<LogSources, 'broker' | 'replication'> {
   readonly gateway: GatewayStats
-  readonly replicas?: () => readonly ReplicaCount[]
 }
 
 type Labels = Readonly<Record<string, string | number>>
@@ -37,13 +36,13 @@ class Page {
 export function kafkaExporterPage({
   broker: get,
   gateway,
-  replicas,
+  replication,
 }: KafkaExporterOptions): string {
   const page = new Page()
   const broker = get()
   if (broker?.isOldest !== true) return page.toString()
   page.family('kafka_brokers', 'Number of brokers', [[{}, broker.liveSessions]])
-  topics(page, broker, gateway.topicsMax, replicas?.() ?? [])
+  topics(page, broker, gateway.topicsMax, replication?.counts() ?? [])
   groups(page, broker, gateway.topicsMax)
   return page.toString()
 }

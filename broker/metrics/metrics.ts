@@ -2,8 +2,6 @@
 // which are read at scrape time.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
-import type { ReplicaCount } from '../cluster/segment-replicas.ts'
-import type { BrokerCore } from '../core/api.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import { type GatewayStats, latencyBuckets } from '../load/stats.ts'
 import type { AuthFailures } from '../security/authenticator.ts'
@@ -14,31 +12,26 @@ import { Families } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
-import { logMetrics } from './log-metrics.ts'
-import type { LogStats } from './log-stats.ts'
+import { type LogSources, logMetrics } from './log-metrics.ts'
 import { securityMetrics } from './security-metrics.ts'
 import { switchMetrics } from './switch-metrics.ts'
 import { topicMetrics } from './topic-metrics.ts'
 import { connectionMetrics, loadMetrics, trafficMetrics } from './traffic-metrics.ts'
 import { transactionMetrics } from './transaction-metrics.ts'
 
-export interface MetricsOptions extends LogDirSources, BackendSources {
+export interface MetricsOptions extends LogDirSources, BackendSources, LogSources {
   readonly version: string
   /** The commit of this build, or `unknown`. */
   readonly commit: string
   readonly nodeId: string
   /** Roles of this node: broker, logserver. */
   readonly role: string
-  readonly broker: () => BrokerCore | undefined
   readonly gateway: GatewayStats
-  readonly log: LogStats
   /** Also export series for each partition. */
   readonly perPartition: boolean
   /** Declares the metrics of the applications. */
   readonly applications?: (registry: MetricRegistry) => void
   readonly canary?: CanaryStats
-  /** Replica counts of the segments; only in a cluster. */
-  readonly replicas?: () => readonly ReplicaCount[]
   readonly authFailures?: AuthFailures
   readonly certificates?: () => readonly Certificate[]
   readonly droppedLogLines?: () => number
