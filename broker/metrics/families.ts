@@ -2,9 +2,18 @@
 // and hot paths never call prom-client.
 
 import { Counter, Gauge, type Registry } from 'prom-client'
+import type { BrokerCore } from '../core/api.ts'
 import type { Counts, MetricRegistry, Series } from '../load/metric-registry.ts'
-import type { Histogram } from '../load/stats.ts'
+import type { GatewayStats, Histogram } from '../load/stats.ts'
 import { SnapshotHistogram } from './snapshot-histogram.ts'
+
+export interface MetricSources {
+  readonly broker: BrokerCore
+  /** Its `topicsMax` limits the number of topics, and of groups, with their own series. */
+  readonly gateway: GatewayStats
+  /** Also export series for each partition. */
+  readonly perPartition: boolean
+}
 
 const rowsOf = (value?: number): Series<never> => (value === undefined ? [] : [[{}, value]])
 
@@ -13,12 +22,12 @@ const rowsOf = (value?: number): Series<never> => (value === undefined ? [] : [[
  * exported as 0, so that `increase()` sees their first increment.
  */
 export function* uncounted(
-  items: Iterable<{ readonly name: string }> | undefined,
+  items: Iterable<{ readonly name: string }>,
   counted: ReadonlyMap<string, unknown>,
   seriesMax: number,
 ): Generator<string> {
   let series = counted.size
-  for (const { name } of items ?? []) {
+  for (const { name } of items) {
     if (counted.has(name)) continue
     if (series++ >= seriesMax) return
     yield name

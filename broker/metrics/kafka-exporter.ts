@@ -3,15 +3,12 @@
 
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'
 import type { BrokerCore } from '../core/api.ts'
-import type { GatewayStats } from '../load/stats.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, partitionsIn } from '../state/groups/group.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
+import type { MetricSources } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import type { LogSources } from './log-metrics.ts'
-
-export interface KafkaExporterOptions extends Pick<LogSources, 'broker' | 'replication'> {
-  readonly gateway: GatewayStats
-}
 
 type Labels = Readonly<Record<string, string | number>>
 
@@ -33,14 +30,10 @@ class Page {
   }
 }
 
-export function kafkaExporterPage({
-  broker: get,
-  gateway,
-  replication,
-}: KafkaExporterOptions): string {
+export function kafkaExporterPage(sources: MetricSources & LogSources): string {
+  const { broker, gateway, replication } = sources
   const page = new Page()
-  const broker = get()
-  if (broker?.isOldest !== true) return page.toString()
+  if (!broker.isOldest) return page.toString()
   page.family('kafka_brokers', 'Number of brokers', [[{}, broker.liveSessions]])
   topics(page, broker, gateway.topicsMax, replication?.counts() ?? [])
   groups(page, broker, gateway.topicsMax)
@@ -54,12 +47,12 @@ function topics(
   replicas: readonly ReplicaCount[],
 ): void {
   const exported = [...broker.topics()].slice(0, max)
-  const each = (
-    value: (partition: { readonly start: number; readonly next: number }) => number,
-  ): readonly (readonly [Labels, number])[] =>
-    exported.flatMap(({ name: topic, partitions }) =>
+  const gauge = (name: string, help: string, value: (p: PartitionState) => number): void => {
+    const rows = exported.flatMap(({ name: topic, partitions }) =>
       partitions.map(p => [{ topic, partition: p.partition }, value(p)] as const),
     )
+    page.family(name, help, rows)
+  }
   // All partitions share one log, so their replicas are those of the open segment.
   const open = replicas.find(({ state }) => state === 'open')
   const replicationFactor = open?.replicas ?? 1
@@ -69,35 +62,21 @@ function topics(
     'Number of partitions',
     exported.map(({ name, partitions }) => [{ topic: name }, partitions.length]),
   )
-  page.family(
-    'kafka_topic_partition_current_offset',
-    'Offset of the next record',
-    each(p => p.next),
-  )
-  page.family(
-    'kafka_topic_partition_oldest_offset',
-    'First readable offset',
-    each(p => p.start),
-  )
-  page.family(
+  gauge('kafka_topic_partition_current_offset', 'Offset of the next record', p => p.next)
+  gauge('kafka_topic_partition_oldest_offset', 'First readable offset', p => p.start)
+  gauge(
     'kafka_topic_partition_leader',
     'Always 0: every broker accepts records for every partition',
-    each(() => 0),
+    () => 0,
   )
-  page.family(
+  gauge(
     'kafka_topic_partition_replicas',
     'Replication factor for new records',
-    each(() => replicationFactor),
+    () => replicationFactor,
   )
-  page.family(
-    'kafka_topic_partition_in_sync_replica',
-    'Replicas whose log server is up',
-    each(() => inSync),
-  )
-  page.family(
-    'kafka_topic_partition_under_replicated_partition',
-    '1 if a replica is missing',
-    each(() => Number(inSync < replicationFactor)),
+  gauge('kafka_topic_partition_in_sync_replica', 'Replicas whose log server is up', () => inSync)
+  gauge('kafka_topic_partition_under_replicated_partition', '1 if a replica is missing', () =>
+    Number(inSync < replicationFactor),
   )
 }
 

@@ -11,7 +11,7 @@ interface NodeLogDirs {
 
 export interface LogDirSources {
   readonly nodeId: string
-  readonly broker: () => BrokerCore | undefined
+  readonly broker: BrokerCore
   readonly logDirs?: () => readonly LogDirStatus[]
   /** The live nodes that run no broker. */
   readonly logServers?: () => readonly NodeLogDirs[]
@@ -23,7 +23,7 @@ type Row = readonly [Record<(typeof labels)[number], string>, number]
 export function logDirMetrics(families: Families, sources: LogDirSources): void {
   const { nodeId, broker, logDirs = () => [], logServers = () => [] } = sources
   const rows = (valueOf: (dir: LogDirStatus) => number | undefined) => (): readonly Row[] =>
-    [{ node: nodeId, logDirs: logDirs() }, ...(broker()?.isOldest ? logServers() : [])].flatMap(
+    [{ node: nodeId, logDirs: logDirs() }, ...(broker.isOldest ? logServers() : [])].flatMap(
       ({ node, logDirs: dirs = [] }) =>
         dirs.flatMap((dir): Row[] => {
           const value = valueOf(dir)

@@ -11,7 +11,7 @@ import type { Families } from './families.ts'
 import { type LogStats, syncBuckets } from './log-stats.ts'
 
 export interface LogSources {
-  readonly broker: () => BrokerCore | undefined
+  readonly broker: BrokerCore
   readonly log: LogStats
   /** Only in a cluster. */
   readonly replication?: Pick<Replication, 'counts' | 'progress' | 'stats'>
@@ -47,49 +47,41 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
     })
   appended('logloom_append_bytes_total', 'Entry bytes appended', 'bytes')
   appended('logloom_append_records_total', 'Records appended', 'records')
-  const gauge = (
-    name: string,
-    help: string,
-    value: (broker: BrokerCore) => number | undefined,
-  ): void =>
-    families.scalarGauge(name, help, () => {
-      const current = broker()
-      return current === undefined ? undefined : value(current)
-    })
-  gauge('logloom_log_available', '0 while health is unavailable, otherwise 1', b =>
-    Number(b.health().status !== 'unavailable'),
+  const gauge = families.scalarGauge.bind(families)
+  gauge('logloom_log_available', '0 while health is unavailable, otherwise 1', () =>
+    Number(broker.health().status !== 'unavailable'),
   )
-  gauge('logloom_log_tail_position', 'Log tail as known to this broker', b => b.tail)
-  gauge('logloom_log_applied_position', 'Next position to apply', b => b.applied)
-  gauge('logloom_log_trim_position', 'First untrimmed position', b => b.describeLog().trim)
+  gauge('logloom_log_tail_position', 'Log tail as known to this broker', () => broker.tail)
+  gauge('logloom_log_applied_position', 'Next position to apply', () => broker.applied)
+  gauge('logloom_log_trim_position', 'First untrimmed position', () => broker.describeLog().trim)
   gauge(
     'logloom_log_bytes',
     'Size of the untrimmed log; up to 1/4096 or 64 KiB too high',
-    b => b.logBytes.total,
+    () => broker.logBytes.total,
   )
-  gauge('logloom_log_live_bytes', 'Size of the live data in the log', b => b.logBytes.live)
+  gauge('logloom_log_live_bytes', 'Size of the live data in the log', () => broker.logBytes.live)
   gauge(
     'logloom_log_damaged_ranges',
     'Lost or corrupt ranges found since startup',
-    b => b.damagedRanges,
+    () => broker.damagedRanges,
   )
-  gauge('logloom_tail_cache_bytes', 'Size of the tail cache', b => b.tailCacheBytes)
+  gauge('logloom_tail_cache_bytes', 'Size of the tail cache', () => broker.tailCacheBytes)
   segments(families, broker)
   replicas(families, replication)
   families.scalarGauge(
     'logloom_checkpoint_lag_bytes',
     'Log bytes after the newest checkpoint on the storage backend',
-    () => broker()?.checkpointStats?.lagBytes,
+    () => broker.checkpointStats?.lagBytes,
   )
   families.scalarCounter(
     'logloom_checkpoint_uploaded_bytes_total',
     'Checkpoint bytes sent to the storage backend',
-    () => broker()?.checkpointStats?.uploadedBytes,
+    () => broker.checkpointStats?.uploadedBytes,
   )
   tiering(families, broker)
   reconfigurations(families, log)
   const cleaned = (name: string, help: string, pick: keyof CleaningStats): void =>
-    families.scalarCounter(name, help, () => broker()?.cleaning[pick] ?? 0)
+    families.scalarCounter(name, help, () => broker.cleaning[pick])
   cleaned('logloom_relocated_bytes_total', 'Batch bytes relocated to the tail', 'relocatedBytes')
   cleaned('logloom_relocated_batches_total', 'Batches relocated to the tail', 'relocatedBatches')
   cleaned('logloom_compaction_runs_total', 'Compaction passes', 'compactionRuns')
@@ -100,14 +92,14 @@ export function logMetrics(families: Families, { broker, log, replication }: Log
   )
 }
 
-function segments(families: Families, broker: () => BrokerCore | undefined): void {
+function segments(families: Families, broker: BrokerCore): void {
   families.gauge(
     'logloom_log_segments',
     'Segments in the chain: open, sealed or lost',
     ['loglet_kind', 'state'],
     function* () {
       const counts = new Map<string, number>()
-      for (const { spec, state } of broker()?.describeLog().segments ?? [])
+      for (const { spec, state } of broker.describeLog().segments)
         counts.set(`${spec}\n${state}`, (counts.get(`${spec}\n${state}`) ?? 0) + 1)
       for (const [key, n] of counts) {
         const [kind = '', state = ''] = key.split('\n')
@@ -121,7 +113,7 @@ function segments(families: Families, broker: () => BrokerCore | undefined): voi
     ['loglet_kind'],
     function* () {
       const sums = new Map<string, number>()
-      for (const { spec, bytes } of broker()?.describeLog().segments ?? [])
+      for (const { spec, bytes } of broker.describeLog().segments)
         sums.set(spec, (sums.get(spec) ?? 0) + bytes)
       for (const [kind, bytes] of sums) yield [{ loglet_kind: kind }, bytes]
     },
@@ -131,7 +123,7 @@ function segments(families: Families, broker: () => BrokerCore | undefined): voi
     'Index of the open segment; increases with each reconfiguration',
     ['loglet_kind'],
     function* () {
-      const open = broker()?.describeLog().segments.at(-1)
+      const open = broker.describeLog().segments.at(-1)
       if (open !== undefined) yield [{ loglet_kind: open.spec }, open.index]
     },
   )
@@ -183,9 +175,9 @@ function replicas(families: Families, replication: LogSources['replication']): v
 }
 
 /** These series are absent unless `tierTo` is set. */
-function tiering(families: Families, broker: () => BrokerCore | undefined): void {
+function tiering(families: Families, broker: BrokerCore): void {
   const pick = (value: (state: TieringState) => number) => () => {
-    const state = broker()?.tieringState
+    const state = broker.tieringState
     return state === undefined ? undefined : value(state)
   }
   families.scalarCounter(

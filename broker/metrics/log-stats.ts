@@ -1,6 +1,7 @@
 // Log counters, kept as plain numbers and converted to metrics at scrape time.
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
+import { count } from '../load/count.ts'
 import { Histogram, latencyBuckets } from '../load/stats.ts'
 
 /** Bucket bounds of the fdatasync histogram, in seconds. */
@@ -56,14 +57,12 @@ export class LogStats {
   }
 
   event(event: VirtualLogEvent): void {
-    if (event.type === 'cas') {
-      this.cas.set(event.outcome, (this.cas.get(event.outcome) ?? 0) + 1)
-    }
+    if (event.type === 'cas') count(this.cas, event.outcome)
     if (event.type !== 'reconfigured') return
     const key = [reasonLabel(event.reason), event.from.spec, event.to.spec, event.outcome].join(
       '\n',
     )
-    this.reconfigurations.set(key, (this.reconfigurations.get(key) ?? 0) + 1)
+    count(this.reconfigurations, key)
     this.reconfigurationSeconds.observe(event.totalMs / 1000)
     this.sealSeconds.observe(event.sealMs / 1000)
   }

@@ -3,37 +3,35 @@
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import type { MetricRegistry } from '../load/metric-registry.ts'
-import { type GatewayStats, latencyBuckets } from '../load/stats.ts'
-import type { AuthFailures } from '../security/authenticator.ts'
-import type { Certificate } from '../security/certificate.ts'
+import { latencyBuckets } from '../load/stats.ts'
 import { type BackendSources, backendMetrics } from './backend-metrics.ts'
 import type { CanaryStats } from './canary.ts'
-import { Families } from './families.ts'
+import { Families, type MetricSources } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { type LogSources, logMetrics } from './log-metrics.ts'
-import { securityMetrics } from './security-metrics.ts'
+import { type SecuritySources, securityMetrics } from './security-metrics.ts'
 import { switchMetrics } from './switch-metrics.ts'
 import { topicMetrics } from './topic-metrics.ts'
 import { connectionMetrics, loadMetrics, trafficMetrics } from './traffic-metrics.ts'
 import { transactionMetrics } from './transaction-metrics.ts'
 
-export interface MetricsOptions extends LogDirSources, BackendSources, LogSources {
+export interface MetricsOptions
+  extends LogDirSources,
+    BackendSources,
+    LogSources,
+    MetricSources,
+    SecuritySources {
   readonly version: string
   /** The commit of this build, or `unknown`. */
   readonly commit: string
   readonly nodeId: string
   /** Roles of this node: broker, logserver. */
   readonly role: string
-  readonly gateway: GatewayStats
-  /** Also export series for each partition. */
-  readonly perPartition: boolean
   /** Declares the metrics of the applications. */
   readonly applications?: (registry: MetricRegistry) => void
   readonly canary?: CanaryStats
-  readonly authFailures?: AuthFailures
-  readonly certificates?: () => readonly Certificate[]
   readonly droppedLogLines?: () => number
   /** The directory whose file system is reported; absent for an in-memory broker. */
   readonly dataPath?: string
@@ -73,14 +71,13 @@ export function createMetrics(options: MetricsOptions): Metrics {
     collectDefaultMetrics({ register: processRegistry })
   }
   const registry = Registry.merge([processRegistry])
-  const { broker, gateway, perPartition } = options
+  const { broker, gateway } = options
   const families = new Families(registry)
-  const groups = { broker, gateway, groupsMax: gateway.topicsMax, perPartition }
   nodeMetrics(families, options)
   trafficMetrics(families, options)
-  topicMetrics(families, { broker, topicsMax: gateway.topicsMax, perPartition })
-  groupMetrics(families, groups)
-  shareGroupMetrics(families, groups)
+  topicMetrics(families, options)
+  groupMetrics(families, options)
+  shareGroupMetrics(families, options)
   transactionMetrics(families, broker)
   logMetrics(families, options)
   switchMetrics(families, broker, gateway)
@@ -127,7 +124,7 @@ function nodeMetrics(families: Families, options: MetricsOptions): void {
     'logloom_background_job_failures_total',
     'Failed maintenance task runs',
     'name',
-    () => options.broker()?.jobFailures ?? [],
+    () => options.broker.jobFailures,
   )
   if (canary !== undefined) {
     families.histogram(

@@ -14,6 +14,8 @@ export interface SnapshotHistogramOptions {
   readonly fixed: Readonly<Record<string, string>>
 }
 
+type Snapshot = Awaited<ReturnType<PromHistogram['get']>>
+
 export class SnapshotHistogram extends PromHistogram {
   private readonly rows: () => Iterable<readonly [string, Histogram]>
   private readonly options: SnapshotHistogramOptions
@@ -34,16 +36,12 @@ export class SnapshotHistogram extends PromHistogram {
     this.rows = rows
   }
 
-  override get(): ReturnType<PromHistogram['get']> {
-    return Promise.resolve(this.snapshot())
-  }
-
   /** Called by the text formatter. */
-  getForPromString(): ReturnType<PromHistogram['get']> {
-    return Promise.resolve(this.snapshot())
+  getForPromString(): Promise<Snapshot> {
+    return this.get()
   }
 
-  private snapshot(): Awaited<ReturnType<PromHistogram['get']>> {
+  override async get(): Promise<Snapshot> {
     const { name, help, label, bounds, fixed } = this.options
     const values: { metricName: string; labels: Record<string, string | number>; value: number }[] =
       []
@@ -58,12 +56,6 @@ export class SnapshotHistogram extends PromHistogram {
       values.push({ metricName: `${name}_sum`, labels, value: sum })
       values.push({ metricName: `${name}_count`, labels, value: total })
     }
-    return {
-      name,
-      help,
-      type: 'histogram',
-      values,
-      aggregator: 'sum',
-    } as unknown as Awaited<ReturnType<PromHistogram['get']>>
+    return { name, help, type: 'histogram', values, aggregator: 'sum' } as unknown as Snapshot
   }
 }

@@ -8,11 +8,7 @@ import type { Families } from './families.ts'
 
 const switchLabels = ['segment', 'from_kind', 'to_kind'] as const
 
-export function switchMetrics(
-  families: Families,
-  broker: () => BrokerCore | undefined,
-  gateway: GatewayStats,
-): void {
+export function switchMetrics(families: Families, broker: BrokerCore, gateway: GatewayStats): void {
   let cached: readonly SwitchComparison[] | undefined
   // A scrape collects all families in one event loop iteration.
   const comparisons = (): readonly SwitchComparison[] => {
@@ -20,7 +16,7 @@ export function switchMetrics(
       setImmediate(() => {
         cached = undefined
       })
-    cached ??= broker()?.isOldest === true ? (gateway.history?.comparisons() ?? []) : []
+    cached ??= broker.isOldest ? (gateway.history?.comparisons() ?? []) : []
     return cached
   }
   const gauge = (name: string, help: string, pick: (load: LoadWindow) => number | null): void =>

@@ -1,27 +1,19 @@
 // Topic metrics: partitions, offsets and sizes. As with groups, only one broker per cluster exports them, because all
 // brokers have the same state.
 
-import type { BrokerCore } from '../core/api.ts'
 import { cappedSeries, type Series } from '../load/metric-registry.ts'
 import type { TopicState } from '../state/topics/topics.ts'
-import type { Families } from './families.ts'
+import type { Families, MetricSources } from './families.ts'
 
-export interface TopicMetricsOptions {
-  readonly broker: () => BrokerCore | undefined
-  /** Maximum number of topics with their own series. */
-  readonly topicsMax: number
-  /** Also export series for each partition. */
-  readonly perPartition: boolean
-}
-
-export function topicMetrics(families: Families, options: TopicMetricsOptions): void {
-  const { broker, topicsMax, perPartition } = options
-  const topics = (): Iterable<TopicState> => (broker()?.isOldest === true ? topicsOf(broker()) : [])
+export function topicMetrics(families: Families, options: MetricSources): void {
+  const { broker, perPartition } = options
+  const { topicsMax } = options.gateway
+  const topics = (): Iterable<TopicState> => (broker.isOldest ? broker.topics() : [])
   const sums = (pick: (topic: TopicState) => number): Series<'topic'> =>
     cappedSeries('topic', topics(), topicsMax, pick)
-  families.scalarGauge('logloom_topics', 'Number of topics', () => countOf(topicsOf(broker())))
+  families.scalarGauge('logloom_topics', 'Number of topics', () => countOf(broker.topics()))
   families.scalarGauge('logloom_metrics_overflow_topics', 'Topics beyond metricsTopicsMax', () =>
-    Math.max(0, countOf(topicsOf(broker())) - topicsMax),
+    Math.max(0, countOf(broker.topics()) - topicsMax),
   )
   families.gauge('logloom_topic_partitions', 'Number of partitions', ['topic'], () =>
     sums(topic => topic.partitions.length),
@@ -42,10 +34,6 @@ export function topicMetrics(families: Families, options: TopicMetricsOptions): 
   partitionGauge('logloom_partition_start_offset', 'First readable offset', 'start')
   partitionGauge('logloom_partition_end_offset', 'Offset of the next record', 'next')
   partitionGauge('logloom_partition_size_bytes', 'Stored size of the partition', 'bytes')
-}
-
-function topicsOf(broker: BrokerCore | undefined): Iterable<TopicState> {
-  return broker?.topics() ?? []
 }
 
 function countOf(items: Iterable<unknown>): number {

@@ -1,6 +1,5 @@
 // Traffic metrics: records and bytes by topic, requests by API and result, and the latency of each produce stage.
 
-import type { BrokerCore } from '../core/api.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import { heldKinds } from '../load/memory-budget.ts'
 import {
@@ -10,19 +9,14 @@ import {
   recordBuckets,
   type TopicTraffic,
 } from '../load/stats.ts'
-import { type Families, uncounted } from './families.ts'
+import { type Families, type MetricSources, uncounted } from './families.ts'
 
-export interface TrafficSources {
-  readonly broker: () => BrokerCore | undefined
-  readonly gateway: GatewayStats
-}
-
-export function trafficMetrics(families: Families, { broker, gateway }: TrafficSources): void {
+export function trafficMetrics(families: Families, { broker, gateway }: MetricSources): void {
   const traffic = (name: string, help: string, pick: keyof TopicTraffic): void =>
     families.counter(name, help, ['topic'], function* () {
-      gateway.keepTopics(topic => broker()?.topicByName(topic) !== undefined)
+      gateway.keepTopics(topic => broker.topicByName(topic) !== undefined)
       for (const [topic, counts] of gateway.traffic) yield [{ topic }, counts[pick]]
-      for (const topic of uncounted(broker()?.topics(), gateway.traffic, gateway.topicsMax))
+      for (const topic of uncounted(broker.topics(), gateway.traffic, gateway.topicsMax))
         yield [{ topic }, 0]
     })
   traffic(
@@ -116,12 +110,12 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
   families.scalarGauge(
     'logloom_backlog_bytes',
     'Bytes proposed to the log and not yet applied',
-    () => broker()?.backlogBytes,
+    () => broker.backlogBytes,
   )
   families.scalarGauge(
     'logloom_unstored_row_bytes',
     'Row changes that are not in the state store yet; writes are throttled from 64 MiB',
-    () => broker()?.unstoredRowBytes,
+    () => broker.unstoredRowBytes,
   )
 }
 

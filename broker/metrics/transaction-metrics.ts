@@ -5,24 +5,17 @@ import type { BrokerCore } from '../core/api.ts'
 import { clientTransactionalId } from '../service/write/producer-owner.ts'
 import type { Families } from './families.ts'
 
-export function transactionMetrics(families: Families, get: () => BrokerCore | undefined): void {
-  const reporter = (): BrokerCore | undefined => {
-    const broker = get()
-    return broker?.isOldest === true ? broker : undefined
-  }
-  families.scalarGauge(
-    'logloom_transactions_open',
-    'Open transactions',
-    () => reporter()?.transactions.openCount,
+export function transactionMetrics(families: Families, broker: BrokerCore): void {
+  families.scalarGauge('logloom_transactions_open', 'Open transactions', () =>
+    broker.isOldest ? broker.transactions.openCount : undefined,
   )
   families.gauge(
     'logloom_transaction_oldest_age_seconds',
     'Age of the oldest open transaction; absent if none is open',
     ['transactional_id'],
     () => {
-      const broker = reporter()
-      const [oldest] = broker?.transactions.open() ?? []
-      if (broker === undefined || oldest === undefined) return []
+      const [oldest] = broker.transactions.open()
+      if (!broker.isOldest || oldest === undefined) return []
       const age = Math.max(0, broker.now - oldest.startedAt) / 1000
       return [[{ transactional_id: clientTransactionalId(oldest.transactionalId) }, age]]
     },

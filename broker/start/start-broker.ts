@@ -328,7 +328,7 @@ async function start(
         perPartition: settings.metricsPerPartition,
         ...(settings.canaryIntervalMs === 0 ? {} : { canary }),
         ...(cluster === undefined ? {} : { replication: cluster.replication }),
-        broker: () => broker,
+        broker,
         gateway: gatewayStats,
         applications: registry => services?.metrics(registry),
         log: logStats,

@@ -23,7 +23,7 @@ function formatItem({ name, type, labels, help }: MetricDescription): string {
 }
 
 /** The applications declare their metrics only once a broker has started them. */
-async function startedServices(): Promise<readonly ApplicationService[]> {
+async function start() {
   const services: ApplicationService[] = []
   const observed = applications.map(
     (application): Application => ({
@@ -37,12 +37,12 @@ async function startedServices(): Promise<readonly ApplicationService[]> {
   )
   const running = await startBrokerWith(observed, { loglet: 'memory', port: 0, zookeeperPort: 0 })
   onTestFinished(() => running.close())
-  return services
+  return { broker: running.broker, services }
 }
 
 describe('docs/reference/metrics.md', () => {
   it('lists every Logloom metric with its type, labels and help text, and no others', async () => {
-    const services = await startedServices()
+    const { broker, services } = await start()
     const metrics = createMetrics({
       applications: registry => services.forEach(service => service.metrics?.(registry)),
       version: '0',
@@ -51,7 +51,7 @@ describe('docs/reference/metrics.md', () => {
       role: 'broker',
       perPartition: true,
       canary: new CanaryStats(),
-      broker: () => undefined,
+      broker,
       gateway: new GatewayStats(1),
       log: new LogStats(),
       dataPath: '/',

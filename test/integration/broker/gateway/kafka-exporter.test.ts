@@ -21,7 +21,7 @@ it("reports the open segment's replicas under kafka_exporter's names", async () 
     nodeId: 'n',
     role: 'broker',
     perPartition: false,
-    broker: () => broker,
+    broker,
     gateway: new GatewayStats(10),
     log: new LogStats(),
     replication: {
