@@ -2,7 +2,7 @@
 
 import { isInternalTopicName } from '../../wire/topic-name.ts'
 import { deleteBatchesMax } from '../engine/checkpoints/log-trimmer.ts'
-import { lagFrom, lagRecords } from '../engine/group-lag.ts'
+import { lagRecords, oldestUnread } from '../engine/group-lag.ts'
 import { type PastResult, pastResult } from '../engine/read/past-read.ts'
 import type { PlannedReads } from '../engine/read/planned-reads.ts'
 import type { GapItem, OffsetSpec, Reader, ReadOptions, ReadResult } from '../engine/read/reader.ts'
@@ -296,7 +296,7 @@ export class StateView {
   /** Age of the oldest record at or after `offset`, ms; 0 if there is none. */
   lagMs(topicId: number, partition: number, offset: number): number {
     const state = this.reader.partition(topicId, partition)
-    const { appendedAt } = lagFrom(this.machine.topics, state, offset)
+    const appendedAt = oldestUnread(this.machine.topics, state, offset)
     return appendedAt === undefined ? 0 : Math.max(0, this.engine.clockGuard.now - appendedAt)
   }
 

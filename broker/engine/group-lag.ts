@@ -4,20 +4,6 @@
 import type { TopicRegistry } from '../state/topics/topic-registry.ts'
 import { lostOffsets, type PartitionState } from '../state/topics/topics.ts'
 
-export interface Lag {
-  readonly records: number
-  /** Log time of the oldest unread record, ms; undefined if there is no lag. */
-  readonly appendedAt: number | undefined
-}
-
-export function lagFrom(topics: TopicRegistry, partition: PartitionState, offset: number): Lag {
-  const records = lagRecords(topics, partition, offset)
-  return {
-    records,
-    appendedAt: records === 0 ? undefined : oldestUnread(topics, partition, offset),
-  }
-}
-
 /** Constant time, unless the partition has lost ranges. */
 export function lagRecords(
   topics: TopicRegistry,
@@ -28,12 +14,13 @@ export function lagRecords(
   return Math.max(0, partition.next - from - lostBetween(topics, partition, from))
 }
 
-/** Log time of the oldest readable record at or after `offset`, ms. */
-function oldestUnread(
+/** Log time of the oldest readable record at or after `offset`, ms; undefined if there is no lag. */
+export function oldestUnread(
   topics: TopicRegistry,
   partition: PartitionState,
   offset: number,
 ): number | undefined {
+  if (lagRecords(topics, partition, offset) === 0) return undefined
   for (const entry of topics.entriesFrom(partition, Math.max(offset, partition.start))) {
     if (entry.length > 0) return topics.appendTime(entry)
   }

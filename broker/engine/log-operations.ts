@@ -11,7 +11,8 @@ import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { SwitchCheck } from '../../wire/responses/log.ts'
+import type { LogSegment, LogSwitch, SwitchCheck } from '../../wire/responses/log.ts'
+import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { TaskReporter } from '../host/background-tasks.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -20,22 +21,10 @@ import { isDiskFull } from './persister.ts'
 import { SegmentMoves } from './segment-moves.ts'
 import { asUnavailable, isBacklog } from './unavailable.ts'
 
-export interface SegmentDescription {
-  readonly index: number
-  readonly id: string
-  readonly start: number
-  readonly end: number | null
-  readonly spec: string
-  readonly state: 'open' | 'sealed' | 'lost'
-  readonly volatile: boolean
-  /** Present if the segment is in tiered storage (`tierTo`). */
-  readonly tiered?: true
+export interface SegmentDescription
+  extends Omit<Unbranded<LogSegment>, 'stripes' | 'directories' | 'nodes'> {
   /** Approximate size of its untrimmed entries. */
   readonly bytes: number
-  /** The nodes that host its leaf loglets, for loglet kinds that support placement. */
-  readonly placement?: readonly string[]
-  /** Why the segment was opened: `operator` for a switch. */
-  readonly reason?: string
 }
 
 export interface LogDescription {
@@ -54,17 +43,10 @@ export interface CheckpointDescription
   readonly loglets: readonly string[]
 }
 
-export interface SwitchResult {
-  readonly sealed: { readonly index: number; readonly start: number; readonly end: number }
+export interface SwitchResult extends Unbranded<LogSwitch> {
   /** The longest time for which requests were pending and none completed, ms. If none were pending, the seal time. */
   readonly pauseMs: number
-  readonly opened: {
-    readonly index: number
-    readonly start: number
-    readonly spec: string
-    /** The new segment's durability guarantee, as a sentence. */
-    readonly promise: string
-  }
+  readonly opened: Required<Unbranded<LogSwitch['opened']>>
 }
 
 export interface LogOperationsOptions {

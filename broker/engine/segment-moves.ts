@@ -8,14 +8,9 @@ import { ChainConflictError, type Segment, segmentByIndex } from '../../loglets/
 import { LogletLostError, LogletSpecError } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { SegmentMove } from '../../wire/responses/log.ts'
 
-export interface MovedSegment {
-  readonly index: number
-  /** False if the segment was already at the destination. */
-  readonly moved: boolean
-  readonly from: string
-  readonly to: string
-}
+export type MovedSegment = SegmentMove
 
 export interface MoveOptions {
   /** Copies the segment even if it already has this spec, which gives it a new placement. */

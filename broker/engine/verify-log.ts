@@ -1,21 +1,13 @@
 import type { Lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import type { LogVerification } from '../../wire/responses/log.ts'
+import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { findMissingObjects } from './check-store.ts'
 import { isUnavailable } from './healer.ts'
 import { readWithRefresh } from './read/read-with-refresh.ts'
 
-export interface VerifyResult {
-  readonly ok: boolean
-  readonly entries: number
-  readonly bytes: number
-  readonly damaged: readonly {
-    readonly from: number
-    readonly to: number
-    readonly kind: string
-    readonly detail: string
-  }[]
-}
+export type VerifyResult = Unbranded<LogVerification>
 
 const verifyReadBytes = 4 << 20
 const lostDetail = 'the loglet cannot read these positions'

@@ -1,7 +1,7 @@
 // Assembles and runs a broker's maintenance tasks: retention, cleaning, tiering, merging and the periodic sweeps.
 
 import { isStoreFull } from '../../loglets/block/ballast.ts'
-import { segmentAt } from '../../loglets/chain.ts'
+import { type Segment, segmentAt } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { BrokerOptions, BrokerSettings } from '../engine/broker-options.ts'
@@ -54,7 +54,9 @@ export class Maintenance {
     const { clock, log, logger } = options
     const { backlogBytes, canClean, tasks, liveBatches, logOperations, machine, trimmer } = deps
     const bytesPerSecond = settings.logCleanerIoMaxBytesPerSecond
-    const common = { ...deps, clock, log, intervalMs: settings.retentionCheckIntervalMs }
+    const bytesOf = (segment: Segment): number => logOperations.bytesOf(segment)
+    const intervalMs = settings.retentionCheckIntervalMs
+    const common = { ...deps, clock, log, logger, bytesOf, intervalMs }
     const headroom = new Headroom(deps.space.gate, clock)
     this.options = options
     this.settings = settings
@@ -89,9 +91,7 @@ export class Maintenance {
     })
     this.merger = new BlockMerger({
       ...common,
-      logger,
       applied: () => machine.applied,
-      bytesOf: segment => logOperations.bytesOf(segment),
       isLeader: () => deps.isLeader() && machine.level >= remoteStateLevel && !headroom.isLow,
       isTiered: segment => this.tiering?.hasMoved(segment) === true,
       isRetained: async ({ start, end = Number.POSITIVE_INFINITY }, ageMs, signal) => {
@@ -104,10 +104,7 @@ export class Maintenance {
     })
     if (settings.tierTo === '') return
     this.tiering = new Tiering({
-      log,
-      clock,
-      logger,
-      bytesOf: segment => logOperations.bytesOf(segment),
+      ...common,
       logBytes: () => this.cleaner.logBytes,
       tierTo: settings.tierTo,
       afterMs: settings.tierAfterMs,
@@ -115,14 +112,12 @@ export class Maintenance {
       get afterBytes() {
         return deps.space.gate.isFull ? 0 : settings.tierAfterBytes
       },
-      time: deps.time,
       isLeader: canClean,
       isFull: () => headroom.isFull,
       holdsRecords: from => liveBatches.hasAny(from),
       firstLive: signal => liveBatches.lowest(signal),
       sparse: new SparseSegments({
         ...common,
-        bytesOf: segment => logOperations.bytesOf(segment),
         relocateRange: (from, to, signal) => this.cleaner.relocateRange(from, to, signal),
       }),
       ensureCheckpoint: position => trimmer.ensureCheckpoint(position),

@@ -88,7 +88,7 @@ export class ArchiveReader {
   async *chunks(onDigest?: (digest: Uint8Array) => void): AsyncGenerator<Chunk> {
     const end = this.bytes - trailerBytes
     const sha = onDigest === undefined ? undefined : createHash('sha256')
-    const input = new ReadAhead(this.file, end, this.path)
+    const input = new ReadAhead((at, length) => this.read(at, length), end)
     const start = await input.take(0, magicBytes)
     checkMagic(start, reason => corrupt(this.path, 0, reason))
     sha?.update(start)
@@ -128,50 +128,39 @@ export class ArchiveReader {
       throw corrupt(this.path, at, `the ${parsed.type} chunk does not match its CRC`)
   }
 
-  private read(at: number, length: number): Promise<Uint8Array> {
-    return readAt(this.file, at, length, this.path)
+  private async read(at: number, length: number): Promise<Uint8Array> {
+    const bytes = new Uint8Array(length)
+    for (let done = 0; done < length; ) {
+      const { bytesRead } = await this.file.read(bytes, done, length - done, at + done)
+      if (bytesRead === 0)
+        throw corrupt(this.path, at + done, 'the file was truncated while it was being read')
+      done += bytesRead
+    }
+    return bytes
   }
 }
 
 /** A read-ahead buffer for sequential reads. */
 class ReadAhead {
-  private readonly file: FileHandle
+  private readonly read: (at: number, length: number) => Promise<Uint8Array>
   private readonly end: number
-  private readonly path: string
   private bytes: Uint8Array = new Uint8Array()
   private from = 0
 
-  constructor(file: FileHandle, end: number, path: string) {
-    this.file = file
+  constructor(read: ReadAhead['read'], end: number) {
+    this.read = read
     this.end = end
-    this.path = path
   }
 
   /** A view that is valid until the next call. */
   async take(at: number, length: number): Promise<Uint8Array> {
     if (at < this.from || at + length > this.from + this.bytes.length) {
       const size = Math.min(Math.max(length, readAheadBytes), this.end - at)
-      this.bytes = await readAt(this.file, at, size, this.path)
+      this.bytes = await this.read(at, size)
       this.from = at
     }
     return this.bytes.subarray(at - this.from, at - this.from + length)
   }
-}
-
-async function readAt(
-  file: FileHandle,
-  at: number,
-  length: number,
-  path: string,
-): Promise<Uint8Array> {
-  const bytes = new Uint8Array(length)
-  for (let done = 0; done < length; ) {
-    const { bytesRead } = await file.read(bytes, done, length - done, at + done)
-    if (bytesRead === 0)
-      throw corrupt(path, at + done, 'the file was truncated while it was being read')
-    done += bytesRead
-  }
-  return bytes
 }
 
 function notRegular(path: string): LogloomError {

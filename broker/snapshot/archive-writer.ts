@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import { type FileHandle, open, rename, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { syncDirectory } from '../../loglets/ports/node-disk.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import {
@@ -115,15 +116,6 @@ async function rejectExisting(path: string): Promise<void> {
     { path },
     { hint: 'choose another name, or remove the file first' },
   )
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
 }
 
 /** Checks the minimum size of an archive. @throws SNAPSHOT_CORRUPT */

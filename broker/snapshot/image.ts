@@ -27,13 +27,8 @@ export interface ImagePage {
   readonly page: Uint8Array
 }
 
-export interface SnapshotImage {
-  readonly position: number
-  /** Log time, ms. */
-  readonly time: number
-  readonly nextProducerId: number
-  /** See {@link StateCopy}. */
-  readonly openForMs: number
+export interface SnapshotImage
+  extends Pick<StateCopy, 'position' | 'time' | 'nextProducerId' | 'openForMs'> {
   readonly pages: readonly ImagePage[]
 }
 

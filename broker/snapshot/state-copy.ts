@@ -1,7 +1,6 @@
 // Copies the state that a snapshot needs, with apply paused. The copy is minimal, so that writes stall for only
 // milliseconds. Immutable values are shared with the live state and converted for the archive later.
 
-import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import type { AclBinding } from '../security/acl.ts'
 import type { ApiKey } from '../security/api-key.ts'
 import type { ClientQuotaEntry } from '../security/client-quota.ts'
@@ -20,15 +19,12 @@ import {
   isVisible,
   lastStableOffset,
   type PartitionState,
+  type TopicIdPartition,
   type TopicState,
 } from '../state/topics/topics.ts'
 
-export interface TopicCopy {
-  readonly id: number
-  readonly name: string
-  readonly config: Readonly<Record<string, string>>
-  readonly createdAt: number
-  readonly epochs: readonly PartitionEpoch[]
+export interface TopicCopy
+  extends Readonly<Pick<TopicState, 'id' | 'name' | 'config' | 'createdAt' | 'epochs'>> {
   readonly ranges: readonly (readonly [start: number, next: number])[]
   readonly compactedEnds: readonly number[]
 }
@@ -44,9 +40,7 @@ export interface GroupCopy {
   }[]
 }
 
-export interface SharePartitionCopy {
-  readonly topicId: number
-  readonly partition: number
+export interface SharePartitionCopy extends TopicIdPartition {
   readonly end: number
   readonly counters: ShareCounters
   readonly records: readonly (readonly [offset: number, count: number])[]

@@ -12,19 +12,16 @@ import type { SnapshotCommand } from './restore/commands.ts'
 import type { SecurityCommand } from './security/commands.ts'
 import type { ShareAck, ShareCommand } from './share/commands.ts'
 import type { CorrectTime, Downtime, ReportClock } from './time/commands.ts'
+import type { TopicIdPartition } from './topics/topics.ts'
 import type { TransactionCommand } from './transactions/commands.ts'
 
-export interface PartitionBatch<B extends SummarizedBatch = WholeBatch> {
-  readonly topicId: number
-  readonly partition: number
+export interface PartitionBatch<B extends SummarizedBatch = WholeBatch> extends TopicIdPartition {
   readonly batch: B['batch']
   readonly header: B['header']
 }
 
 /** A batch relocation: the same bytes, or what compaction left of them, at a new log location. */
-export interface Move<B extends SummarizedBatch = WholeBatch> {
-  readonly topicId: number
-  readonly partition: number
+export interface Move<B extends SummarizedBatch = WholeBatch> extends TopicIdPartition {
   /** The batch's base offset. */
   readonly base: number
   /** The expected current location: log position, and byte offset within that entry. */
@@ -40,18 +37,14 @@ export interface Move<B extends SummarizedBatch = WholeBatch> {
  * Announces a compaction pass that will remove records superseded by newer ones below `to`. The pass MUST NOT remove
  * any unless this command took effect, because it marks reads as of earlier log positions as incomplete.
  */
-export interface Compacting {
+export interface Compacting extends TopicIdPartition {
   readonly type: 'compacting'
-  readonly topicId: number
-  readonly partition: number
   readonly to: number
 }
 
 /** Records a completed compaction pass: below `to`, only the latest record of each key remains. */
-export interface Compacted {
+export interface Compacted extends TopicIdPartition {
   readonly type: 'compacted'
-  readonly topicId: number
-  readonly partition: number
   /** The compacted offset before the pass. The command has no effect if it has changed. */
   readonly from: number
   readonly to: number
@@ -63,11 +56,7 @@ export interface Compacted {
   readonly swept: boolean
 }
 
-export interface Expectation {
-  readonly topicId: number
-  readonly partition: number
-  readonly offset: number
-}
+export type Expectation = PartitionOffset
 
 /** The partition count that the client used to choose partitions. */
 export type PartitionMap = readonly [topicId: number, partitions: number]
@@ -227,9 +216,7 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
 
 export type CommandType = Command['type']
 
-export interface PartitionOffset {
-  readonly topicId: number
-  readonly partition: number
+export interface PartitionOffset extends TopicIdPartition {
   readonly offset: number
 }
 

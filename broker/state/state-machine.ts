@@ -5,6 +5,7 @@
 // It does no I/O other than store reads. Its clock is log time (time/log-time.ts).
 
 import { lostSpan } from '../../loglets/chain.ts'
+import { runUnsliced } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import type { StateApplication, TopicRules } from './application.ts'
@@ -43,7 +44,7 @@ import type { ShareCommand } from './share/commands.ts'
 import { ShareMachine } from './share/share-machine.ts'
 import { ShareRegistry } from './share/share-registry.ts'
 import { type HashSample, StateHash } from './state-hash.ts'
-import { runSteps, type Steps } from './steps.ts'
+import type { Steps } from './steps.ts'
 import { metaKey } from './store/keys.ts'
 import type { StateStore, StoreOp } from './store/store.ts'
 import type { CorrectTime } from './time/commands.ts'
@@ -302,7 +303,7 @@ export class StateMachine {
 
   /** Returns the changes since the last call, for one atomic commit. */
   takeChanges(): MachineChanges {
-    return runSteps(runSteps(this.gatherChanges()))
+    return runUnsliced(runUnsliced(this.gatherChanges()))
   }
 
   /**

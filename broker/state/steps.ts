@@ -14,11 +14,3 @@ export interface PendingCommit {
 
 /** Small rows per step, to amortize the cost of a step. */
 export const rowsPerStep = 16
-
-/** Runs all steps synchronously. */
-export function runSteps<T>(steps: Steps<T>): T {
-  for (;;) {
-    const step = steps.next()
-    if (step.done === true) return step.value
-  }
-}

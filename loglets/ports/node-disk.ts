@@ -68,7 +68,8 @@ export function nodeDisk(root: string): Disk {
   }
 }
 
-async function syncDirectory(path: string): Promise<void> {
+/** Makes the directory's entries durable. */
+export async function syncDirectory(path: string): Promise<void> {
   const fd = await openFd(path, constants.O_RDONLY)
   try {
     await call(done => fsync(fd, done))

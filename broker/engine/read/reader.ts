@@ -21,12 +21,12 @@ import {
   type PartitionState,
   type TopicState,
 } from '../../state/topics/topics.ts'
-import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
+import type { AbortedRange } from '../../state/transactions/history.ts'
 import { isAborted } from './aborted.ts'
 import { isMissing, type MissingBatch } from './batch-reads.ts'
 import { JoinedReads } from './joined-reads.ts'
 import { PlannedReads } from './planned-reads.ts'
-import type { TailCache } from './tail-cache.ts'
+import type { PlanSources } from './read-plan.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
 export type ReadItem =
@@ -72,11 +72,8 @@ export type OffsetSpec =
   | { readonly timestamp: number }
   | { readonly last: number }
 
-export interface ReaderOptions {
+export interface ReaderOptions extends PlanSources {
   readonly log: VirtualLog
-  readonly topics: TopicRegistry
-  readonly history: TransactionHistory
-  readonly cache: TailCache
   /** Batches that were appended after this log time are cached when they are read. Default: none. */
   readonly cachesAfter?: (() => number) | undefined
   readonly onCorruption: (lsn: number, detail: string) => void

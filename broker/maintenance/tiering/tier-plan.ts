@@ -4,6 +4,7 @@
 //                                       |----- afterBytes, or newer than afterMs -----|
 
 import type { Segment } from '../../../loglets/chain.ts'
+import type { LogAge } from '../merging/merge-plan.ts'
 import { segmentFractionMin } from '../segment-growth.ts'
 
 export interface TierLimits {
@@ -56,12 +57,9 @@ const primarySegments = 8
 const openFraction = 1 / 4
 
 /** The size and age of the open segment and of the whole log. */
-export interface OpenSegment {
+export interface OpenSegment extends LogAge {
   readonly bytes: number
-  readonly ageMs: number
-  readonly segments: number
   readonly logBytes: number
-  readonly logAgeMs: number
 }
 
 /** Whether the open segment is large or old enough to be sealed. */

@@ -1,8 +1,7 @@
 // A claim tracks a partition's current owner and target owner within a group.
 
-export interface Claim {
-  readonly topicId: number
-  readonly partition: number
+import type { TopicIdPartition } from '../topics/topics.ts'
+export interface Claim extends TopicIdPartition {
   /** The member that may consume and commit. Set through `Holdings`. */
   owner: string | undefined
   /** The group generation in which the owner acquired it. */

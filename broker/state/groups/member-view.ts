@@ -1,15 +1,13 @@
 // One consumer group member's view of its assignment.
 
 import type { TopicRegistry } from '../topics/topic-registry.ts'
-import type { TopicState } from '../topics/topics.ts'
+import type { TopicIdPartition, TopicState } from '../topics/topics.ts'
 import { type Claim, claimKey } from './claim.ts'
 import { committed, type Group } from './group.ts'
 import { readableUntil, readingEpoch } from './reading-epoch.ts'
 import { sortedClaims } from './rebalance.ts'
 
-interface OwnedPartition {
-  readonly topicId: number
-  readonly partition: number
+interface OwnedPartition extends TopicIdPartition {
   readonly generation: number
 }
 

@@ -10,6 +10,7 @@ import { VarintReader, VarintWriter } from '../../../wire/bytes/varint-buffer.ts
 import { locationKey, locationOfKey } from '../store/keys.ts'
 import { rowBytes, rowCopy } from '../store/row-bytes.ts'
 import type { StoreOp, StorePair } from '../store/store.ts'
+import type { TopicIdPartition } from '../topics/topics.ts'
 
 /** An entry's position, and a byte offset in the entry. */
 export interface LogLocation {
@@ -25,9 +26,7 @@ export interface BatchLocation extends LogLocation {
 }
 
 /** The base offsets `[from, to)` of a partition. */
-export interface OffsetRange {
-  readonly topicId: number
-  readonly partition: number
+export interface OffsetRange extends TopicIdPartition {
   readonly from: number
   readonly to: number
 }

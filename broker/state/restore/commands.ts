@@ -10,6 +10,7 @@ import type { Revocation } from '../../security/subject.ts'
 import type { SummarizedBatch, WholeBatch } from '../entry/batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
 import type { ShareCounters } from '../share/commands.ts'
+import type { HiddenTopic } from '../topics/topics.ts'
 
 /** A batch length that marks offsets as removed, as opposed to lost. */
 export const removedLength = 0x8000_0000
@@ -93,17 +94,7 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
     }
   | { readonly type: 'releaseSnapshot'; readonly hold: string }
   /** Creates a hidden topic. */
-  | {
-      readonly type: 'restoreTopic'
-      readonly restore: string
-      readonly index: number
-      readonly topic: string
-      readonly config: Readonly<Record<string, string>>
-      readonly createdAt: number
-      readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
-      /** Start and end of each partition, u64 each. */
-      readonly ranges: Uint8Array
-    }
+  | (HiddenTopic & { readonly type: 'restoreTopic'; readonly createdAt: number })
   /** Adds batches to a hidden topic's partition, which must already have all offsets below `after`. */
   | {
       readonly type: 'restoreBatches'

@@ -2,6 +2,7 @@
 
 import type { QuotaEntity } from '../../../wire/responses/security.ts'
 import type { AclBinding, AclFilter } from '../../security/acl.ts'
+import type { ApiKey } from '../../security/api-key.ts'
 import type { ClientQuota } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
 import type { ScramMechanism, ScramVerifier } from '../../security/scram-credential.ts'
@@ -12,16 +13,10 @@ export type SecurityCommand =
    * The client that generated the secret supplies the id and the hash, so no broker ever sees the secret. A retry with
    * the same producer identity gets the recorded decision. A retry without one fails, because the id is taken.
    */
-  | {
+  | (Omit<ApiKey, 'createdAt'> & {
       readonly type: 'createToken'
       readonly producer?: ProducerIdentity
-      readonly id: string
-      readonly principal: string
-      readonly hash: Uint8Array
-      readonly scram?: Uint8Array
-      readonly description: string
-      readonly expiresAt?: number
-    }
+    })
   | { readonly type: 'revokeToken'; readonly producer?: ProducerIdentity; readonly id: string }
   /** Invalidates the subject's earlier tokens. The stored time is never lower than that of its previous revocation. */
   | {

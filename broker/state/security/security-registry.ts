@@ -3,8 +3,13 @@
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { QuotaEntity } from '../../../wire/responses/security.ts'
-import type { AclBinding, AclFilter } from '../../security/acl.ts'
-import { bindingKey, everyone, matches } from '../../security/acl.ts'
+import {
+  type AclBinding,
+  type AclFilter,
+  bindingKey,
+  everyone,
+  matches,
+} from '../../security/acl.ts'
 import type { ApiKey } from '../../security/api-key.ts'
 import { type ClientQuota, type ClientQuotaEntry, entityKey } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'

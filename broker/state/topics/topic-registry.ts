@@ -17,6 +17,7 @@ import {
   type CompactingState,
   type CompactionState,
   endOf,
+  type HiddenTopic,
   type IndexEntry,
   isHidden,
   lastStableOffset,
@@ -29,16 +30,6 @@ import {
   type TopicStatus,
   unchanged,
 } from './topics.ts'
-
-/** The final properties of a topic that is being restored. */
-export interface HiddenTopic {
-  readonly restore: string
-  readonly index: number
-  readonly topic: string
-  readonly config: Readonly<Record<string, string>>
-  readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
-  readonly ranges: Uint8Array
-}
 
 export class TopicRegistry {
   readonly byId = new Map<number, TopicState>()

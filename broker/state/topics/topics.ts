@@ -34,9 +34,23 @@ export interface PartitionTransactions {
   abortedTo: number
 }
 
-export interface PartitionState {
+/** The final properties of a topic that is being restored. */
+export interface HiddenTopic {
+  readonly restore: string
+  readonly index: number
+  readonly topic: string
+  readonly config: Readonly<Record<string, string>>
+  readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
+  /** Start and end of each partition, u64 each. */
+  readonly ranges: Uint8Array
+}
+
+export interface TopicIdPartition {
   readonly topicId: number
   readonly partition: number
+}
+
+export interface PartitionState extends TopicIdPartition {
   /** First readable offset. */
   start: number
   /** Offset of the next record. */

@@ -1,13 +1,12 @@
 // One producer's transaction state: its open transaction, or how the last one ended.
 
 import type { ClassicOffset } from '../groups/commands.ts'
+import type { TopicIdPartition } from '../topics/topics.ts'
 
 export type TransactionState = 'empty' | 'ongoing' | 'committed' | 'aborted'
 
 /** A partition of an open transaction. */
-export interface TransactionPartition {
-  readonly topicId: number
-  readonly partition: number
+export interface TransactionPartition extends TopicIdPartition {
   /** Offset of the transaction's first batch in the partition; -1 if there is none yet. */
   readonly first: number
 }

@@ -1,7 +1,7 @@
 // Lag across lost ranges and trimmed records.
 
 import { describe, expect, it } from 'vitest'
-import { lagFrom } from '../../../../broker/engine/group-lag.ts'
+import { lagRecords, oldestUnread } from '../../../../broker/engine/group-lag.ts'
 import type { Command } from '../../../../broker/state/commands.ts'
 import { StateMachine } from '../../../../broker/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
@@ -44,7 +44,10 @@ describe('lag', () => {
     open()
     run({ type: 'createTopic', topic: 't', partitions: 1, config: {}, ifNotExists: false })
     const partition = machine.topics.partition(1, 0) as PartitionState
-    const lag = (offset: number): unknown => lagFrom(machine.topics, partition, offset)
+    const lag = (offset: number): unknown => ({
+      records: lagRecords(machine.topics, partition, offset),
+      appendedAt: oldestUnread(machine.topics, partition, offset),
+    })
     for (let i = 0; i < 3; i++) produce()
     expect(lag(1)).toEqual({ records: 2, appendedAt: 1000 })
     machine.lose(machine.applied, machine.applied + 3)

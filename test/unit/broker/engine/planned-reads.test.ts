@@ -3,8 +3,8 @@
 import { expect, it, vi } from 'vitest'
 import { PlannedReads } from '../../../../broker/engine/read/planned-reads.ts'
 import { TailCache } from '../../../../broker/engine/read/tail-cache.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import type { IndexEntry } from '../../../../broker/state/topics/topics.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/index.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
 
@@ -34,7 +34,7 @@ function setUp(cachesAfter?: () => number) {
     const wanted = topics
       .toSpliced(3, 1)
       .map(id => ({ state: fed.partition(id), from: 0, maxBytes: 1e6 }))
-    const plan = runSteps(
+    const plan = runUnsliced(
       reads.plan(wanted, { maxBytes: 1e6, uncommitted: false, isCachedOnly: false }),
     )
     await Promise.all(reads.load(plan))

@@ -4,12 +4,12 @@ import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { planReads, type ReadPlan, sizeOf } from '../../../../broker/engine/read/read-plan.ts'
 import { TailCache } from '../../../../broker/engine/read/tail-cache.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../../broker/state/topics/topic-registry.ts'
 import type { PartitionState } from '../../../../broker/state/topics/topics.ts'
 import { TransactionHistory } from '../../../../broker/state/transactions/history.ts'
 import { TransactionRegistry } from '../../../../broker/state/transactions/registry.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 
 const partitionCount = 24
 
@@ -36,7 +36,7 @@ function logOf(
       maxBytes: partitionBytes,
     }))
     const options = { maxBytes, uncommitted: false, isCachedOnly: false }
-    return runSteps(planReads({ topics, history, cache }, wanted, options))
+    return runUnsliced(planReads({ topics, history, cache }, wanted, options))
   }
 }
 

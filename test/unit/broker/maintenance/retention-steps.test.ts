@@ -9,9 +9,9 @@ import {
 import type { Command } from '../../../../broker/state/commands.ts'
 import { compactStateLevel } from '../../../../broker/state/feature-level.ts'
 import { migrateIndex } from '../../../../broker/state/index/index-migration.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { retainedBatchesMax } from '../../../../broker/state/topics/retained-batches.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/index.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
 
@@ -26,7 +26,7 @@ async function dropsOf(
 ): Promise<readonly number[]> {
   const log = new ManualMachine()
   const isFinalized = stage !== 'unfinalized'
-  if (stage === 'migrated') await log.store.commit(runSteps(migrateIndex(log.store)))
+  if (stage === 'migrated') await log.store.commit(runUnsliced(migrateIndex(log.store)))
   if (isFinalized) log.propose({ type: 'finalizeLevel', level: compactStateLevel })
   log.propose({ type: 'createTopic', topic: 't', partitions, config: {}, ifNotExists: false })
   for (let partition = 0; partition < partitions; partition++)

@@ -8,9 +8,9 @@ import {
   transactionalIdsMax,
   transactionalIdsPerOwnerMax,
 } from '../../../../broker/state/producers/producers.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StoreOp } from '../../../../broker/state/store/store.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 
 const ids = (producers: Producers): number[] => [...producers.all()].map(({ id }) => id)
 
@@ -41,7 +41,7 @@ it('a restarted broker evicts the same producers', async () => {
     if (producer !== undefined) first.touch(producer, 2)
   }
   const ops: StoreOp[] = []
-  runSteps(first.takeChanges(ops, true))
+  runUnsliced(first.takeChanges(ops, true))
   await store.commit(ops)
   const second = new Producers(store)
   second.load()

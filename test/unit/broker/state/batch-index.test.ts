@@ -7,7 +7,6 @@ import { isBlock } from '../../../../broker/state/index/index-block.ts'
 import { isIndexMigrated, migrateIndex } from '../../../../broker/state/index/index-migration.ts'
 import { compareLocations, isWindow } from '../../../../broker/state/index/location-window.ts'
 import type { StateMachine } from '../../../../broker/state/state-machine.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { prefixRange } from '../../../../broker/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StoreOp } from '../../../../broker/state/store/store.ts'
@@ -18,6 +17,7 @@ import {
   type PartitionState,
 } from '../../../../broker/state/topics/topics.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 
 const clock: Clock = { now: () => 0, wall: () => 0, sleep: async () => {} }
@@ -86,9 +86,9 @@ class World {
   /** Commits in parts. `meanwhile` runs before the changes are encoded, and after each part. */
   async commit(meanwhile: () => Promise<void> | void = () => {}): Promise<void> {
     const ops: StoreOp[] = []
-    const pending = runSteps(this.topics.takeChanges(ops))
+    const pending = runUnsliced(this.topics.takeChanges(ops))
     await meanwhile()
-    runSteps(pending.encode(ops))
+    runUnsliced(pending.encode(ops))
     await this.commitInParts(ops, meanwhile)
     pending.done()
   }
@@ -192,7 +192,7 @@ test.each([0, 1, 2, 3, 5, 7])(
       if (step === 6) world.isCompact = true
       if (random.oneIn(4)) await world.restart()
       else await world.commit(changeAndCheck)
-      if (step >= 9) await world.commitInParts(runSteps(migrateIndex(store)), changeAndCheck)
+      if (step >= 9) await world.commitInParts(runUnsliced(migrateIndex(store)), changeAndCheck)
       await check()
     }
     expect(compared).toBeGreaterThan(1000)
@@ -227,7 +227,7 @@ test('a small keyed batch takes about 10 bytes, and retention deletes whole bloc
   expect(storedBytes(world.store, 10) / batches).toBeLessThan(0.2)
   for (let p = 0; p < 100; p++) world.topics.trim(world.state(p), world.state(p).next - 1, 0)
   const ops: StoreOp[] = []
-  runSteps(runSteps(world.topics.takeChanges([])).encode(ops))
+  runUnsliced(runUnsliced(world.topics.takeChanges([])).encode(ops))
   expect(ops.map(({ type }) => type)).toEqual(Array(100).fill('deleteRange'))
   await world.store.commit(ops)
   expect(world.store.range(prefixRange(4))).toHaveLength(100)

@@ -11,9 +11,9 @@ import {
   cachedLanesMax,
   PartitionLanes,
 } from '../../../../broker/state/producers/partition-lanes.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { laneKey } from '../../../../broker/state/store/keys.ts'
 import type { StateStore, StoreOp } from '../../../../broker/state/store/store.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { unpackFrame } from '../../../../wire/frames/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/index.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
@@ -132,7 +132,7 @@ it('the cache evicts only lanes whose changes are stored', () => {
   }
   const ops: StoreOp[] = []
   const pending = lanes.takeChanges(ops, true)
-  runSteps(pending.encode(ops))
+  runUnsliced(pending.encode(ops))
   expect(ops).toHaveLength(3)
   const fill = (producerId: number): void => {
     for (let i = 0; i < cachedLanesMax.value + 10; i++) lanes.get(producerId, 0, 1, i)
@@ -162,7 +162,7 @@ it.each([true, false])(
       const ops: StoreOp[] = []
       const pending = lanes.takeChanges(ops, isCompact)
       meanwhile()
-      runSteps(pending.encode(ops))
+      runUnsliced(pending.encode(ops))
       pending.done()
       return ops.flatMap(op => {
         if (op.type !== 'put') return []

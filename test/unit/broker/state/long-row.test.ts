@@ -1,8 +1,8 @@
 // Rows with long lists are packed in steps, to the same bytes as a single call, so earlier releases can read them.
 
 import { describe, expect, it } from 'vitest'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { listOf, packLongRow } from '../../../../broker/state/store/long-row.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
 
 const numbers = (length: number): Map<number, number> =>
@@ -17,7 +17,7 @@ describe('a row with long lists', () => {
       const [few, many] = [numbers(3), numbers(size)]
       const lists = { m: listOf(few, toRow), c: listOf(many, toRow) }
       const whole = { ...fields, m: [...few.values()].map(toRow), c: [...many.values()].map(toRow) }
-      const packed = runSteps(packLongRow(fields, lists))
+      const packed = runUnsliced(packLongRow(fields, lists))
       expect(Buffer.compare(packed, packFrame(whole))).toBe(0)
     },
   )

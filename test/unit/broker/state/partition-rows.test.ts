@@ -1,7 +1,6 @@
 // The rows of the transaction history against a plain list, with changes at each stage of a commit.
 
 import { expect, test } from 'vitest'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StoreOp } from '../../../../broker/state/store/store.ts'
 import { newPartitions, type PartitionState } from '../../../../broker/state/topics/topics.ts'
@@ -9,6 +8,7 @@ import {
   PartitionRows,
   type RowCodec,
 } from '../../../../broker/state/transactions/partition-rows.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 
 interface Row {
@@ -50,7 +50,7 @@ test('reads do not depend on how far a commit has got', async () => {
     const commit = rows.takeChanges()
     changeAndCheck()
     const ops: StoreOp[] = []
-    runSteps(commit.encode(ops))
+    runUnsliced(commit.encode(ops))
     await store.commit(ops)
     changeAndCheck()
     commit.done()

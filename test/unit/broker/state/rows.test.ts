@@ -8,11 +8,11 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type RowsRange, rowsKeyBytesMax, StoredRows } from '../../../../broker/state/rows/rows.ts'
 import { SortedMap } from '../../../../broker/state/sorted-map.ts'
 import { StateHash } from '../../../../broker/state/state-hash.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
 import { allKeys } from '../../../../broker/state/store/keys.ts'
 import { openLmdbStore } from '../../../../broker/state/store/lmdb-store.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { StateStore, StoreOp, StorePair } from '../../../../broker/state/store/store.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import type { KeyRange } from '../../../../wire/bytes/key-range.ts'
 
 const prefix = 40
@@ -37,7 +37,7 @@ async function openStore(kind: 'lmdb' | 'memory'): Promise<StateStore> {
 async function commit(rows: StoredRows, store: StateStore): Promise<readonly StoreOp[]> {
   const ops: StoreOp[] = []
   const changes = rows.takeChanges()
-  runSteps(changes.encode(ops))
+  runUnsliced(changes.encode(ops))
   await store.commit(ops)
   changes.done()
   return ops
@@ -136,7 +136,7 @@ describe.each([
             const changes = rows.takeChanges()
             check()
             pending = { ops: [], done: () => changes.done() }
-            runSteps(changes.encode(pending.ops))
+            runUnsliced(changes.encode(pending.ops))
           }
           if (stored !== 'nothing')
             await store.commit(stored === 'all' ? pending.ops : pending.ops.slice(0, stored))

@@ -13,7 +13,7 @@ import {
   isolationAckTypes,
 } from '../../../../broker/state/share/commands.ts'
 import type { SharePartition } from '../../../../broker/state/share/share-partition.ts'
-import { runSteps } from '../../../../broker/state/steps.ts'
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import {
   failedTopicName,
   jobsConfigKey,
@@ -146,7 +146,7 @@ describe('a suspect', () => {
     expect([is.records, is.counters]).toEqual([was.records, [6, 0, 0, 0, 1, 0]])
     expect(is.available(0, 5, undefined, 'skipSuspects')).toBe(0)
 
-    const { pages } = await packImage(runSteps(copyState(queue.fed.machine, false)))
+    const { pages } = await packImage(runUnsliced(copyState(queue.fed.machine, false)))
     const shares = pages
       .filter(({ type }) => type === 'shares')
       .flatMap(({ page }) => parseShareGroups(page))
