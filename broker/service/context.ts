@@ -1,4 +1,4 @@
-// The dependencies that all request handlers share.
+// The dependencies that all request handlers share, and the signature of a handler.
 
 import type { Chain, Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
@@ -12,32 +12,27 @@ import type {
   LostSegmentCopies,
   SegmentLoss,
 } from '../../wire/responses/log.ts'
-import type { Settings } from '../config/settings.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { VerifyResult } from '../engine/verify-log.ts'
-import type { BrokerLogger } from '../host/logger.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import type { ReadAheadBudget } from '../load/read-ahead-budget.ts'
 import type { GatewayStats } from '../load/stats.ts'
-import type { Timers } from '../load/timers.ts'
 import type { SchemaDecoder } from '../schemas/schema-decoder.ts'
 import type { Authenticator } from '../security/authenticator.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { Denial } from '../security/denial-log.ts'
 import type { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import type { ApplicationContext } from './application-context.ts'
+import type { Call, Caller } from './caller.ts'
 import type { JoinBatcher } from './groups/join-batcher.ts'
 import type { BatchConverter } from './read/batch-converter.ts'
 import type { PushLoop } from './read/push-loop.ts'
 import type { SharedReads } from './read/shared-reads.ts'
+import type { Requests } from './requests.ts'
+import type { HandlerResponse } from './responses.ts'
 import type { TopicDirectory } from './topic-directory.ts'
-import type {
-  ApplicationHooks,
-  ManagedTopicHooks,
-  ServiceRules,
-  TopicServiceHooks,
-} from './topic-hooks.ts'
+import type { ApplicationHooks } from './topic-hooks.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -90,18 +85,20 @@ export interface OpenConnection {
   disconnect(reason: string): void
 }
 
+/** Restores an application's state from a snapshot. */
+export interface Restorer {
+  /** Validates a page of its state's snapshot, and proposes it. It must be idempotent. */
+  restorePage?(restore: string, page: Frame): Promise<void>
+  /** For a dry run. @throws what the first page of the restore would, given the current state */
+  checkRestore?(restore: string): void
+}
+
 export interface ServiceContext extends ApplicationContext {
   readonly applications: ApplicationHooks & {
     readonly topicSettings: TopicSettings
     readonly capabilities: Frame
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
-    readonly restorers: ReadonlyMap<
-      string | undefined,
-      {
-        restorePage?(restore: string, page: Frame): Promise<void>
-        checkRestore?(restore: string): void
-      }
-    >
+    readonly restorers: ReadonlyMap<string | undefined, Restorer>
   }
   readonly cordon: Cordon | undefined
   /** The data directory, if there is one. See `DirectoryOrigin.copyId`. */
@@ -146,3 +143,17 @@ export interface ServiceContext extends ApplicationContext {
   readonly onProtocolViolation: (address: string, client: string, reason: string) => void
   readonly onInternalError: (error: unknown, op: string) => void
 }
+
+export type Handler<R, C extends Caller = Caller, T = Frame, Context = ServiceContext> = (
+  context: Context,
+  request: R,
+  caller: C,
+  call: Call,
+) => T | Promise<T>
+
+/** The handler of a service operation. */
+export type OpHandler<Op extends keyof Requests> = Handler<
+  Requests[Op],
+  Caller,
+  HandlerResponse<Op>
+>

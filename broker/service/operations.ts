@@ -6,72 +6,15 @@ import type { Api } from '../load/stats.ts'
 import type { AclOperation } from '../security/grant.ts'
 import { closeConnection, describeBroker, listConnections } from './admin/describe-broker.ts'
 import { drainLogDir } from './admin/drain-log-dir.ts'
-import {
-  addNode,
-  checkSwitch,
-  confirmTime,
-  describeCluster,
-  describeDrain,
-  describeLoad,
-  describeLog,
-  drainNode,
-  health,
-  moveSegment,
-  removeNode,
-  sealLog,
-  snapshot,
-  switchLog,
-  trimLog,
-  verifyLog,
-} from './admin/log-admin.ts'
+import * as logAdmin from './admin/log-admin.ts'
 import { revokeSubject } from './admin/revoke-subject.ts'
-import {
-  createAcls,
-  createToken,
-  deleteAcls,
-  listAcls,
-  listClientQuotas,
-  listQuotas,
-  listScramCredentials,
-  listTokens,
-  revokeToken,
-  setClientQuota,
-  setQuota,
-  setScramCredential,
-} from './admin/security-admin.ts'
-import {
-  closeSnapshot,
-  describeRestore,
-  dropRestore,
-  finishRestore,
-  openSnapshot,
-  readSnapshot,
-  renewSnapshot,
-  restoreBatches,
-  restoreState,
-  restoreTopic,
-} from './admin/snapshots.ts'
-import {
-  alterTopic,
-  createTopic,
-  deleteRecords,
-  deleteTopic,
-  describeTopic,
-  initProducer,
-  listOffsets,
-  listTopics,
-} from './admin/topic-admin.ts'
-import type { Call, Caller, MemberCaller } from './caller.ts'
-import type { ServiceContext } from './context.ts'
+import * as securityAdmin from './admin/security-admin.ts'
+import * as snapshots from './admin/snapshots.ts'
+import * as topicAdmin from './admin/topic-admin.ts'
+import type { Caller, MemberCaller } from './caller.ts'
+import type { Handler, ServiceContext } from './context.ts'
 import { describeGroup, listGroups, resetOffsets } from './groups/group-admin.ts'
-import {
-  commitOffsets,
-  deleteGroup,
-  fetchOffsets,
-  joinGroup,
-  leaveGroup,
-  releasePartitions,
-} from './groups/groups.ts'
+import * as groups from './groups/groups.ts'
 import {
   anyPrincipal,
   group,
@@ -97,13 +40,6 @@ import { shareFetch } from './share/share-fetch.ts'
 import { produce } from './write/produce.ts'
 import { publish } from './write/publish.ts'
 import { abortTransaction, listTransactions } from './write/transactions.ts'
-
-export type Handler<R, C extends Caller = Caller, T = Frame, Context = ServiceContext> = (
-  context: Context,
-  request: R,
-  caller: C,
-  call: Call,
-) => T | Promise<T>
 
 export interface Operation<R, C extends Caller = Caller, T = Frame, Context = ServiceContext> {
   /** Category for metrics and admission control. Under overload, `produce` is shed. */
@@ -162,23 +98,31 @@ export const operations: Operations = {
     hasRecords: ({ batches }) => batches?.length !== 0,
   },
   // The handler checks the transactional id: see producer-owner.ts.
-  initProducer: admin(anyPrincipal, initProducer),
+  initProducer: admin(anyPrincipal, topicAdmin.initProducer),
   fetch: { api: 'fetch', rule: mayFetch, handle: fetch },
   decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
   searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
-  createTopic: admin((access, request) => access.requireCreate(request.topic), createTopic),
-  deleteTopic: admin(topic('delete'), deleteTopic),
-  alterTopic: admin(mayAlterTopic, alterTopic),
-  deleteRecords: admin(topic('delete'), deleteRecords),
+  createTopic: admin(
+    (access, request) => access.requireCreate(request.topic),
+    topicAdmin.createTopic,
+  ),
+  deleteTopic: admin(topic('delete'), topicAdmin.deleteTopic),
+  alterTopic: admin(mayAlterTopic, topicAdmin.alterTopic),
+  deleteRecords: admin(topic('delete'), topicAdmin.deleteRecords),
   // Lists only the topics that the caller may describe.
-  listTopics: admin(anyPrincipal, listTopics),
-  describeTopic: admin(topic('describe'), describeTopic),
-  listOffsets: admin(topic('describe'), listOffsets),
-  joinGroup: { api: 'group', rule: mayJoin, handle: joinGroup },
-  leaveGroup: { api: 'group', rule: group('read'), handle: leaveGroup },
-  releasePartitions: { api: 'group', rule: group('read'), handle: releasePartitions },
-  commitOffsets: { api: 'group', rule: mayCommit, handle: commitOffsets },
-  fetchOffsets: { api: 'group', rule: group('describe'), handle: fetchOffsets, isListing: true },
+  listTopics: admin(anyPrincipal, topicAdmin.listTopics),
+  describeTopic: admin(topic('describe'), topicAdmin.describeTopic),
+  listOffsets: admin(topic('describe'), topicAdmin.listOffsets),
+  joinGroup: { api: 'group', rule: mayJoin, handle: groups.joinGroup },
+  leaveGroup: { api: 'group', rule: group('read'), handle: groups.leaveGroup },
+  releasePartitions: { api: 'group', rule: group('read'), handle: groups.releasePartitions },
+  commitOffsets: { api: 'group', rule: mayCommit, handle: groups.commitOffsets },
+  fetchOffsets: {
+    api: 'group',
+    rule: group('describe'),
+    handle: groups.fetchOffsets,
+    isListing: true,
+  },
   openShareGroup: { api: 'group', rule: mayShareConsume, handle: openShareGroup },
   shareFetch: { api: 'fetch', rule: mayShareConsume, handle: shareFetch },
   shareAcknowledge: { api: 'group', rule: mayAcknowledge, handle: shareAcknowledge },
@@ -186,54 +130,54 @@ export const operations: Operations = {
   listGroups: admin(anyPrincipal, listGroups),
   describeGroup: admin(group('describe'), describeGroup),
   resetOffsets: admin(mayReset, resetOffsets),
-  deleteGroup: admin(group('delete'), deleteGroup),
-  describeLog: clusterAdmin('describe', describeLog),
+  deleteGroup: admin(group('delete'), groups.deleteGroup),
+  describeLog: clusterAdmin('describe', logAdmin.describeLog),
   // Returns only a position. Reading at that position requires permissions on the topic.
-  snapshot: { api: 'fetch', rule: anyPrincipal, handle: snapshot },
+  snapshot: { api: 'fetch', rule: anyPrincipal, handle: logAdmin.snapshot },
   // A snapshot contains everything, including the hashes of API keys.
-  openSnapshot: clusterAdmin('alter', openSnapshot),
-  readSnapshot: clusterAdmin('alter', readSnapshot),
-  renewSnapshot: clusterAdmin('alter', renewSnapshot),
-  closeSnapshot: clusterAdmin('alter', closeSnapshot),
-  restoreTopic: clusterAdmin('alter', restoreTopic),
-  restoreBatches: { ...clusterAdmin('alter', restoreBatches), api: 'produce' },
-  restoreState: clusterAdmin('alter', restoreState),
-  finishRestore: clusterAdmin('alter', finishRestore),
-  dropRestore: clusterAdmin('alter', dropRestore),
-  describeRestore: clusterAdmin('alter', describeRestore),
-  switchLog: clusterAdmin('alter', switchLog),
-  checkSwitch: clusterAdmin('alter', checkSwitch),
-  describeLoad: clusterAdmin('describe', describeLoad),
-  confirmTime: clusterAdmin('alter', confirmTime),
-  sealLog: clusterAdmin('alter', sealLog),
+  openSnapshot: clusterAdmin('alter', snapshots.openSnapshot),
+  readSnapshot: clusterAdmin('alter', snapshots.readSnapshot),
+  renewSnapshot: clusterAdmin('alter', snapshots.renewSnapshot),
+  closeSnapshot: clusterAdmin('alter', snapshots.closeSnapshot),
+  restoreTopic: clusterAdmin('alter', snapshots.restoreTopic),
+  restoreBatches: { ...clusterAdmin('alter', snapshots.restoreBatches), api: 'produce' },
+  restoreState: clusterAdmin('alter', snapshots.restoreState),
+  finishRestore: clusterAdmin('alter', snapshots.finishRestore),
+  dropRestore: clusterAdmin('alter', snapshots.dropRestore),
+  describeRestore: clusterAdmin('alter', snapshots.describeRestore),
+  switchLog: clusterAdmin('alter', logAdmin.switchLog),
+  checkSwitch: clusterAdmin('alter', logAdmin.checkSwitch),
+  describeLoad: clusterAdmin('describe', logAdmin.describeLoad),
+  confirmTime: clusterAdmin('alter', logAdmin.confirmTime),
+  sealLog: clusterAdmin('alter', logAdmin.sealLog),
   drainLogDir: clusterAdmin('alter', drainLogDir),
-  moveSegment: clusterAdmin('alter', moveSegment),
-  trimLog: clusterAdmin('alter', trimLog),
-  verifyLog: clusterAdmin('alter', verifyLog),
-  describeCluster: clusterAdmin('describe', describeCluster),
+  moveSegment: clusterAdmin('alter', logAdmin.moveSegment),
+  trimLog: clusterAdmin('alter', logAdmin.trimLog),
+  verifyLog: clusterAdmin('alter', logAdmin.verifyLog),
+  describeCluster: clusterAdmin('describe', logAdmin.describeCluster),
   describeBroker: clusterAdmin('describe', describeBroker),
   listConnections: clusterAdmin('describe', listConnections),
   closeConnection: clusterAdmin('alter', closeConnection),
   listTransactions: clusterAdmin('describe', listTransactions),
   abortTransaction: clusterAdmin('clusterAction', abortTransaction),
-  addNode: clusterAdmin('alter', addNode),
-  drainNode: clusterAdmin('alter', drainNode),
-  describeDrain: clusterAdmin('describe', describeDrain),
-  removeNode: clusterAdmin('alter', removeNode),
-  createToken: clusterAdmin('alter', createToken),
-  listTokens: clusterAdmin('describe', listTokens),
-  revokeToken: clusterAdmin('alter', revokeToken),
+  addNode: clusterAdmin('alter', logAdmin.addNode),
+  drainNode: clusterAdmin('alter', logAdmin.drainNode),
+  describeDrain: clusterAdmin('describe', logAdmin.describeDrain),
+  removeNode: clusterAdmin('alter', logAdmin.removeNode),
+  createToken: clusterAdmin('alter', securityAdmin.createToken),
+  listTokens: clusterAdmin('describe', securityAdmin.listTokens),
+  revokeToken: clusterAdmin('alter', securityAdmin.revokeToken),
   // The handler checks that the caller is the minter or an administrator.
   revokeSubject: admin(anyPrincipal, revokeSubject),
-  createAcls: clusterAdmin('alter', createAcls),
-  deleteAcls: clusterAdmin('alter', deleteAcls),
-  listAcls: clusterAdmin('describe', listAcls),
-  setQuota: clusterAdmin('alterConfigs', setQuota),
-  listQuotas: clusterAdmin('describeConfigs', listQuotas),
-  setClientQuota: clusterAdmin('alterConfigs', setClientQuota),
-  listClientQuotas: clusterAdmin('describeConfigs', listClientQuotas),
-  setScramCredential: clusterAdmin('alter', setScramCredential),
-  listScramCredentials: clusterAdmin('describe', listScramCredentials),
-  health: admin(anyPrincipal, health),
+  createAcls: clusterAdmin('alter', securityAdmin.createAcls),
+  deleteAcls: clusterAdmin('alter', securityAdmin.deleteAcls),
+  listAcls: clusterAdmin('describe', securityAdmin.listAcls),
+  setQuota: clusterAdmin('alterConfigs', securityAdmin.setQuota),
+  listQuotas: clusterAdmin('describeConfigs', securityAdmin.listQuotas),
+  setClientQuota: clusterAdmin('alterConfigs', securityAdmin.setClientQuota),
+  listClientQuotas: clusterAdmin('describeConfigs', securityAdmin.listClientQuotas),
+  setScramCredential: clusterAdmin('alter', securityAdmin.setScramCredential),
+  listScramCredentials: clusterAdmin('describe', securityAdmin.listScramCredentials),
+  health: admin(anyPrincipal, logAdmin.health),
   ping: admin(anyPrincipal, () => ({})),
 }

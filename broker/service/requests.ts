@@ -117,13 +117,9 @@ export interface CreateTopicRequest extends TopicRef, Idempotent {
   readonly dryRun?: boolean | undefined
 }
 
-export interface AlterTopicRequest extends TopicRef, Idempotent {
-  readonly partitions?: number | undefined
-  readonly config?: Configuration | undefined
+export interface AlterTopicRequest extends Omit<CreateTopicRequest, 'ifNotExists'> {
   /** Keys to reset to the broker's defaults. */
   readonly unset?: readonly string[] | undefined
-  readonly fromKafka?: true | undefined
-  readonly dryRun?: boolean | undefined
 }
 
 export interface DescribeTopicRequest extends TopicRef {
@@ -169,13 +165,6 @@ export interface ResetOffsetsRequest extends GroupRef {
   readonly dryRun?: boolean | undefined
 }
 
-export interface OpenShareGroupRequest extends GroupRef {
-  readonly topics: readonly string[]
-  readonly autoOffsetReset?: string | undefined
-  readonly deliveryCountLimit?: number | undefined
-  readonly keepsDead?: boolean | undefined
-}
-
 export interface ShareFetchRequest extends MemberRef, Poll {
   readonly topics?: readonly string[] | undefined
   readonly maxRecords?: number | undefined
@@ -211,13 +200,6 @@ export interface RestoreBatchesRequest {
   readonly partition: number
   readonly after: number
   readonly items: Uint8Array
-}
-
-export interface RestoreStateRequest {
-  readonly restore: string
-  readonly kind?: string | undefined
-  readonly page?: Uint8Array | undefined
-  readonly nextProducerId?: number | undefined
 }
 
 export interface CreateTokenRequest extends Idempotent {
@@ -261,7 +243,12 @@ export interface Requests {
   }
   readonly commitOffsets: CommitRequest
   readonly fetchOffsets: GroupRef
-  readonly openShareGroup: OpenShareGroupRequest
+  readonly openShareGroup: GroupRef & {
+    readonly topics: readonly string[]
+    readonly autoOffsetReset?: string | undefined
+    readonly deliveryCountLimit?: number | undefined
+    readonly keepsDead?: boolean | undefined
+  }
   readonly shareFetch: ShareFetchRequest
   readonly shareAcknowledge: AcknowledgeRequest
   readonly leaveShareGroup: MemberRef & { readonly except?: readonly RecordRun[] | undefined }
@@ -282,7 +269,12 @@ export interface Requests {
   readonly closeSnapshot: { readonly snapshot: string }
   readonly restoreTopic: RestoreTopicRequest
   readonly restoreBatches: RestoreBatchesRequest
-  readonly restoreState: RestoreStateRequest
+  readonly restoreState: {
+    readonly restore: string
+    readonly kind?: string | undefined
+    readonly page?: Uint8Array | undefined
+    readonly nextProducerId?: number | undefined
+  }
   readonly finishRestore: { readonly restore: string; readonly topics: number }
   readonly dropRestore: { readonly restore: string }
   /** Without `restore`, lists all unfinished restores. */

@@ -72,3 +72,8 @@ export function checkRange<K extends string>(
     actual: value,
   })
 }
+
+/** An INVALID_REQUEST error that names the request's field in its details. */
+export function invalidField(field: string, message: string): LogloomError {
+  return new LogloomError('INVALID_REQUEST', message, { field })
+}

@@ -24,7 +24,7 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
     'watches push to a connection, with its flow control and quota': `gateway/operations gateway/push-scheduler
       gateway/session load/read-quota load/request-scheduler service/context service/request-pipeline state/set-map`,
     'its routes run transactions, and have the formats of the routes of topics': `gateway/http/http-error
-      gateway/http/read-records gateway/http/request gateway/http/routes gateway/transaction service/operations`,
+      gateway/http/read-records gateway/http/request gateway/http/routes gateway/transaction`,
     'tokens can name rows': 'security/grant security/record-key',
     'tables are created and listed like topics': 'service/requests service/validation',
   },

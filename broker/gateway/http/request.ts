@@ -5,13 +5,8 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Account } from '../../load/account.ts'
 import { LargeRequestPermit } from '../../load/large-request-permit.ts'
-import type { ServiceContext } from '../../service/context.ts'
-import {
-  type GeneralOperation,
-  type Handler,
-  type Operation,
-  operations,
-} from '../../service/operations.ts'
+import type { Handler, ServiceContext } from '../../service/context.ts'
+import { type GeneralOperation, type Operation, operations } from '../../service/operations.ts'
 import { type FetchOptions, fetch } from '../../service/read/fetch.ts'
 import {
   type IncomingRequest,

@@ -4,20 +4,20 @@ import { runSoon } from '../../../loglets/ports/timers.ts'
 import type { ConnectionDescription } from '../../../wire/responses/broker.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { type Histogram, latencyBuckets } from '../../load/stats.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import type { Requests } from '../requests.ts'
 import { checkListLimit } from '../validation.ts'
 
 export const connectionsListedMax = 1000
 
-export function describeBroker({
+export const describeBroker: OpHandler<'describeBroker'> = ({
   broker,
   stats,
   version,
   serverId,
   startedAt,
   schemas,
-}: ServiceContext): ServiceResponse<'describeBroker'> {
+}) => {
   const { heapUsed, rss } = process.memoryUsage()
   const { user, system } = process.cpuUsage()
   const traffic = { produceRecords: 0, produceBytes: 0, fetchRecords: 0, fetchBytes: 0 }
@@ -63,10 +63,10 @@ function countsOf(histogram: Histogram): readonly number[] {
 }
 
 /** The connections of this broker, oldest first. @throws INVALID_REQUEST */
-export function listConnections(
-  { connections }: ServiceContext,
-  { limit = connectionsListedMax }: Requests['listConnections'],
-): ServiceResponse<'listConnections'> {
+export const listConnections: OpHandler<'listConnections'> = (
+  { connections },
+  { limit = connectionsListedMax },
+) => {
   checkListLimit(limit, connectionsListedMax, 'connectionsListedMax')
   const rows: ConnectionDescription[] = []
   let total = 0

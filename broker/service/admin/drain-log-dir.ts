@@ -4,20 +4,15 @@
 // It is idempotent. The cordon is durable, and a retry joins the copy in progress.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import type { SegmentDescription } from '../../engine/log-operations.ts'
-import type { CordonedLogDir, ServiceContext } from '../context.ts'
-import type { Requests } from '../requests.ts'
+import type { CordonedLogDir, OpHandler } from '../context.ts'
 
 /** A second pass finds the loglets that were being created when the directory was cordoned. */
 const passesMax = 5
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, LOG_LOST, LOG_UNAVAILABLE, RECONFIGURE_CONFLICT */
-export async function drainLogDir(
-  { broker, cordon }: ServiceContext,
-  { dir, node }: Requests['drainLogDir'],
-): Promise<ServiceResponse<'drainLogDir'>> {
+export const drainLogDir: OpHandler<'drainLogDir'> = async ({ broker, cordon }, { dir, node }) => {
   if (cordon === undefined)
     throw new LogloomError('INVALID_REQUEST', 'this broker has no log directories', { dir })
   const current = (id: string): SegmentDescription | undefined =>

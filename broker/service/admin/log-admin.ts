@@ -7,18 +7,14 @@ import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../engine/log-operations.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { clusterName } from '../../security/grant.ts'
-import type { Caller } from '../caller.ts'
-import type { ClusterChanges, ServiceContext } from '../context.ts'
-import type { Requests } from '../requests.ts'
+import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
 import type { ServiceRules } from '../topic-hooks.ts'
 
 /** Bounded so that the response fits in a frame. */
 const degradedSegmentsListedMax = 1000
 
 /** Describes the log. If this broker cannot catch up, the result has the reason in `stale`. */
-export async function describeLog(
-  context: ServiceContext,
-): Promise<ServiceResponse<'describeLog'>> {
+export const describeLog: OpHandler<'describeLog'> = async context => {
   const describe = (): ServiceResponse<'describeLog'> => {
     const log = context.broker.describeLog()
     const dirs = context.logDirs()
@@ -46,62 +42,50 @@ export async function describeLog(
 }
 
 /** A log position that covers everything acknowledged before the request. */
-export async function snapshot({ broker }: ServiceContext): Promise<ServiceResponse<'snapshot'>> {
+export const snapshot: OpHandler<'snapshot'> = async ({ broker }) => {
   await broker.fresh()
   return { position: broker.applied }
 }
 
-export async function switchLog(
-  { broker, applications }: ServiceContext,
-  { spec, expectedIndex }: Requests['switchLog'],
-): Promise<ServiceResponse<'switchLog'>> {
+export const switchLog: OpHandler<'switchLog'> = async (
+  { broker, applications },
+  { spec, expectedIndex },
+) => {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.switchLog(spec, expectedIndex)) }
 }
 
-export async function checkSwitch(
-  { broker, applications }: ServiceContext,
-  { spec }: Requests['checkSwitch'],
-): Promise<ServiceResponse<'checkSwitch'>> {
+export const checkSwitch: OpHandler<'checkSwitch'> = async ({ broker, applications }, { spec }) => {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.checkSwitch(spec)) }
 }
 
-export function describeLoad(
-  { stats }: ServiceContext,
-  { since }: Requests['describeLoad'],
-): ServiceResponse<'describeLoad'> {
+export const describeLoad: OpHandler<'describeLoad'> = ({ stats }, { since }) => {
   return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
 }
 
-export async function sealLog(context: ServiceContext): Promise<ServiceResponse<'sealLog'>> {
+export const sealLog: OpHandler<'sealLog'> = async context => {
   return { ...(await context.broker.sealLog()) }
 }
 
-export function confirmTime(
-  { broker }: ServiceContext,
-  { time }: Requests['confirmTime'],
-): Promise<ServiceResponse<'confirmTime'>> {
+export const confirmTime: OpHandler<'confirmTime'> = ({ broker }, { time }) => {
   return broker.confirmTime(time)
 }
 
-export async function moveSegment(
-  { broker, applications }: ServiceContext,
-  { index, spec }: Requests['moveSegment'],
-): Promise<ServiceResponse<'moveSegment'>> {
+export const moveSegment: OpHandler<'moveSegment'> = async (
+  { broker, applications },
+  { index, spec },
+) => {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.moveSegment(index, spec)) }
 }
 
-export async function trimLog(
-  { broker }: ServiceContext,
-  { lsn, force = false }: Requests['trimLog'],
-): Promise<ServiceResponse<'trimLog'>> {
+export const trimLog: OpHandler<'trimLog'> = async ({ broker }, { lsn, force = false }) => {
   return { trim: await broker.trimLog(lsn, force) }
 }
 
 /** Lists as many corrupt ranges as fit in a frame. `ok` is false if there are any. */
-export async function verifyLog(context: ServiceContext): Promise<ServiceResponse<'verifyLog'>> {
+export const verifyLog: OpHandler<'verifyLog'> = async context => {
   // Replicas first: a corrupt entry that a read of the log finds may be repaired before it is reported.
   const replicas = (await context.cluster?.replication.verify()) ?? []
   const { ok, entries, bytes, damaged } = await context.broker.verifyLog()
@@ -114,7 +98,7 @@ export async function verifyLog(context: ServiceContext): Promise<ServiceRespons
 }
 
 /** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */
-export function describeCluster(context: ServiceContext): ServiceResponse<'describeCluster'> {
+export const describeCluster: OpHandler<'describeCluster'> = context => {
   const lost = context.cluster?.membership.degradedSegments() ?? []
   const lagging = context.cluster?.replication.laggingSegments() ?? []
   return {
@@ -127,33 +111,21 @@ export function describeCluster(context: ServiceContext): ServiceResponse<'descr
 }
 
 /** Adds a node, which becomes a member as soon as it is up. */
-export async function addNode(
-  context: ServiceContext,
-  { node, peerUrl }: Requests['addNode'],
-): Promise<ServiceResponse<'addNode'>> {
+export const addNode: OpHandler<'addNode'> = async (context, { node, peerUrl }) => {
   await onCluster(context, cluster => cluster.addNode(node, peerUrl))
   return { node, peerUrl }
 }
 
-export async function drainNode(
-  context: ServiceContext,
-  { node, cancel }: Requests['drainNode'],
-): Promise<ServiceResponse<'drainNode'>> {
+export const drainNode: OpHandler<'drainNode'> = async (context, { node, cancel }) => {
   const action = cancel === true ? 'cancel' : 'drain'
   return { ...(await onCluster(context, cluster => cluster.drain(node, action))) }
 }
 
-export async function describeDrain(
-  context: ServiceContext,
-  { node }: Requests['describeDrain'],
-): Promise<ServiceResponse<'describeDrain'>> {
+export const describeDrain: OpHandler<'describeDrain'> = async (context, { node }) => {
   return { ...(await onCluster(context, cluster => cluster.drain(node, 'describe'))) }
 }
 
-export async function removeNode(
-  context: ServiceContext,
-  { node, force = false }: Requests['removeNode'],
-): Promise<ServiceResponse<'removeNode'>> {
+export const removeNode: OpHandler<'removeNode'> = async (context, { node, force = false }) => {
   const losses = await onCluster(context, cluster => cluster.removeNode(node, force))
   return force ? { node, losses: losses.map(loss => ({ ...loss })) } : { node }
 }
@@ -174,11 +146,7 @@ function onCluster<T>(
 }
 
 /** Also says what the caller may do, so that a client need not find out by being denied. */
-export function health(
-  context: ServiceContext,
-  _: Requests['health'],
-  { access, principal }: Caller,
-): ServiceResponse<'health'> {
+export const health: OpHandler<'health'> = (context, _, { access, principal }) => {
   const clusterOperations = (
     ['describe', 'alter', 'describeConfigs', 'alterConfigs'] as const
   ).filter(operation => access?.may('cluster', clusterName, operation) !== false)

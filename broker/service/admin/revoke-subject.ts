@@ -8,14 +8,14 @@
 //                 request                                      response
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { checkPrincipal } from '../../security/principal-name.ts'
 import { checkSubject, isMinter, jwtMinter } from '../../security/subject.ts'
 import { subjectsLevel } from '../../state/feature-level.ts'
 import type { Call, Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { rejectionError } from '../propose.ts'
 import type { Requests } from '../requests.ts'
+import { invalidField } from '../validation.ts'
 
 /** A revocation is kept this much longer than its tokens can live, in case a broker's clock is wrong. */
 const clockMarginMs = 3_600_000
@@ -25,12 +25,7 @@ const jwtLifetimeMsMax = 3650 * 86_400_000
 const waitMsMax = 10_000
 
 /** @throws AUTHORIZATION_FAILED, INVALID_REQUEST, LIMIT_EXCEEDED, UNSUPPORTED_VERSION */
-export async function revokeSubject(
-  context: ServiceContext,
-  request: Requests['revokeSubject'],
-  caller: Caller,
-  call: Call,
-): Promise<ServiceResponse<'revokeSubject'>> {
+export const revokeSubject: OpHandler<'revokeSubject'> = async (context, request, caller, call) => {
   const { broker, settings } = context
   const minter = authorizeMinter(context, request, caller)
   const subject = checkSubject(request.subject)
@@ -80,10 +75,9 @@ function tokenLifetimeMs(
   if (jwtLifetimeMs === undefined) return isJwt ? undefined : mintedTokenLifetimeMsMax
   if (isJwt && jwtLifetimeMs >= 1 && jwtLifetimeMs <= jwtLifetimeMsMax) return jwtLifetimeMs
   const remedy = isJwt ? `use 1 to ${jwtLifetimeMsMax}, or omit it` : `it needs minter ${jwtMinter}`
-  throw new LogloomError(
-    'INVALID_REQUEST',
+  throw invalidField(
+    'jwtLifetimeMs',
     `revokeSubject: field jwtLifetimeMs is ${jwtLifetimeMs}: ${remedy}`,
-    { field: 'jwtLifetimeMs' },
   )
 }
 

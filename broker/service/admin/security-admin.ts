@@ -17,20 +17,16 @@ import {
 } from '../../security/scram.ts'
 import { aclsPerCommandMax } from '../../state/security/commands.ts'
 import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
-import type { CreateTokenRequest, Requests } from '../requests.ts'
+import type { CreateTokenRequest } from '../requests.ts'
 import { checkListLimit } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 
 const tokenDescriptionLengthMax = 200
 const tokensListedMax = 5000
 
-export async function createToken(
-  context: ServiceContext,
-  request: CreateTokenRequest,
-  caller: Caller,
-): Promise<ServiceResponse<'createToken'>> {
+export const createToken: OpHandler<'createToken'> = async (context, request, caller) => {
   const id = checkTokenId(request.tokenId)
   const principal = checkPrincipal(request.principal)
   const { hash, scram, description = '' } = request
@@ -64,7 +60,7 @@ export async function createToken(
       description,
       ...(expiresAt === undefined ? {} : { expiresAt }),
     })
-    return resultOf<ServiceResponse<'createToken'>>(decision, {
+    return resultOf(decision, {
       matching: { tokenId: id, principal, description },
       required: ['createdAt'],
       optional: ['expiresAt'],
@@ -72,26 +68,19 @@ export async function createToken(
   })
 }
 
-export async function revokeToken(
-  context: ServiceContext,
-  request: Requests['revokeToken'],
-  caller: Caller,
-): Promise<ServiceResponse<'revokeToken'>> {
+export const revokeToken: OpHandler<'revokeToken'> = async (context, request, caller) => {
   const id = checkTokenId(request.tokenId)
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'revokeToken', ...producer, id })
-    return resultOf<ServiceResponse<'revokeToken'>>(decision, {
-      matching: { tokenId: id },
-      required: ['principal'],
-    })
+    return resultOf(decision, { matching: { tokenId: id }, required: ['principal'] })
   })
 }
 
 /** Sorted by id, starting after `after`. Hashes are omitted, because only the broker needs them. */
-export async function listTokens(
-  { broker }: ServiceContext,
-  { after = '', limit = tokensListedMax }: Requests['listTokens'],
-): Promise<ServiceResponse<'listTokens'>> {
+export const listTokens: OpHandler<'listTokens'> = async (
+  { broker },
+  { after = '', limit = tokensListedMax },
+) => {
   checkListLimit(limit, tokensListedMax, 'tokensListedMax')
   await broker.fresh()
   const keys = [...broker.security.apiKeys()].filter(key => key.id > after)
@@ -108,11 +97,7 @@ export async function listTokens(
   return { tokens, more: keys.length > tokens.length }
 }
 
-export async function createAcls(
-  context: ServiceContext,
-  request: Requests['createAcls'],
-  caller: Caller,
-): Promise<ServiceResponse<'createAcls'>> {
+export const createAcls: OpHandler<'createAcls'> = async (context, request, caller) => {
   const { bindings } = request
   if (bindings.length === 0 || bindings.length > aclsPerCommandMax)
     throw invalid(
@@ -128,15 +113,11 @@ export async function createAcls(
     )
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'createAcls', ...producer, bindings })
-    return resultOf<ServiceResponse<'createAcls'>>(decision, { required: ['created'] })
+    return resultOf(decision, { required: ['created'] })
   })
 }
 
-export async function deleteAcls(
-  context: ServiceContext,
-  request: Requests['deleteAcls'],
-  caller: Caller,
-): Promise<ServiceResponse<'deleteAcls'>> {
+export const deleteAcls: OpHandler<'deleteAcls'> = async (context, request, caller) => {
   const { filter, dryRun = false } = request
   if (dryRun) {
     await context.broker.fresh()
@@ -153,10 +134,10 @@ export async function deleteAcls(
   })
 }
 
-export async function listAcls(
-  { broker }: ServiceContext,
-  { filter = {}, asStored = false }: Requests['listAcls'],
-): Promise<ServiceResponse<'listAcls'>> {
+export const listAcls: OpHandler<'listAcls'> = async (
+  { broker },
+  { filter = {}, asStored = false },
+) => {
   await broker.fresh()
   const bindings = [...broker.security.acls()].filter(each => matches(filter, each))
   return { bindings: asStored ? bindings : forClients(bindings) }
@@ -168,11 +149,7 @@ function forClients(bindings: readonly AclBinding[]): readonly AclBinding[] {
   return [...new Map(plain.map(binding => [bindingKey(binding), binding])).values()]
 }
 
-export async function setQuota(
-  context: ServiceContext,
-  request: Requests['setQuota'],
-  caller: Caller,
-): Promise<ServiceResponse<'setQuota'>> {
+export const setQuota: OpHandler<'setQuota'> = async (context, request, caller) => {
   const principal = checkPrincipal(request.principal, true)
   const { quota } = request
   return runOnLane(context, request, caller, noPreparation, async producer => {
@@ -182,46 +159,35 @@ export async function setQuota(
       principal,
       ...(quota === null ? {} : { quota }),
     })
-    return resultOf<ServiceResponse<'setQuota'>>(decision, {
-      matching: { principal },
-      required: ['quota'],
-    })
+    return resultOf(decision, { matching: { principal }, required: ['quota'] })
   })
 }
 
-export async function listQuotas({
-  broker,
-}: ServiceContext): Promise<ServiceResponse<'listQuotas'>> {
+export const listQuotas: OpHandler<'listQuotas'> = async ({ broker }) => {
   await broker.fresh()
   const quotas = [...broker.security.quotas()].map(([principal, quota]) => ({ principal, quota }))
   return { quotas: quotas.sort((a, b) => (a.principal < b.principal ? -1 : 1)) }
 }
 
-export async function setClientQuota(
-  context: ServiceContext,
-  request: Requests['setClientQuota'],
-  caller: Caller,
-): Promise<ServiceResponse<'setClientQuota'>> {
+export const setClientQuota: OpHandler<'setClientQuota'> = async (context, request, caller) => {
   const { entity, quota } = request
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const command = { entity, ...producer, ...(quota === null ? {} : { quota }) }
     const decision = await proposeOrThrow(context, { type: 'setClientQuota', ...command })
-    return resultOf<ServiceResponse<'setClientQuota'>>(decision, { required: ['entity', 'quota'] })
+    return resultOf(decision, { required: ['entity', 'quota'] })
   })
 }
 
-export async function listClientQuotas({
-  broker,
-}: ServiceContext): Promise<ServiceResponse<'listClientQuotas'>> {
+export const listClientQuotas: OpHandler<'listClientQuotas'> = async ({ broker }) => {
   await broker.fresh()
   return { quotas: sortedBy(broker.security.clientQuotas(), ({ entity }) => entityKey(entity)) }
 }
 
-export async function setScramCredential(
-  context: ServiceContext,
-  request: Requests['setScramCredential'],
-  caller: Caller,
-): Promise<ServiceResponse<'setScramCredential'>> {
+export const setScramCredential: OpHandler<'setScramCredential'> = async (
+  context,
+  request,
+  caller,
+) => {
   const { mechanism, password } = request
   const principal = checkPrincipal(request.principal)
   const verifier = password === null ? undefined : passwordVerifier(mechanism, password)
@@ -233,9 +199,7 @@ export async function setScramCredential(
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const command = { principal, mechanism, ...producer, ...(verifier && { verifier }) }
     const decision = await proposeOrThrow(context, { type: 'setScramCredential', ...command })
-    return resultOf<ServiceResponse<'setScramCredential'>>(decision, {
-      matching: { principal, mechanism },
-    })
+    return resultOf(decision, { matching: { principal, mechanism } })
   })
 }
 
@@ -264,9 +228,7 @@ function checkScramUser(
 }
 
 /** Salts and keys are omitted, because only the broker needs them. */
-export async function listScramCredentials({
-  broker,
-}: ServiceContext): Promise<ServiceResponse<'listScramCredentials'>> {
+export const listScramCredentials: OpHandler<'listScramCredentials'> = async ({ broker }) => {
   await broker.fresh()
   const all = sortedBy(
     broker.security.scramCredentials(),

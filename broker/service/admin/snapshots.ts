@@ -25,15 +25,10 @@ import {
 import { internalTopicsLevel } from '../../state/feature-level.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
 import { isHidden, type TopicState } from '../../state/topics/topics.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
-import type {
-  Requests,
-  RestoreBatchesRequest,
-  RestoreStateRequest,
-  RestoreTopicRequest,
-} from '../requests.ts'
+import type { RestoreBatchesRequest, RestoreTopicRequest } from '../requests.ts'
 import { checkTopicChange, hooksOf, type TopicServiceHooks } from '../topic-hooks.ts'
 import { checkPartitions } from '../write/produce.ts'
 import { topicBatchBytesMax } from '../write/record-limits.ts'
@@ -50,10 +45,10 @@ const restoreRowsMax = 1000
 /** Records per command for an application's topic. Apply opens them all without yielding. */
 const ownedRecordsMax = 10_000
 
-export async function openSnapshot(
-  context: ServiceContext,
-  { holdMs, security = false, force = false }: Requests['openSnapshot'],
-): Promise<Frame> {
+export const openSnapshot: OpHandler<'openSnapshot'> = async (
+  context,
+  { holdMs, security = false, force = false },
+) => {
   const { broker, settings, snapshots, version } = context
   const ms = boundedHold(holdMs)
   snapshots.checkCapacity()
@@ -96,18 +91,12 @@ export async function openSnapshot(
   }
 }
 
-export function readSnapshot(
-  { snapshots }: ServiceContext,
-  request: Requests['readSnapshot'],
-): Frame {
+export const readSnapshot: OpHandler<'readSnapshot'> = ({ snapshots }, request) => {
   const { type, page } = snapshots.page(checkId(request.snapshot, 'snapshot'), request.page)
   return { kind: type, page }
 }
 
-export async function renewSnapshot(
-  context: ServiceContext,
-  request: Requests['renewSnapshot'],
-): Promise<Frame> {
+export const renewSnapshot: OpHandler<'renewSnapshot'> = async (context, request) => {
   const { broker, settings, snapshots } = context
   const [hold, ms] = [checkId(request.snapshot, 'snapshot'), boundedHold(request.holdMs)]
   const { snapshotHoldMsMax: maxMs } = settings
@@ -117,10 +106,7 @@ export async function renewSnapshot(
   return { until: result?.until, time: result?.time }
 }
 
-export async function closeSnapshot(
-  context: ServiceContext,
-  { snapshot }: Requests['closeSnapshot'],
-): Promise<Frame> {
+export const closeSnapshot: OpHandler<'closeSnapshot'> = async (context, { snapshot }) => {
   const hold = checkId(snapshot, 'snapshot')
   context.snapshots.drop(hold)
   const decision = await proposeOrThrow(context, { type: 'releaseSnapshot', hold })
@@ -128,10 +114,7 @@ export async function closeSnapshot(
 }
 
 /** Creates a topic from its row in an archive. */
-export async function restoreTopic(
-  context: ServiceContext,
-  request: RestoreTopicRequest,
-): Promise<Frame> {
+export const restoreTopic: OpHandler<'restoreTopic'> = async (context, request) => {
   const { command, row } = checkTopicRow(context, request)
   const decision = await proposeOrThrow(context, command)
   const topic = context.broker.restoredTopics(request.restore).get(request.index)
@@ -232,10 +215,10 @@ async function restoreOwned(
   return { ...decisions.at(-1)?.result, taken }
 }
 
-export async function restoreState(
-  context: ServiceContext,
-  { restore, kind = '', page, nextProducerId }: RestoreStateRequest,
-): Promise<Frame> {
+export const restoreState: OpHandler<'restoreState'> = async (
+  context,
+  { restore, kind = '', page, nextProducerId },
+) => {
   checkId(restore, 'restore')
   if ((kind === 'application' || kind === 'topicState') && page !== undefined) {
     const parsed =
@@ -265,20 +248,14 @@ async function withTopicId(context: ServiceContext, restore: string, page: Uint8
   return { ...parsed, topicId: restoredTopic(context, restore, parsed.index).id }
 }
 
-export async function finishRestore(
-  context: ServiceContext,
-  { restore, topics }: Requests['finishRestore'],
-): Promise<Frame> {
+export const finishRestore: OpHandler<'finishRestore'> = async (context, { restore, topics }) => {
   checkId(restore, 'restore')
   const decision = await context.broker.propose({ type: 'finishRestore', restore, topics })
   context.broker.enforceRetention()
   return { ...acceptedOrThrow(decision).result }
 }
 
-export async function dropRestore(
-  context: ServiceContext,
-  { restore }: Requests['dropRestore'],
-): Promise<Frame> {
+export const dropRestore: OpHandler<'dropRestore'> = async (context, { restore }) => {
   checkId(restore, 'restore')
   const decision = await proposeOrThrow(context, { type: 'dropRestore', restore })
   return { ...decision.result }
@@ -288,10 +265,10 @@ export async function dropRestore(
  * The progress of a restore: `next` is the offset up to which each partition has been restored. Without `restore`,
  * lists the unfinished ones.
  */
-export async function describeRestore(
-  context: ServiceContext,
-  { restore, from = 0, application, page }: Requests['describeRestore'],
-): Promise<Frame> {
+export const describeRestore: OpHandler<'describeRestore'> = async (
+  context,
+  { restore, from = 0, application, page },
+) => {
   if (restore === undefined) return listUnfinished(context)
   checkId(restore, 'restore')
   await context.broker.fresh()

@@ -18,7 +18,7 @@ import {
   type TopicState,
 } from '../../state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { acceptedOrThrow, noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
 import { asOfPosition } from '../read/as-of.ts'
 import type {
@@ -27,7 +27,6 @@ import type {
   DescribeTopicRequest,
   InitProducerRequest,
   ListOffsetsRequest,
-  NoParams,
   Requests,
 } from '../requests.ts'
 import type { HandlerResponse } from '../responses.ts'
@@ -91,11 +90,7 @@ export async function createTopic(
   })
 }
 
-export async function deleteTopic(
-  context: ServiceContext,
-  request: Requests['deleteTopic'],
-  caller: Caller,
-): Promise<ServiceResponse<'deleteTopic'>> {
+export const deleteTopic: OpHandler<'deleteTopic'> = async (context, request, caller) => {
   const { topic: name } = request
   const prepare = (): Promise<number> => topicIdFor(context, request)
   return runOnLane(context, request, caller, prepare, async (producer, topicId) => {
@@ -108,11 +103,7 @@ export async function deleteTopic(
   })
 }
 
-export async function alterTopic(
-  context: ServiceContext,
-  request: AlterTopicRequest,
-  caller: Caller,
-): Promise<ServiceResponse<'alterTopic'>> {
+export const alterTopic: OpHandler<'alterTopic'> = async (context, request, caller) => {
   const { topic, partitions } = request
   const prepare = (): Promise<Change> => changeOf(context, request)
   if (request.dryRun === true) return { topic, config: (await prepare()).config }
@@ -183,10 +174,7 @@ function checkPartitionQuota(
 }
 
 /** Deletes records of one partition below an offset, like Kafka's DeleteRecords. */
-export async function deleteRecords(
-  context: ServiceContext,
-  request: Requests['deleteRecords'],
-): Promise<ServiceResponse<'deleteRecords'>> {
+export const deleteRecords: OpHandler<'deleteRecords'> = async (context, request) => {
   const topic = await currentTopic(context, request.topic)
   const { partition } = context.topics.partition(topic, request.partition)
   const forced = await endsLoss(context, topic, partition, request.before)
@@ -234,11 +222,7 @@ async function endsLoss(
   )
 }
 
-export async function listTopics(
-  context: ServiceContext,
-  _request: NoParams,
-  { access }: Caller,
-): Promise<ServiceResponse<'listTopics'>> {
+export const listTopics: OpHandler<'listTopics'> = async (context, _request, { access }) => {
   await context.broker.fresh()
   const all = [...context.broker.topics()]
   const visible =

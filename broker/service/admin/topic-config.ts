@@ -2,7 +2,10 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { wireLimits } from '../../../wire/limits.ts'
-import type { ConfigWarnings } from '../../../wire/responses/topics.ts'
+import type {
+  ConfigWarnings,
+  TopicSetting as SettingEntry,
+} from '../../../wire/responses/topics.ts'
 import { quantities } from '../../../wire/text/units.ts'
 import type { Settings } from '../../config/settings.ts'
 import { describeTopicSettings, type TopicSetting } from '../../config/topic-settings.ts'
@@ -125,14 +128,6 @@ export function settingsOf(context: ServiceContext, config: Config): readonly Se
         : 'until all nodes are upgraded'
       return { ...setting, note: `is limited to ${bytesMax} ${cause}` }
     })
-}
-
-interface SettingEntry {
-  readonly name: string
-  readonly value: string
-  readonly source: 'topic' | 'default'
-  readonly effective: boolean
-  readonly note?: string
 }
 
 /** The response field that names the settings of `config` that do not apply as given. */

@@ -5,15 +5,14 @@ import { claimKey } from '../../state/groups/claim.ts'
 import type { ClassicArrangement, ClassicMember } from '../../state/groups/classic.ts'
 import { type AssignedTopic, readAssignment } from '../../state/groups/consumer-protocol.ts'
 import type { Group } from '../../state/groups/group.ts'
+import type { TopicIdPartition } from '../../state/topics/topics.ts'
 
 interface MemberAssignment {
   readonly member: ClassicMember
   readonly topics: readonly AssignedTopic[]
 }
 
-export interface ClassicOwner {
-  readonly topicId: number
-  readonly partition: number
+export interface ClassicOwner extends TopicIdPartition {
   readonly member: ClassicMember
 }
 

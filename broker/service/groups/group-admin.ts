@@ -21,20 +21,16 @@ import {
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
-import type { Requests, ResetOffsetsRequest, TopicPartitions } from '../requests.ts'
+import type { ResetOffsetsRequest, TopicPartitions } from '../requests.ts'
 import { shareDescription, shareListing, sharePartitions } from '../share/share-admin.ts'
 import { fetchShareConsumers, requireNoShareConsumers } from '../share/share-members.ts'
 import { type ClassicOwner, classicOwners } from './classic-groups.ts'
 import { checkStoredGroupName } from './groups.ts'
 
 /** With `topic`, lists the groups that read it, each with its lag on that topic. */
-export async function listGroups(
-  context: ServiceContext,
-  { topic }: Requests['listGroups'],
-  { access }: Caller,
-): Promise<ServiceResponse<'listGroups'>> {
+export const listGroups: OpHandler<'listGroups'> = async (context, { topic }, { access }) => {
   const { broker } = context
   if (topic !== undefined) access?.require('topic', topic, 'describe')
   await broker.fresh()
@@ -66,11 +62,7 @@ export async function listGroups(
 }
 
 /** Omits topics that the caller may not describe. */
-export async function describeGroup(
-  context: ServiceContext,
-  request: Requests['describeGroup'],
-  { access }: Caller,
-): Promise<ServiceResponse<'describeGroup'>> {
+export const describeGroup: OpHandler<'describeGroup'> = async (context, request, { access }) => {
   const { broker } = context
   const name = checkStoredGroupName(context, request.group)
   await broker.fresh()

@@ -14,14 +14,20 @@ import {
 import type { GroupCommit, OffsetCommit } from '../../state/groups/commands.ts'
 import { type Assignor, assignors, type MemberClient } from '../../state/groups/group.ts'
 import { checkPattern } from '../../state/groups/pattern.ts'
-import type { Caller, MemberCaller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { MemberCaller } from '../caller.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { mayJoin } from '../permissions.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
 import { existingTopic } from '../read/fetch.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from '../requests.ts'
 import { requireNoShareConsumers } from '../share/share-members.ts'
-import { boundedRows, checkGroupName, checkMemberId, checkTopicNames } from '../validation.ts'
+import {
+  boundedRows,
+  checkGroupName,
+  checkMemberId,
+  checkTopicNames,
+  invalidField,
+} from '../validation.ts'
 import { Membership } from './membership.ts'
 import { memberKey } from './memberships.ts'
 
@@ -44,15 +50,12 @@ export async function joinGroup(
   const topics = [...new Set(request.topics)].sort()
   if (pattern !== undefined) checkPattern(pattern)
   if (topics.length === 0 && pattern === undefined)
-    throw new LogloomError('INVALID_REQUEST', 'joinGroup: topics or pattern is required', {
-      field: 'topics',
-    })
+    throw invalidField('topics', 'joinGroup: topics or pattern is required')
   const assignor = (request.assignor ?? 'sticky') as Assignor
   if (!assignors.includes(assignor))
-    throw new LogloomError(
-      'INVALID_REQUEST',
+    throw invalidField(
+      'assignor',
       `joinGroup: assignor ${JSON.stringify(assignor.slice(0, 40))} is not one of ${assignors.join(', ')}`,
-      { field: 'assignor' },
     )
   const command = {
     type: 'joinGroup',
@@ -143,10 +146,7 @@ export async function leaveGroup(
 }
 
 /** Releases revoked partitions to their next owners. */
-export async function releasePartitions(
-  context: ServiceContext,
-  request: Requests['releasePartitions'],
-): Promise<ServiceResponse<'releasePartitions'>> {
+export const releasePartitions: OpHandler<'releasePartitions'> = async (context, request) => {
   const [group, memberId] = [checkGroupName(request.group), checkMemberId(request.memberId)]
   const partitions: [number, number, number][] = []
   for (const { topic: name, partition, generation } of boundedRows(
@@ -160,10 +160,7 @@ export async function releasePartitions(
   return {}
 }
 
-export async function commitOffsets(
-  context: ServiceContext,
-  request: CommitRequest,
-): Promise<ServiceResponse<'commitOffsets'>> {
+export const commitOffsets: OpHandler<'commitOffsets'> = async (context, request) => {
   const commit = await commitOf(context, request)
   const decision = await proposeOrThrow(context, { type: 'commitOffsets', ...commit })
   countCommit(context, commit.group)
@@ -206,11 +203,7 @@ export async function commitOf(
 }
 
 /** Returns only the offsets of topics that the caller may describe. */
-export async function fetchOffsets(
-  context: ServiceContext,
-  request: Requests['fetchOffsets'],
-  { access }: Caller,
-): Promise<ServiceResponse<'fetchOffsets'>> {
+export const fetchOffsets: OpHandler<'fetchOffsets'> = async (context, request, { access }) => {
   const name = checkStoredGroupName(context, request.group)
   await context.broker.fresh()
   const group = context.broker.group(name)
@@ -224,10 +217,7 @@ export async function fetchOffsets(
   return { offsets }
 }
 
-export async function deleteGroup(
-  context: ServiceContext,
-  request: Requests['deleteGroup'],
-): Promise<ServiceResponse<'deleteGroup'>> {
+export const deleteGroup: OpHandler<'deleteGroup'> = async (context, request) => {
   const group = checkStoredGroupName(context, request.group)
   await requireNoShareConsumers(context, group)
   await proposeOrThrow(context, { type: 'deleteGroup', group })

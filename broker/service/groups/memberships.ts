@@ -5,6 +5,7 @@
 // member that rejoins gets no notifications from its earlier joins.
 
 import type { Access } from '../../security/authorizer.ts'
+import { addTo, removeFrom } from '../../state/set-map.ts'
 
 interface Membership {
   /** Detaches the member from this connection and starts its session timeout. */
@@ -46,15 +47,12 @@ export class Memberships {
   /** Must be followed by `endJoin`, whatever the outcome. */
   beginJoin(key: string): PendingJoin {
     const join = { key, hasLeft: false }
-    const joins = this.pending.get(key)
-    if (joins === undefined) this.pending.set(key, new Set([join]))
-    else joins.add(join)
+    addTo(this.pending, key, join)
     return join
   }
 
   endJoin(join: PendingJoin): void {
-    const joins = this.pending.get(join.key)
-    if (joins?.delete(join) === true && joins.size === 0) this.pending.delete(join.key)
+    removeFrom(this.pending, join.key, join)
   }
 
   /** Call after a join's response. While it was pending, the member may have been removed, fenced or detached. */

@@ -9,8 +9,12 @@ import {
 } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
-import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from '../../../wire/kafka/kafka-batch.ts'
+import {
+  isKafkaBatch,
+  type KafkaCodec,
+  kafkaCodecs,
+  type StoredHeader,
+} from '../../../wire/kafka/kafka-batch.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
 import type { PastResult } from '../../engine/read/past-read.ts'
 import type { GapItem, ReadResult } from '../../engine/read/reader.ts'

@@ -12,6 +12,7 @@ import type { SharedMessage } from '../../../wire/transport/binary-frame.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { PastResult } from '../../engine/read/past-read.ts'
 import { detachFromCache } from '../../engine/read/reader.ts'
+import type { TopicIdPartition } from '../../state/topics/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import { countRecords, formatItems, type ReadFormat, RecordBudget } from './items.ts'
 import type { PartitionReader } from './sequential-reader.ts'
@@ -35,9 +36,7 @@ export interface PackedRead {
   messages: Map<number | string, SharedMessage> | undefined
 }
 
-export interface ReadParams {
-  readonly topicId: number
-  readonly partition: number
+export interface ReadParams extends TopicIdPartition {
   readonly from: number
   readonly maxBytes: number
   /** The end offset of a point-in-time read. */

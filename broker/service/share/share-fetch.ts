@@ -1,19 +1,23 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
-import { LogloomError } from '../../../wire/errors.ts'
-import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { withinQuota } from '../../load/read-quota.ts'
 import { actionsLevel } from '../../state/feature-level.ts'
 import { type Isolation, isolations } from '../../state/share/commands.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../../state/share-limits.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import type { Call, Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { Caller } from '../caller.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { readFormat } from '../read/items.ts'
 import type { ShareFetchRequest } from '../requests.ts'
-import { checkGroupName, checkMemberId, checkRange, checkTopicNames } from '../validation.ts'
+import {
+  checkGroupName,
+  checkMemberId,
+  checkRange,
+  checkTopicNames,
+  invalidField,
+} from '../validation.ts'
 import { deliver } from './share-delivery.ts'
 import { type Polled, pollShareGroup } from './share-poll.ts'
 
@@ -26,12 +30,7 @@ const maxWaitMsDefault = 500
 const pendingFetches = new WeakMap<Caller, Map<string, AbortController>>()
 
 /** Acquires records and locks them for the member. It long-polls like `fetch`. */
-export async function shareFetch(
-  context: ServiceContext,
-  request: ShareFetchRequest,
-  caller: Caller,
-  call: Call,
-): Promise<ServiceResponse<'shareFetch'>> {
+export const shareFetch: OpHandler<'shareFetch'> = async (context, request, caller, call) => {
   const { settings } = context
   const name = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
@@ -86,11 +85,7 @@ function isolationOf(
   if (request.isolation === undefined) return undefined
   const isolation = isolations.find(each => each === request.isolation)
   if (isolation === undefined) {
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      `field isolation must be one of ${isolations.join(', ')}`,
-      { field: 'isolation' },
-    )
+    throw invalidField('isolation', `field isolation must be one of ${isolations.join(', ')}`)
   }
   return broker.levels.has(actionsLevel) ? isolation : undefined
 }

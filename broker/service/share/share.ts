@@ -2,7 +2,6 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RejectedRange } from '../../../wire/responses/groups.ts'
-import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { topicsPerMemberMax } from '../../state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
 import {
@@ -18,18 +17,18 @@ import {
   releaseDelayMsMax,
 } from '../../state/share-limits.ts'
 import { type TopicState } from '../../state/topics/topics.ts'
-import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { proposeOrThrow, runOnLane } from '../propose.ts'
 import { existingTopic } from '../read/fetch.ts'
-import type { AcknowledgeRequest, OpenShareGroupRequest, RecordRun, Requests } from '../requests.ts'
+import type { AcknowledgeRequest, RecordRun } from '../requests.ts'
 import {
   boundedRows,
   checkCount,
   checkGroupName,
   checkMemberId,
   checkRange,
+  invalidField,
 } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
@@ -38,26 +37,19 @@ import { abortFetch, lockMsOf } from './share-fetch.ts'
 const wireAckTypes = new Map(Object.entries({ ...ackTypes, ...isolationAckTypes }))
 
 /** Creates the group if necessary, and adds these topics to it. */
-export async function openShareGroup(
-  context: ServiceContext,
-  request: OpenShareGroupRequest,
-): Promise<ServiceResponse<'openShareGroup'>> {
+export const openShareGroup: OpHandler<'openShareGroup'> = async (context, request) => {
   const group = checkGroupName(request.group)
   const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
-  if (names.length === 0)
-    throw new LogloomError('INVALID_REQUEST', 'openShareGroup: field topics is empty', {
-      field: 'topics',
-    })
+  if (names.length === 0) throw invalidField('topics', 'openShareGroup: field topics is empty')
   checkCount(names.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
   // A topic may have been recreated on another broker, with a new id.
   await context.broker.fresh()
   const topics: number[] = []
   for (const topic of names) topics.push((await existingTopic(context, topic)).id)
   if (reset !== 'earliest' && reset !== 'latest')
-    throw new LogloomError(
-      'INVALID_REQUEST',
+    throw invalidField(
+      'autoOffsetReset',
       `field autoOffsetReset must be "earliest" or "latest", got ${JSON.stringify(reset.slice(0, 40))}`,
-      { field: 'autoOffsetReset' },
     )
   const deliveryCountLimit = checkRange(
     request,
@@ -77,11 +69,7 @@ export async function openShareGroup(
 }
 
 /** @returns the rejected acknowledgments, such as for records that the member does not hold; the others took effect */
-export async function shareAcknowledge(
-  context: ServiceContext,
-  request: AcknowledgeRequest,
-  caller: Caller,
-): Promise<ServiceResponse<'shareAcknowledge'>> {
+export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, request, caller) => {
   // Records of a deleted topic are not held by any member, but the other acknowledgments must still take effect.
   const missing: RecordRun[] = []
   const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing)
@@ -123,11 +111,7 @@ const rejectedRow = (
 ): RejectedRange => ({ topic, partition, offset, count })
 
 /** Releases all records that the member holds, other than `except`, without counting a delivery. */
-export async function leaveShareGroup(
-  context: ServiceContext,
-  request: Requests['leaveShareGroup'],
-  caller: Caller,
-): Promise<ServiceResponse<'leaveShareGroup'>> {
+export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, request, caller) => {
   const group = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
   abortFetch(caller, memberKey(group, memberId))
@@ -170,10 +154,9 @@ export async function shareAckOf(
     const { type: name } = row
     const type = wireAckTypes.get(name)
     if (type === undefined)
-      throw new LogloomError(
-        'INVALID_REQUEST',
+      throw invalidField(
+        'type',
         `records: type ${JSON.stringify(name.slice(0, 40))} is not one of ${[...wireAckTypes.keys()].join(', ')}`,
-        { field: 'type' },
       )
     const ms = name === 'renew' ? lockMsOf(row) : checkRange(row, 'delayMs', 0, releaseDelayMsMax)
     acks.push([topic.id, partition, row.offset, runLength(row), type, ms])

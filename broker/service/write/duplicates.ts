@@ -23,7 +23,7 @@ export interface ResultShape<Field extends string> {
 /** The command's result. @throws INVALID_REQUEST if it belongs to a different request */
 export function resultOf<Result extends Frame>(
   { duplicate, offsets, result = {} }: Accepted,
-  { matching = {}, required = [], optional = [] }: ResultShape<keyof Result & string> = {},
+  { matching = {}, required = [], optional = [] }: NoInfer<ResultShape<keyof Result & string>> = {},
 ): Result {
   const known = [...Object.keys(matching), ...required, ...optional]
   const isMatch =

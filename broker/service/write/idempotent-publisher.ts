@@ -93,13 +93,7 @@ export class IdempotentPublisher {
     const partition = Number.parseInt(id.slice(0, 2), 16) % keyPartitions
     const markers = this.partitions[partition] as MarkerPartition
     const work = markers.lastWrite.then(() =>
-      this.publishNext(request, caller, {
-        id,
-        partition,
-        markers,
-        bodyHash: hash(body),
-        target: topic,
-      }),
+      this.publishNext(request, caller, { id, partition, bodyHash: hash(body), target: topic }),
     )
     markers.lastWrite = work.catch(() => {})
     return work
@@ -108,15 +102,10 @@ export class IdempotentPublisher {
   private async publishNext(
     request: PublishRequest,
     caller: Caller,
-    write: {
-      id: string
-      partition: number
-      markers: MarkerPartition
-      bodyHash: string
-      target: string
-    },
+    write: { id: string; partition: number; bodyHash: string; target: string },
   ): Promise<{ readonly reply: Frame | undefined; readonly replayed: boolean }> {
-    const { id, partition, markers, bodyHash, target } = write
+    const { id, partition, bodyHash, target } = write
+    const markers = this.partitions[partition] as MarkerPartition
     const topic = await this.topic()
     for (;;) {
       await this.catchUp(topic, partition, markers)

@@ -4,7 +4,7 @@ import type { TransactionDescription } from '../../../wire/responses/broker.ts'
 import type { PartitionOffset } from '../../../wire/responses/positions.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { Transaction } from '../../state/transactions/transaction.ts'
-import type { ServiceContext } from '../context.ts'
+import type { OpHandler, ServiceContext } from '../context.ts'
 import { acceptedOrThrow } from '../propose.ts'
 import type { Requests } from '../requests.ts'
 import { checkListLimit } from '../validation.ts'
@@ -14,10 +14,10 @@ const transactionsListedMax = 1000
 const partitionsListedMax = 10
 
 /** Oldest first. @throws INVALID_REQUEST */
-export async function listTransactions(
-  { broker }: ServiceContext,
-  { limit = transactionsListedMax }: Requests['listTransactions'],
-): Promise<ServiceResponse<'listTransactions'>> {
+export const listTransactions: OpHandler<'listTransactions'> = async (
+  { broker },
+  { limit = transactionsListedMax },
+) => {
   checkListLimit(limit, transactionsListedMax, 'transactionsListedMax')
   await broker.fresh()
   const rows: TransactionDescription[] = []

@@ -6,7 +6,6 @@
 import { mapSliced, runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
 import type { Decoded, DecodedFields } from '../../../../wire/schemas.ts'
 import { type FoundRecord, type SearchPage, searchLimits } from '../../../../wire/search.ts'
 import type { BrokerCore } from '../../../core/api.ts'
@@ -22,7 +21,7 @@ import {
   type TopicState,
 } from '../../../state/topics/topics.ts'
 import type { Call, Caller } from '../../caller.ts'
-import type { ServiceContext } from '../../context.ts'
+import type { OpHandler, ServiceContext } from '../../context.ts'
 import type { SearchRequest } from '../../requests.ts'
 import { existingTopic } from '../fetch.ts'
 import { decodeCursor, encodeCursor } from './cursor.ts'
@@ -40,12 +39,7 @@ const stepMemory = new WeakMap<ServiceContext, WeightedSemaphore>()
 /** Counted for each record and header of a page, which bounds the number of elements in the frame. */
 const elementBytes = 16
 
-export async function searchRecords(
-  context: ServiceContext,
-  request: SearchRequest,
-  caller: Caller,
-  call: Call,
-): Promise<ServiceResponse<'searchRecords'>> {
+export const searchRecords: OpHandler<'searchRecords'> = async (context, request, caller, call) => {
   const { schemas } = context
   const { cursor, limit, order, text } = request
   const topic = await existingTopic(context, request.topic)
