@@ -49,7 +49,7 @@ export interface ApiHandler<Q, R> {
   /** Returns undefined if there is no response. */
   handle(ctx: RequestContext, request: Q): R | undefined | Promise<R | undefined>
   /** Builds the response for a request that failed as a whole. */
-  errorResponse(request: Q, code: number): R
+  errorResponse(request: NoInfer<Q>, code: number): R
   /** Called before {@link errorResponse}, also for a request that was shed and never handled. */
   onFailure?(caller: RequestContext['caller'], request: Q, error: unknown): void
 }
@@ -68,6 +68,11 @@ export function errorFields(
 ): { readonly errorCode: number; readonly errorMessage: string } {
   reportError(ctx, 'admin', error)
   return { errorCode: kafkaCodeOf(error), errorMessage: (error as Error).message }
+}
+
+/** The `errorResponse` of an API that has an error code for each group. */
+export function groupErrors({ groupIds }: { groupIds: readonly string[] }, errorCode: number) {
+  return { groups: groupIds.map(groupId => ({ groupId, errorCode })) }
 }
 
 // Type-erased, for the API registry.

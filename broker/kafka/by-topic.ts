@@ -2,12 +2,7 @@
 
 import { allSliced } from '../../wire/async/time-slice.ts'
 import type { StateView } from '../core/api.ts'
-import type { TopicState } from '../state/topics/topics.ts'
-
-interface TopicIdPartition {
-  readonly topicId: number
-  readonly partition: number
-}
+import type { TopicIdPartition, TopicState } from '../state/topics/topics.ts'
 
 /** Groups partitions by topic, omitting deleted topics. */
 export function byTopic(
@@ -41,4 +36,12 @@ export function mapPartitionsAsync<P, R>(
     name,
     partitions: await allSliced(partitions, each => fn(name, each)),
   }))
+}
+
+/** The `errorResponse` of an API that has an error code for each partition. */
+export function partitionErrors(
+  { topics }: { readonly topics: Topics<{ readonly index: number }> },
+  errorCode: number,
+) {
+  return { topics: mapPartitions(topics, ({ index }) => ({ index, errorCode })) }
 }

@@ -4,7 +4,6 @@ import { corrupt } from '../../wire/batches/batch-body.ts'
 import { crc32c } from '../../wire/bytes/crc32c.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   attribute,
@@ -12,6 +11,7 @@ import {
   kafkaCodecs,
   kafkaHeaderBytes,
   readKafkaHeader,
+  type StoredHeader,
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'

@@ -18,9 +18,14 @@ import {
   describeTopicConfigs,
 } from '../config-defs.ts'
 import { parseConfigEntries, requireValue } from '../config-entries.ts'
-import { ApiError, kafkaError } from '../errors.ts'
+import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'
-import { alterGroupConfigs, describeGroupConfigs, listGroupResources } from './group-configs.ts'
+import {
+  alterGroupConfigs,
+  type ComputeChanges,
+  describeGroupConfigs,
+  listGroupResources,
+} from './group-configs.ts'
 
 interface Resource {
   readonly resourceType: number
@@ -95,8 +100,7 @@ async function configsOf(
   }
   if (resourceType === resourceTypes.group) return describeGroupConfigs(ctx, name)
   if (withoutConfigs.has(resourceType)) return []
-  if (resourceType !== resourceTypes.broker)
-    throw new ApiError(kafkaError.invalidRequest, `unknown resource type ${resourceType}`)
+  if (resourceType !== resourceTypes.broker) invalidRequest(`unknown resource type ${resourceType}`)
   caller.access?.requireCluster('describeConfigs')
   // An empty name selects the cluster-wide dynamic defaults, of which there are none.
   if (name === '') return []
@@ -104,7 +108,7 @@ async function configsOf(
     .brokers(ctx.localEndpoint)
     .some(({ nodeId }) => String(nodeId) === name)
   if (isKnownBroker) return describeBrokerConfigs(context.settings)
-  throw new ApiError(kafkaError.invalidRequest, `unknown broker ${name.slice(0, 100)}`)
+  return invalidRequest(`unknown broker ${name.slice(0, 100)}`)
 }
 
 /** Resets all configs that are not in the request to their defaults, except those of applications. */
@@ -139,10 +143,7 @@ export const incrementalAlterConfigs = defineHandler({
           duplicates.has(keyOf(resource)) ||
           new Set(configs.map(({ name }) => name)).size < configs.length
         )
-          throw new ApiError(
-            kafkaError.invalidRequest,
-            'duplicate resource or config name in the request',
-          )
+          invalidRequest('duplicate resource or config name in the request')
         const config: Record<string, string> = {}
         const unset: string[] = []
         for (const each of configs) {
@@ -175,19 +176,14 @@ function applyListOp(
   const items = value.split(',').filter(Boolean)
   const current = (before ?? (name === 'cleanup.policy' ? 'delete' : '')).split(',').filter(Boolean)
   const kept = current.filter(item => !items.includes(item))
-  return (
-    operation === opType.append ? [...current.filter(i => !items.includes(i)), ...items] : kept
-  ).join(',')
+  return (operation === opType.append ? [...kept, ...items] : kept).join(',')
 }
 
 async function alterResource(
   ctx: RequestContext,
   resource: Resource,
   dryRun: boolean,
-  computeChanges: (before: Readonly<Record<string, string>>) => {
-    readonly config: Readonly<Record<string, string>>
-    readonly unset: readonly string[]
-  },
+  computeChanges: ComputeChanges,
 ) {
   const { resourceName: topic, resourceType } = resource
   try {
@@ -196,10 +192,7 @@ async function alterResource(
       return { ...resource, errorCode: 0 }
     }
     if (resourceType !== resourceTypes.topic)
-      throw new ApiError(
-        kafkaError.invalidRequest,
-        readOnlyReasons[resourceType] ?? `unknown resource type ${resourceType}`,
-      )
+      invalidRequest(readOnlyReasons[resourceType] ?? `unknown resource type ${resourceType}`)
     ctx.caller.access?.require('topic', topic, 'alterConfigs')
     const { config: before } = await ctx.topics.find(topic)
     const { config, unset } = computeChanges(before)

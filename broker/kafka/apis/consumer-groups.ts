@@ -10,7 +10,7 @@ import {
 import type { Claim } from '../../state/groups/claim.ts'
 import { type Group, isConsumerGroup, isReconciled } from '../../state/groups/group.ts'
 import { groupEpochOf } from '../../state/groups/member-epoch.ts'
-import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
+import { defineHandler, groupErrors, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
 import { isExpected, kafkaError } from '../errors.ts'
@@ -62,9 +62,7 @@ export const consumerGroupDescribe = defineHandler({
     })
     return { groups }
   },
-  errorResponse: ({ groupIds }, errorCode) => ({
-    groups: groupIds.map(groupId => ({ groupId, errorCode })),
-  }),
+  errorResponse: groupErrors,
 })
 
 /** The KIP-848 state of a consumer group. */

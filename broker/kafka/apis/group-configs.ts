@@ -11,7 +11,6 @@ import {
 import { proposeOrThrow } from '../../service/propose.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
-import type { GroupConfig } from '../../state/groups/group-configs.ts'
 import type { RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
 import { configTypes, type DescribedConfig } from '../config-defs.ts'
@@ -40,14 +39,16 @@ export async function describeGroupConfigs(
   })
 }
 
+export type ComputeChanges = (before: Readonly<Record<string, string>>) => {
+  readonly config: Readonly<Record<string, string>>
+  readonly unset: readonly string[]
+}
+
 export async function alterGroupConfigs(
   ctx: RequestContext,
   group: string,
   dryRun: boolean,
-  computeChanges: (before: GroupConfig) => {
-    readonly config: GroupConfig
-    readonly unset: readonly string[]
-  },
+  computeChanges: ComputeChanges,
 ): Promise<void> {
   const { caller, context } = ctx
   const { broker, settings } = context

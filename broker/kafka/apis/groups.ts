@@ -13,7 +13,7 @@ import { pluralize } from '../../../wire/text/plural.ts'
 import { writeAssignment, writeSubscription } from '../../state/groups/consumer-protocol.ts'
 import { type Group, isConsumerGroup, membersOf } from '../../state/groups/group.ts'
 import { holdersIn } from '../../state/share/share-group.ts'
-import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
+import { defineHandler, groupErrors, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
 import { kafkaError } from '../errors.ts'
@@ -49,9 +49,7 @@ export const describeGroups = defineHandler({
       }),
     }
   },
-  errorResponse: ({ groupIds }, errorCode) => ({
-    groups: groupIds.map(groupId => ({ groupId, errorCode })),
-  }),
+  errorResponse: groupErrors,
 })
 
 /** @throws NOT_COORDINATOR */
@@ -181,7 +179,5 @@ export const deleteGroups = defineHandler({
       }),
     }
   },
-  errorResponse: ({ groupIds }, errorCode) => ({
-    groups: groupIds.map(groupId => ({ groupId, errorCode })),
-  }),
+  errorResponse: groupErrors,
 })

@@ -11,7 +11,7 @@ import {
   ownerIn,
 } from '../../service/write/producer-owner.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
-import { ApiError, kafkaError } from '../errors.ts'
+import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 import { transactionCodeOf } from '../transactional.ts'
 
 type Request = RequestOf<typeof api>
@@ -26,7 +26,7 @@ export const initProducerId = defineHandler({
       ctx.caller.access?.require('transactionalId', transactionalId, 'write')
     try {
       if (producerId < 0 !== producerEpoch < 0)
-        throw new ApiError(kafkaError.invalidRequest, 'producer id and epoch must be set together')
+        invalidRequest('producer id and epoch must be set together')
       const identity =
         transactionalId === null
           ? // Without a transactional id there is nothing to resume, so an older identity is ignored.
@@ -52,7 +52,7 @@ async function initTransactions(
   const { caller, context } = ctx
   const { transactionMaxTimeoutMs: max } = ctx.context.settings
   const { transactionTimeoutMs: timeoutMs } = request
-  if (id === '') throw new ApiError(kafkaError.invalidRequest, 'the transactional id is empty')
+  if (id === '') invalidRequest('the transactional id is empty')
   if (timeoutMs <= 0 || timeoutMs > max)
     throw new ApiError(
       kafkaError.invalidTransactionTimeout,

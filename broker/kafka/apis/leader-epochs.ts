@@ -3,7 +3,7 @@
 
 import { offsetForLeaderEpoch as api } from '../../../wire/kafka/messages/records.ts'
 import { defineHandler, reportError } from '../api-handler.ts'
-import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
+import { mapPartitionsAsync, partitionErrors } from '../by-topic.ts'
 import { kafkaCodeOf } from '../errors.ts'
 
 /**
@@ -34,7 +34,5 @@ export const offsetForLeaderEpoch = defineHandler({
       }),
     }
   },
-  errorResponse: ({ topics }, errorCode) => ({
-    topics: mapPartitions(topics, ({ index }) => ({ index, errorCode })),
-  }),
+  errorResponse: partitionErrors,
 })

@@ -15,7 +15,7 @@ import type { ClassicOffset } from '../../state/groups/commands.ts'
 import { committed, type Group, isConsumerGroup } from '../../state/groups/group.ts'
 import { epochFloorOf, groupEpochOf } from '../../state/groups/member-epoch.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
-import { mapPartitions } from '../by-topic.ts'
+import { partitionErrors } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
 import { commitAtOldLevel } from './legacy-commit.ts'
@@ -48,7 +48,7 @@ export const offsetCommit = defineHandler({
       codeOf: error => commitCodeOf(error, isConsumer),
     })
   },
-  errorResponse: (request, errorCode) => commitErrorResponse(request, errorCode),
+  errorResponse: (request, errorCode) => partitionErrors(request, errorCode),
 })
 
 /** First OffsetCommit version that reports GROUP_ID_NOT_FOUND. No TxnOffsetCommit version does. */
@@ -76,7 +76,7 @@ export async function handleCommit(
   const rows: ClassicOffset[] = []
   const topics = await allSliced(request.topics, topic => checkTopic(ctx, topic, rows))
   if (rows.length > offsetsPerCommitMax)
-    return commitErrorResponse(request, kafkaError.invalidCommitOffsetSize)
+    return partitionErrors(request, kafkaError.invalidCommitOffsetSize)
   const classic = groups.find(group)
   // The epoch of a consumer group's member is checked when the commit is applied.
   const isConsumer = context.broker.group(group)?.members.has(memberId) === true
@@ -85,7 +85,7 @@ export async function handleCommit(
     const code =
       classic?.validateCommit({ generationId, instanceId, memberId }) ??
       (isStandalone ? 0 : notMemberCode(ctx, group))
-    if (code !== 0) return commitErrorResponse(request, code)
+    if (code !== 0) return partitionErrors(request, code)
   }
   if (rows.length === 0) return { topics }
   // A rebalance that was interrupted before its assignment has a generation that is not in the log.
@@ -97,7 +97,7 @@ export async function handleCommit(
     await propose({ group, term: groups.term, ...committer, offsets: rows })
   } catch (error) {
     reportError(ctx, 'commitOffsets', error)
-    return commitErrorResponse(request, codeOf(error))
+    return partitionErrors(request, codeOf(error))
   }
   countCommit(context, group)
   return { topics }
@@ -141,13 +141,6 @@ async function checkTopic(
     const errorCode = groupCodeOf(error)
     return { name, partitions: partitions.map(({ index }) => ({ index, errorCode })) }
   }
-}
-
-export function commitErrorResponse(
-  { topics }: Pick<Commit, 'topics'>,
-  errorCode: number,
-): ResponseOf<typeof commitApi> {
-  return { topics: mapPartitions(topics, ({ index }) => ({ index, errorCode })) }
 }
 
 function commitCodeOf(error: unknown, isConsumer: boolean): number {

@@ -4,6 +4,7 @@
 
 import { describeQuorum as api } from '../../../wire/kafka/messages/brokers.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
+import { mapPartitions } from '../by-topic.ts'
 import { kafkaError } from '../errors.ts'
 
 const metadataTopic = '__cluster_metadata'
@@ -30,13 +31,7 @@ export const describeQuorum = defineHandler({
         voters: [],
         observers: [],
       }
-      return {
-        errorCode: 0,
-        topics: topics.map(({ name, partitions }) => ({
-          name,
-          partitions: partitions.map(({ index }) => ({ index, ...unknown })),
-        })),
-      }
+      return { errorCode: 0, topics: mapPartitions(topics, ({ index }) => ({ index, ...unknown })) }
     }
     const partition = { index: 0, errorCode: 0, ...(await describeLog(ctx)) }
     const name = context.settings.tlsCertFile === '' ? 'PLAINTEXT' : 'SSL'

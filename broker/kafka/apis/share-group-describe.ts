@@ -5,7 +5,7 @@ import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { operationsOmitted } from '../../../wire/kafka/messages/cluster.ts'
 import { shareGroupDescribe as api } from '../../../wire/kafka/messages/share-admin.ts'
 import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
-import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
+import { defineHandler, errorFields, groupErrors, type RequestContext } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { ApiError, coordinatorCode, kafkaError } from '../errors.ts'
 import { assign, withPartitions } from '../share/members.ts'
@@ -31,9 +31,7 @@ export const shareGroupDescribe = defineHandler({
     })
     return { groups }
   },
-  errorResponse: ({ groupIds }, errorCode) => ({
-    groups: groupIds.map(groupId => ({ groupId, errorCode })),
-  }),
+  errorResponse: groupErrors,
 })
 
 /** @throws ApiError */

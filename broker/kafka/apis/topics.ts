@@ -12,10 +12,10 @@ import {
 } from '../../../wire/kafka/messages/topics.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { defineHandler, errorFields, type RequestContext, reportError } from '../api-handler.ts'
-import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
+import { mapPartitionsAsync, partitionErrors } from '../by-topic.ts'
 import { describeTopicConfigs } from '../config-defs.ts'
 import { parseConfigEntries } from '../config-entries.ts'
-import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { ApiError, invalidRequest, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
@@ -23,8 +23,7 @@ type CreatedTopic = ResponseOf<typeof createTopicsApi>['topics'][number]
 
 /** Like Kafka, rejects names that occur more than once in a request. */
 function checkUnique(duplicates: ReadonlySet<string>, name: string): void {
-  if (duplicates.has(name))
-    throw new ApiError(kafkaError.invalidRequest, `duplicate topic name ${name}`)
+  if (duplicates.has(name)) invalidRequest(`duplicate topic name ${name}`)
 }
 
 export const createTopics = defineHandler({
@@ -55,8 +54,7 @@ async function createTopic(
   const { assignments, configs, name, numPartitions, replicationFactor } = topic
   const { broker, settings } = ctx.context
   if (assignments.length > 0 && (numPartitions !== -1 || replicationFactor !== -1))
-    throw new ApiError(
-      kafkaError.invalidRequest,
+    invalidRequest(
       'specify either replica assignments, or a partition count and replication factor',
     )
   if (numPartitions === 0 || numPartitions < -1)
@@ -99,10 +97,7 @@ export const deleteTopics = defineHandler({
       try {
         if (name !== null) checkUnique(duplicates, name)
         if ((name === null) === (topicId === zeroUuid))
-          throw new ApiError(
-            kafkaError.invalidRequest,
-            'specify either the topic name or the topic id',
-          )
+          invalidRequest('specify either the topic name or the topic id')
         const topic = name ?? (await ctx.topics.findById(topicId)).name
         const state = ctx.context.broker.topicByName(topic)
         await ctx.run('deleteTopic', { topic })
@@ -180,7 +175,5 @@ export const deleteRecords = defineHandler({
     }
     return { topics: await mapPartitionsAsync(topics, deleteBefore) }
   },
-  errorResponse: ({ topics }, errorCode) => ({
-    topics: mapPartitions(topics, ({ index }) => ({ index, errorCode })),
-  }),
+  errorResponse: partitionErrors,
 })

@@ -3,8 +3,9 @@
 import { txnOffsetCommit as api } from '../../../wire/kafka/messages/transactions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { defineHandler } from '../api-handler.ts'
+import { partitionErrors } from '../by-topic.ts'
 import { producerOf, transactionCodeOf } from '../transactional.ts'
-import { commitErrorResponse, handleCommit } from './offsets.ts'
+import { handleCommit } from './offsets.ts'
 
 /** From this version, the group is added to the transaction implicitly (KIP-890). */
 const implicitAddSince = 5
@@ -29,5 +30,5 @@ export const txnOffsetCommit = defineHandler({
       codeOf: error => transactionCodeOf(ctx, error, false),
     })
   },
-  errorResponse: (request, errorCode) => commitErrorResponse(request, errorCode),
+  errorResponse: (request, errorCode) => partitionErrors(request, errorCode),
 })
