@@ -9,7 +9,7 @@ import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import type { ApplicationContext } from '../service/application-context.ts'
 import type { Caller } from '../service/caller.ts'
-import type { ServiceContext } from '../service/context.ts'
+import type { Restorer, ServiceContext } from '../service/context.ts'
 import type { ManagedTopicHooks, ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
 import type { HttpRequest } from './http/request.ts'
@@ -34,7 +34,7 @@ export interface Application<Context = ApplicationContext> {
   start(context: Context): ApplicationService
 }
 
-export interface ApplicationService {
+export interface ApplicationService extends Restorer {
   /** For an application that owns topics. */
   readonly topics?: TopicServiceHooks
   readonly managedTopics?: ManagedTopicHooks | undefined
@@ -56,10 +56,6 @@ export interface ApplicationService {
   readonly protocols?: readonly SocketProtocol[]
   /** Wire protocols with a port of their own. */
   readonly listeners?: readonly ProtocolListener[]
-  /** Validates a page of its state's snapshot, and proposes it. It must be idempotent. */
-  restorePage?(restore: string, page: Frame): Promise<void>
-  /** For a dry run. @throws what the first page of the restore would, given the current state */
-  checkRestore?(restore: string): void
   /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
   readonly tasks?: readonly Task[]
   /** For `health`. */
@@ -87,14 +83,9 @@ export interface AnyOperation extends Omit<FrameOperation<never>, 'parse'> {
 
 /** The services of all applications together. `operations` includes the built-in ones. */
 export interface Services
-  extends Required<
-    Omit<ApplicationService, 'topics' | 'rules' | 'transaction' | 'restorePage' | 'checkRestore'>
-  > {
+  extends Required<Omit<ApplicationService, 'topics' | 'rules' | 'transaction' | keyof Restorer>> {
   /** By the name of the state. */
-  readonly restorers: ReadonlyMap<
-    string | undefined,
-    Pick<ApplicationService, 'restorePage' | 'checkRestore'>
-  >
+  readonly restorers: ReadonlyMap<string | undefined, Restorer>
   readonly topics: readonly TopicServiceHooks[]
   readonly rules: readonly ServiceRules[]
   readonly operations: Readonly<Record<string, SessionOperation>>

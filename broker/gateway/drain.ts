@@ -29,55 +29,40 @@ export function spreadOf(count: number, drainSpreadMs: number, drainMs: number):
   return Math.min(drainSpreadMs, drainMs / 2, count <= 1 ? 0 : count * perConnectionMs)
 }
 
-export class Drain {
-  private readonly connections: Iterable<Drainable> & { readonly size: number }
-  private readonly spreadMs: number
-  private readonly clock: Clock
-  private readonly random: Random
-
-  /** `connections` is a live collection: the caller removes connections as their sockets close. */
-  constructor(
-    connections: Iterable<Drainable> & { readonly size: number },
-    spreadMs: number,
-    clock: Clock,
-    random: Random,
-  ) {
-    this.random = random
-    this.clock = clock
-    this.connections = connections
-    this.spreadMs = spreadMs
+/**
+ * Resolves when all sockets have closed, or shortly after `ms`. `connections` is a live collection: the caller removes
+ * connections as their sockets close.
+ */
+export async function drainConnections(
+  connections: ReadonlySet<Drainable>,
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  drainSpreadMs: number,
+  ms: number,
+): Promise<void> {
+  const start = clock.now()
+  const deadline = start + ms
+  const pending = shuffled([...connections], random)
+  const count = pending.length
+  const spreadMs = spreadOf(count, drainSpreadMs, ms)
+  const notified = new Set<Drainable>()
+  const notify = (connection: Drainable): void => {
+    connection.goAway()
+    notified.add(connection)
   }
-
-  /** Resolves when all sockets have closed, or shortly after `ms`. */
-  async run(ms: number): Promise<void> {
-    const start = this.clock.now()
-    const deadline = start + ms
-    const pending = shuffled([...this.connections], this.random)
-    const count = pending.length
-    const spreadMs = spreadOf(count, this.spreadMs, ms)
-    const notified = new Set<Drainable>()
-    const notify = (connection: Drainable): void => {
-      connection.goAway()
-      notified.add(connection)
-    }
-    for (;;) {
-      const now = this.clock.now()
-      const progress = spreadMs === 0 ? 1 : Math.min(1, (now - start) / spreadMs)
-      const due = Math.ceil(progress * count) - (count - pending.length)
-      for (const each of pending.splice(0, due)) notify(each)
-      // Include connections that were accepted just before the port was closed.
-      if (progress === 1) for (const each of this.connections) if (!notified.has(each)) notify(each)
-      if (closeIdle(notified, now >= deadline) === 0 && progress === 1) break
-      await this.clock.sleep(pollMs)
-    }
-    await this.waitUntilClosed(Math.max(deadline, this.clock.now() + closeGraceMs))
-    for (const connection of this.connections) connection.terminate()
+  for (;;) {
+    const now = clock.now()
+    const progress = spreadMs === 0 ? 1 : Math.min(1, (now - start) / spreadMs)
+    const due = Math.ceil(progress * count) - (count - pending.length)
+    for (const each of pending.splice(0, due)) notify(each)
+    // Include connections that were accepted just before the port was closed.
+    if (progress === 1) for (const each of connections) if (!notified.has(each)) notify(each)
+    if (closeIdle(notified, now >= deadline) === 0 && progress === 1) break
+    await clock.sleep(pollMs)
   }
-
-  /** Lets clients read their last responses and the close code before their sockets are destroyed. */
-  private async waitUntilClosed(deadline: number): Promise<void> {
-    while (this.connections.size > 0 && this.clock.now() < deadline) await this.clock.sleep(pollMs)
-  }
+  // Let clients read their last responses and the close code before their sockets are destroyed.
+  const closeDeadline = Math.max(deadline, clock.now() + closeGraceMs)
+  while (connections.size > 0 && clock.now() < closeDeadline) await clock.sleep(pollMs)
+  for (const connection of connections) connection.terminate()
 }
 
 /** Closes the idle connections, or all of them if `force` is set. @returns the number still open */

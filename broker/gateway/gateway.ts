@@ -3,34 +3,28 @@
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
-import type { Chain } from '../../loglets/chain.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
-import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
 import {
   createSocketServer,
   type ServerSocket,
   type SocketServer,
   type UpgradeVerdict,
 } from '../../wire/transport/server.ts'
-import { flagName, type Settings } from '../config/settings.ts'
-import type { BrokerCore } from '../core/api.ts'
-import type { BrokerLogger } from '../host/logger.ts'
+import { flagName } from '../config/settings.ts'
 import { count } from '../load/count.ts'
 import { LoadControl } from '../load/load-control.ts'
 import { ReadAheadBudget } from '../load/read-ahead-budget.ts'
-import { GatewayStats } from '../load/stats.ts'
 import { Timers } from '../load/timers.ts'
 import { SchemaDecoder } from '../schemas/schema-decoder.ts'
-import type { Authenticator } from '../security/authenticator.ts'
 import { Authorizer } from '../security/authorizer.ts'
 import type { Certificate } from '../security/certificate.ts'
 import { DenialLog } from '../security/denial-log.ts'
 import { type HostRules, ignoredWildcards } from '../security/origin.ts'
 import { chosenProtocol, offeredToken } from '../security/subprotocol.ts'
 import { createTopic } from '../service/admin/topic-admin.ts'
-import type { BrokerAddress, ClusterChanges, ServiceContext } from '../service/context.ts'
+import type { ServiceContext } from '../service/context.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
@@ -47,7 +41,7 @@ import type { ClientConnection } from './client-connection.ts'
 import { eventSubprotocol, isEventPath, parseEventRequest } from './cloud-events/event-request.ts'
 import { EventSocket } from './cloud-events/event-socket.ts'
 import { Connection } from './connection.ts'
-import { Drain } from './drain.ts'
+import { drainConnections } from './drain.ts'
 import { Handover } from './handover.ts'
 import { failoverBrokers } from './hello.ts'
 import { HttpApi } from './http/http-api.ts'
@@ -62,31 +56,18 @@ import { routeByProtocol, type SharedPort } from './protocol-detection.ts'
 import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
 import { type RenderMetrics, respondError, StatusRoutes } from './status-routes.ts'
 
-export interface GatewayOptions {
-  readonly broker: BrokerCore
+export interface GatewayOptions
+  extends Pick<ServiceContext, 'broker' | 'settings' | 'logger' | 'stats' | 'authenticator'>,
+    Pick<ServiceContext, 'version' | 'serverId' | 'directory' | 'storageCopyId'>,
+    Pick<ServiceContext, 'kafkaClusterId' | 'kafkaNodeIds'>,
+    Partial<Pick<ServiceContext, 'cluster' | 'brokers' | 'nodes' | 'logDirs' | 'cordon'>> {
   /** The broker must have been opened with their state. */
   readonly applications?: readonly Application[]
-  readonly settings: Settings
-  readonly version: string
-  readonly serverId: string
-  readonly logger: BrokerLogger
   readonly metrics: RenderMetrics
-  readonly stats: GatewayStats
-  readonly authenticator: Authenticator
   /** If set, the port accepts only TLS. */
   readonly certificate?: Certificate
   /** Loads the Kafka protocol adapter when the first Kafka client connects. */
   readonly openKafka?: (context: ServiceContext) => Promise<ProtocolAdapter>
-  /** Other brokers of the same log; see {@link ServiceContext}. */
-  readonly brokers?: () => readonly BrokerAddress[]
-  readonly cordon?: ServiceContext['cordon']
-  readonly directory?: ServiceContext['directory']
-  readonly nodes?: () => readonly ClusterNodeStatus[]
-  readonly cluster?: ClusterChanges
-  readonly kafkaClusterId?: string | undefined
-  readonly storageCopyId?: string | undefined
-  readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
-  readonly logDirs?: ServiceContext['logDirs']
 }
 
 const tickMs = 20
@@ -250,9 +231,7 @@ export class Gateway {
         context: this.context,
         open: openKafka,
         certificate,
-        checkCapacity: this.registry.checkCapacity,
-        onOpened: connection => this.register(connection),
-        onDisconnect: this.unregister,
+        ...this.registry,
       })
     routeByProtocol(this.http, {
       clock: this.clock,
@@ -337,7 +316,7 @@ export class Gateway {
     this.kafka?.stop()
     for (const server of this.listeners) server.close()
     const { broker, settings } = this.options
-    await new Drain(this.connections, settings.drainSpreadMs, this.clock, broker.random).run(ms)
+    await drainConnections(this.connections, broker, settings.drainSpreadMs, ms)
     await httpDrained
     for (const cancel of this.intervals) cancel()
     this.unwatch()

@@ -8,7 +8,7 @@ import { type Certificate } from '../security/certificate.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { createProtocolServer, listenOn } from './listen-on.ts'
-import type { Rejection } from './request-checks.ts'
+import type { SharedPort } from './protocol-detection.ts'
 
 /** Serves a protocol over raw sockets. */
 export interface ProtocolAdapter {
@@ -16,13 +16,10 @@ export interface ProtocolAdapter {
   close(): void
 }
 
-export interface KafkaListenerOptions {
+export interface KafkaListenerOptions extends Omit<SharedPort, 'startTls'> {
   readonly context: ServiceContext
   readonly open: (context: ServiceContext) => Promise<ProtocolAdapter>
   readonly certificate: Certificate | undefined
-  readonly onOpened: (connection: ClientConnection) => void
-  readonly onDisconnect: (connection: ClientConnection) => void
-  readonly checkCapacity: () => Rejection | undefined
 }
 
 /** How often to check for groups to coordinate, until the adapter is loaded. */
@@ -66,16 +63,14 @@ export class KafkaListener {
 
   private admit(adapter: ProtocolAdapter, socket: Socket): void {
     if (socket.destroyed || this.rejectIfUnavailable(socket)) return
-    const { onDisconnect, onOpened } = this.options
-    onOpened(adapter.accept(socket, onDisconnect))
+    this.options.register(adapter.accept(socket, closed => this.options.unregister(closed)))
     socket.resume()
   }
 
   private rejectIfUnavailable(socket: Socket): boolean {
-    const { context, checkCapacity } = this.options
-    const rejection = checkCapacity()
+    const rejection = this.options.checkCapacity()
     if (rejection === undefined) return false
-    count(context.stats.rejected, rejection.code)
+    count(this.options.context.stats.rejected, rejection.code)
     socket.destroy()
     return true
   }

@@ -36,46 +36,39 @@ const withParser = <R>(
   operation: Operation<R, Session>,
 ): SessionOperation => ({ parse, ...operation }) as SessionOperation
 
-const names = Object.keys(serviceOperations) as (keyof typeof serviceOperations)[]
+const sessionOperations: Record<string, SessionOperation> = {
+  // Replaces the service operation.
+  publish: {
+    ...withParser(parsers.publish, serviceOperations.publish),
+    hasByteStrings: ({ records }) => records !== undefined,
+  },
+  // The parser returns one `produce` request per batch, and the rest handles each of them.
+  produceMany: { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation,
+  subscribe: withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),
+  // Each partition is authorized on its own.
+  subscribeMany: withParser(parseSubscribeMany, {
+    api: 'fetch',
+    rule: anyPrincipal,
+    handle: subscribeMany,
+  }),
+  unsubscribe: withParser(parseUnsubscribe, {
+    api: 'fetch',
+    rule: anyPrincipal,
+    handle: unsubscribe,
+  }),
+  authenticate: withParser(credentialOf, {
+    api: 'admin',
+    rule: anyPrincipal,
+    handle: authenticate,
+  }),
+  // The new token is limited by the principal's permissions and by the scope of the current token.
+  mintToken: withParser(parseMintRequest, { api: 'admin', rule: anyPrincipal, handle: mintToken }),
+}
 
 export const operations: ReadonlyMap<string, SessionOperation> = new Map([
-  ...names.map(
-    name =>
-      [
-        name,
-        withParser(parsers[name], serviceOperations[name] as Operation<unknown, Session>),
-      ] as const,
-  ),
-  // Replaces the entry above.
-  [
-    'publish',
-    {
-      ...withParser(parsers.publish, serviceOperations.publish),
-      hasByteStrings: ({ records }) => records !== undefined,
-    },
-  ],
-  // The parser returns one `produce` request per batch, and the rest handles each of them.
-  ['produceMany', { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation],
-  [
-    'subscribe',
-    withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),
-  ],
-  // Each partition is authorized on its own.
-  [
-    'subscribeMany',
-    withParser(parseSubscribeMany, { api: 'fetch', rule: anyPrincipal, handle: subscribeMany }),
-  ],
-  [
-    'unsubscribe',
-    withParser(parseUnsubscribe, { api: 'fetch', rule: anyPrincipal, handle: unsubscribe }),
-  ],
-  [
-    'authenticate',
-    withParser(credentialOf, { api: 'admin', rule: anyPrincipal, handle: authenticate }),
-  ],
-  // The new token is limited by the principal's permissions and by the scope of the current token.
-  [
-    'mintToken',
-    withParser(parseMintRequest, { api: 'admin', rule: anyPrincipal, handle: mintToken }),
-  ],
+  ...Object.entries(serviceOperations).map(([name, operation]) => {
+    const parse = parsers[name as keyof typeof parsers]
+    return [name, withParser(parse, operation as Operation<unknown, Session>)] as const
+  }),
+  ...Object.entries(sessionOperations),
 ])

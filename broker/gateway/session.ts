@@ -40,10 +40,10 @@ export class Session implements MemberCaller, Receiver {
   readonly account: Account
   readonly pushes: PushScheduler
   access: Access | undefined
+  principal: Principal
   isClosing = false
   private readonly context: ServiceContext
   private readonly connection: SessionConnection
-  private currentPrincipal: Principal
   private failedAuthentications = 0
   private lanes: Lanes | undefined
   private lazyMemberships: Memberships | undefined
@@ -62,14 +62,10 @@ export class Session implements MemberCaller, Receiver {
     this.kafkaCodecs = client.kafkaCodecs
     this.address = connection.address
     this.output = connection.output
-    this.currentPrincipal = principal
+    this.principal = principal
     this.access = context.authorizer.accessOf(principal, this.address)
     this.account = context.load.accounts.connect(principal)
     this.pushes = new PushScheduler(context, connection.output, this.account)
-  }
-
-  get principal(): Principal {
-    return this.currentPrincipal
   }
 
   /**
@@ -79,12 +75,12 @@ export class Session implements MemberCaller, Receiver {
   async authenticate(token: string | undefined): Promise<Principal> {
     try {
       const principal = await this.context.authenticator.authenticate(token, this.address)
-      if (userKey(principal) !== userKey(this.currentPrincipal))
+      if (userKey(principal) !== userKey(this.principal))
         throw new LogloomError(
           'AUTHENTICATION_FAILED',
           'the token belongs to a different principal or subject than this connection: open a new connection',
         )
-      this.currentPrincipal = principal
+      this.principal = principal
       this.access = this.context.authorizer.accessOf(principal, this.address)
       this.reauthorize()
       this.failedAuthentications = 0
@@ -123,17 +119,13 @@ export class Session implements MemberCaller, Receiver {
   onClosing(fn: () => void): () => void {
     this.closeListeners ??= new Set()
     this.closeListeners.add(fn)
-    return () => {
-      this.closeListeners?.delete(fn)
-    }
+    return () => void this.closeListeners?.delete(fn)
   }
 
   onReauthorize(fn: () => void): () => void {
     this.reauthorizeListeners ??= new Set()
     this.reauthorizeListeners.add(fn)
-    return () => {
-      this.reauthorizeListeners?.delete(fn)
-    }
+    return () => void this.reauthorizeListeners?.delete(fn)
   }
 
   reauthorize(): void {

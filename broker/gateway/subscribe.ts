@@ -17,6 +17,7 @@ import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
 import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
+import { invalidField } from '../service/validation.ts'
 import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
 import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
@@ -111,10 +112,9 @@ export async function subscribeMany(
       : existingSet(caller.pushes, request.sub)
   const taken = request.partitions.find(({ slot }) => set.hasSlot(slot))
   if (taken !== undefined)
-    throw new LogloomError(
-      'INVALID_REQUEST',
+    throw invalidField(
+      'partitions',
       `slot ${taken.slot} of subscription ${set.id} is in use: choose another number`,
-      { field: 'partitions' },
     )
   // Requests are not read while the send buffer is full, which then bounds their deliveries too.
   set.flush()
@@ -274,7 +274,7 @@ function existingSet(pushes: PushScheduler, sub: number): SubscriptionSet {
   const subscription = existing(pushes, sub)
   if (subscription instanceof SubscriptionSet) return subscription
   const message = `subscription ${sub} has no slots, because subscribeMany did not create it`
-  throw new LogloomError('INVALID_REQUEST', message, { field: 'sub' })
+  throw invalidField('sub', message)
 }
 
 /** A one-way frame. An unknown subscription is not an error: it may just have ended. */

@@ -3,7 +3,6 @@
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type DecodedFields, hasSchema, schemaMembers } from '../../../wire/schemas.ts'
 import { base64In, jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
-import { fetch } from '../../service/read/fetch.ts'
 import { type DecodedRecord, RecordBudget } from '../../service/read/items.ts'
 import { parseQuery, parseStart, parseUintParam } from '../query.ts'
 import { invalid } from './http-error.ts'

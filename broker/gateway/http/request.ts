@@ -85,15 +85,10 @@ export class HttpRequest {
     const { reply, error, throttleMs } = await new Promise<Outcome>(resolve =>
       this.pipeline.run(request, resolve),
     )
-    if (throttleMs > 0) await this.wait(Math.min(throttleMs, throttleMsMax))
+    const waitMs = Math.min(throttleMs, throttleMsMax)
+    if (waitMs > 0) await new Promise<void>(resolve => this.context.timers.after(waitMs, resolve))
     if (error !== undefined) throw error
     return reply ?? {}
-  }
-
-  private wait(ms: number): Promise<void> {
-    return new Promise(resolve => {
-      this.context.timers.after(ms, resolve)
-    })
   }
 
   /**

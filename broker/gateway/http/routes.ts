@@ -73,20 +73,10 @@ export const routes: readonly Route[] = [
         ? streamRecords(http, topic)
         : readRecords(http, topic),
   },
-  {
-    method: 'GET',
-    path: '/topics',
-    summary: 'List topics',
-    responseSchema: 'Object',
-    run: http => reply(http, 'listTopics', undefined),
-  },
-  {
-    method: 'GET',
-    path: '/topics/{topic}',
-    summary: 'Describe a topic',
-    responseSchema: 'Object',
-    run: (http, [topic = '']) => reply(http, 'describeTopic', { topic }),
-  },
+  objectRoute('GET', '/topics', 'List topics', http => reply(http, 'listTopics', undefined)),
+  objectRoute('GET', '/topics/{topic}', 'Describe a topic', (http, [topic = '']) =>
+    reply(http, 'describeTopic', { topic }),
+  ),
   {
     method: 'PUT',
     path: '/topics/{topic}',
@@ -100,34 +90,19 @@ export const routes: readonly Route[] = [
       await reply(http, 'createTopic', parsers.createTopic(fields))
     },
   },
-  {
-    method: 'DELETE',
-    path: '/topics/{topic}',
-    summary: 'Delete a topic and its records',
-    responseSchema: 'Object',
-    run: (http, [topic = '']) => reply(http, 'deleteTopic', { topic }),
-  },
-  {
-    method: 'GET',
-    path: '/groups',
-    summary: 'List consumer groups',
-    responseSchema: 'Object',
-    run: http => reply(http, 'listGroups', {}),
-  },
-  {
-    method: 'GET',
-    path: '/groups/{group}',
-    summary: 'Describe a consumer group',
-    responseSchema: 'Object',
-    run: (http, [group = '']) => reply(http, 'describeGroup', { group }),
-  },
-  {
-    method: 'DELETE',
-    path: '/groups/{group}',
-    summary: 'Delete a consumer group without members',
-    responseSchema: 'Object',
-    run: (http, [group = '']) => reply(http, 'deleteGroup', { group }),
-  },
+  objectRoute('DELETE', '/topics/{topic}', 'Delete a topic and its records', (http, [topic = '']) =>
+    reply(http, 'deleteTopic', { topic }),
+  ),
+  objectRoute('GET', '/groups', 'List consumer groups', http => reply(http, 'listGroups', {})),
+  objectRoute('GET', '/groups/{group}', 'Describe a consumer group', (http, [group = '']) =>
+    reply(http, 'describeGroup', { group }),
+  ),
+  objectRoute(
+    'DELETE',
+    '/groups/{group}',
+    'Delete a consumer group without members',
+    (http, [group = '']) => reply(http, 'deleteGroup', { group }),
+  ),
   {
     method: 'GET',
     path: '/groups/{group}/offsets',
@@ -163,14 +138,23 @@ export const routes: readonly Route[] = [
       )
     },
   },
-  {
-    method: 'POST',
-    path: '/session',
-    summary: 'Exchange a token for a read-only cookie, for EventSource',
-    responseSchema: 'Object',
-    run: (http, _, { isSecure }) => openSession(http, isSecure),
-  },
+  objectRoute(
+    'POST',
+    '/session',
+    'Exchange a token for a read-only cookie, for EventSource',
+    (http, _, { isSecure }) => openSession(http, isSecure),
+  ),
 ]
+
+/** A route without parameters or a body, which responds with a JSON object. */
+function objectRoute(
+  method: Route['method'],
+  path: string,
+  summary: string,
+  run: Route['run'],
+): Route {
+  return { method, path, summary, responseSchema: 'Object', run }
+}
 
 async function reply<Op extends GeneralOperation>(
   http: HttpRequest,

@@ -11,7 +11,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { appendOrTimeout, existingTopic, fetch } from '../../service/read/fetch.ts'
+import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
 import { RecordBudget } from '../../service/read/items.ts'
 import { Replay } from '../../service/read/replay/replay.ts'
 import type { ReplayReader } from '../../service/read/replay/replay-reader.ts'

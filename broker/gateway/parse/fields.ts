@@ -4,7 +4,8 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { OffsetSpec } from '../../engine/read/reader.ts'
-import type { FormatOptions } from '../../service/requests.ts'
+import type { FormatOptions, Requests } from '../../service/requests.ts'
+import { invalidField } from '../../service/validation.ts'
 import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 
 /**
@@ -42,6 +43,9 @@ export function optStrings(frame: Frame, key: string): readonly string[] | undef
     throw invalid(frame, `${key}[${i}] must be a string`, key)
   })
 }
+
+/** The parser of each service operation. */
+export type Parsers = { readonly [Op in keyof Requests]: (frame: Frame) => Requests[Op] }
 
 export function invalid({ op }: Frame, reason: string, field: string): LogloomError {
   return new LogloomError('INVALID_REQUEST', `${String(op)}: ${reason}`, { field })
@@ -88,10 +92,9 @@ export function offsetSpec(frame: Frame, key: string): OffsetSpec {
     if ('timestamp' in spec) return { timestamp: uint(spec, 'timestamp') }
     if ('last' in spec) return { last: uint(spec, 'last') }
   }
-  throw new LogloomError(
-    'INVALID_REQUEST',
+  throw invalidField(
+    key,
     `field ${key} must be an offset, "beginning", "end", { timestamp } or { last }`,
-    { field: key },
   )
 }
 
@@ -99,10 +102,9 @@ export function offsetSpec(frame: Frame, key: string): OffsetSpec {
 export function formatOf(frame: Frame): FormatOptions {
   const format = optStr(frame, 'format')
   if (format !== undefined && format !== 'batches' && format !== 'records')
-    throw new LogloomError(
-      'INVALID_REQUEST',
+    throw invalidField(
+      'format',
       `field format must be "batches" or "records", got ${JSON.stringify(format.slice(0, 40))}`,
-      { field: 'format' },
     )
   return { format, codecs: optArray(frame, 'codecs'), stored: optBool(frame, 'stored') }
 }

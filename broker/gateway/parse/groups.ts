@@ -10,21 +10,12 @@ import {
   uint,
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type {
-  CommitRequest,
-  JoinGroupRequest,
-  Requests,
-  ResetOffsetsRequest,
-  TopicPartitions,
-} from '../../service/requests.ts'
-import { invalid, memberOf, offsetSpec, optStrings, rows } from './fields.ts'
+import type { CommitRequest, TopicPartitions } from '../../service/requests.ts'
+import { invalid, memberOf, offsetSpec, optStrings, type Parsers, rows } from './fields.ts'
 
-export function listGroups(frame: Frame): Requests['listGroups'] {
-  return { topic: optStr(frame, 'topic') }
-}
-
-export function joinGroup(frame: Frame): JoinGroupRequest {
-  return {
+export const groupParsers = {
+  listGroups: frame => ({ topic: optStr(frame, 'topic') }),
+  joinGroup: frame => ({
     group: str(frame, 'group'),
     memberId: str(frame, 'memberId'),
     groupInstanceId: optStr(frame, 'groupInstanceId'),
@@ -34,21 +25,28 @@ export function joinGroup(frame: Frame): JoinGroupRequest {
     sessionTimeoutMs: optUint(frame, 'sessionTimeoutMs'),
     rebalanceTimeoutMs: optUint(frame, 'rebalanceTimeoutMs'),
     steps: optBool(frame, 'steps'),
-  }
-}
-
-export function leaveGroup(frame: Frame): Requests['leaveGroup'] {
-  return { ...memberOf(frame), stay: optBool(frame, 'stay') }
-}
-
-export function releasePartitions(frame: Frame): Requests['releasePartitions'] {
-  const partitions = rows(frame, 'partitions', row => ({
-    topic: str(row, 'topic'),
-    partition: uint(row, 'partition'),
-    generation: uint(row, 'generation'),
-  }))
-  return { ...memberOf(frame), partitions }
-}
+  }),
+  leaveGroup: frame => ({ ...memberOf(frame), stay: optBool(frame, 'stay') }),
+  releasePartitions: frame => {
+    const partitions = rows(frame, 'partitions', row => ({
+      topic: str(row, 'topic'),
+      partition: uint(row, 'partition'),
+      generation: uint(row, 'generation'),
+    }))
+    return { ...memberOf(frame), partitions }
+  },
+  resetOffsets: frame => {
+    const { to } = frame
+    const isShift = typeof to === 'object' && to !== null && 'shift' in to
+    return {
+      group: str(frame, 'group'),
+      topics: optArray(frame, 'topics')?.map((entry, i) => topicPartitions(frame, entry, i)),
+      to: isShift ? { shift: optInt(to, 'shift') ?? 0 } : offsetSpec(frame, 'to'),
+      dryRun: optBool(frame, 'dryRun'),
+    }
+  },
+  commitOffsets: commit,
+} satisfies Partial<Parsers>
 
 export function commit(frame: Frame): CommitRequest {
   return {
@@ -62,17 +60,6 @@ export function commit(frame: Frame): CommitRequest {
       generation: optInt(row, 'generation'),
       metadata: optStr(row, 'metadata'),
     })),
-  }
-}
-
-export function resetOffsets(frame: Frame): ResetOffsetsRequest {
-  const { to } = frame
-  const isShift = typeof to === 'object' && to !== null && 'shift' in to
-  return {
-    group: str(frame, 'group'),
-    topics: optArray(frame, 'topics')?.map((entry, i) => topicPartitions(frame, entry, i)),
-    to: isShift ? { shift: optInt(to, 'shift') ?? 0 } : offsetSpec(frame, 'to'),
-    dryRun: optBool(frame, 'dryRun'),
   }
 }
 

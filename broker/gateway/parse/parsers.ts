@@ -1,54 +1,32 @@
 // Maps each service operation to the parser of its request frame. A missing field or a wrong type is INVALID_REQUEST.
 
 import { optBin, optBool, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
-import type { NoParams, Requests } from '../../service/requests.ts'
-import * as administration from './administration.ts'
-import { groupOf, producerOf } from './fields.ts'
-import * as groups from './groups.ts'
+import type { NoParams } from '../../service/requests.ts'
+import { adminParsers } from './administration.ts'
+import { groupOf, type Parsers, producerOf } from './fields.ts'
+import { groupParsers } from './groups.ts'
 import * as records from './records.ts'
-import * as shareGroups from './share-groups.ts'
-
-type Parsers = { readonly [Op in keyof Requests]: (frame: Frame) => Requests[Op] }
+import { shareGroupParsers } from './share-groups.ts'
 
 const noFields = (): NoParams => undefined
 
 export const parsers: Parsers = {
+  ...adminParsers,
+  ...groupParsers,
+  ...shareGroupParsers,
   produce: records.produce,
   publish: records.publish,
   fetch: records.fetch,
   searchRecords: records.searchRecords,
   decodeRecords: records.decodeRecords,
   listOffsets: records.listOffsets,
-  initProducer: administration.initProducer,
-  createTopic: administration.createTopic,
-  deleteTopic: administration.deleteTopic,
-  alterTopic: administration.alterTopic,
-  deleteRecords: administration.deleteRecords,
   listTopics: noFields,
-  describeTopic: administration.describeTopic,
-  joinGroup: groups.joinGroup,
-  leaveGroup: groups.leaveGroup,
-  releasePartitions: groups.releasePartitions,
-  commitOffsets: groups.commit,
   fetchOffsets: groupOf,
-  openShareGroup: shareGroups.openShareGroup,
-  shareFetch: shareGroups.shareFetch,
-  shareAcknowledge: shareGroups.acknowledge,
-  leaveShareGroup: shareGroups.leaveShareGroup,
-  listGroups: groups.listGroups,
   describeGroup: groupOf,
-  resetOffsets: groups.resetOffsets,
   deleteGroup: groupOf,
   describeLog: noFields,
   snapshot: noFields,
-  openSnapshot: administration.openSnapshot,
-  readSnapshot: administration.readSnapshot,
-  renewSnapshot: administration.renewSnapshot,
   closeSnapshot: frame => ({ snapshot: str(frame, 'snapshot') }),
-  restoreTopic: administration.restoreTopic,
-  restoreBatches: administration.restoreBatches,
-  restoreState: administration.restoreState,
   finishRestore: frame => ({ restore: str(frame, 'restore'), topics: uint(frame, 'topics') }),
   dropRestore: frame => ({ restore: str(frame, 'restore') }),
   describeRestore: frame => ({
@@ -79,7 +57,6 @@ export const parsers: Parsers = {
   drainNode: frame => ({ node: str(frame, 'node'), cancel: optBool(frame, 'cancel') }),
   describeDrain: frame => ({ node: str(frame, 'node') }),
   removeNode: frame => ({ node: str(frame, 'node'), force: optBool(frame, 'force') }),
-  createToken: administration.createToken,
   listTokens: frame => ({ after: optStr(frame, 'after'), limit: optUint(frame, 'limit') }),
   revokeSubject: frame => ({
     subject: str(frame, 'subject'),
@@ -87,14 +64,8 @@ export const parsers: Parsers = {
     jwtLifetimeMs: optUint(frame, 'jwtLifetimeMs'),
   }),
   revokeToken: frame => ({ tokenId: str(frame, 'tokenId'), producer: producerOf(frame) }),
-  createAcls: administration.createAcls,
-  deleteAcls: administration.deleteAcls,
-  listAcls: administration.listAcls,
-  setQuota: administration.setQuota,
   listQuotas: noFields,
-  setClientQuota: administration.setClientQuota,
   listClientQuotas: noFields,
-  setScramCredential: administration.setScramCredential,
   listScramCredentials: noFields,
   health: noFields,
   ping: noFields,

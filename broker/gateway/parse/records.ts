@@ -47,14 +47,6 @@ export function produce(frame: Frame): ProduceRequest {
   }
 }
 
-function expectations(frame: Frame): PublishRequest['expect'] {
-  return optRows(frame, 'expect', row => ({
-    topic: str(row, 'topic'),
-    partition: uint(row, 'partition'),
-    offset: uint(row, 'offset'),
-  }))
-}
-
 export function publish(frame: Frame): PublishRequest {
   const fields = transactionFields(frame, 'publish')
   // Absent and nil mean the same. One of the two fields is required.
@@ -68,29 +60,26 @@ export function transactionFields(frame: Frame, op: string): PublishRequest {
   const commitFields = optMap(frame, 'commit')
   const ackFields = optMap(frame, 'ack')
   return {
-    batches: publishedBatches(frame),
-    expect: expectations(frame),
+    batches: optRows(frame, 'batches', row => ({
+      topic: str(row, 'topic'),
+      partition: uint(row, 'partition'),
+      batch: bin(row, 'batch'),
+      partitions: optUint(row, 'partitions'),
+    })),
+    expect: optRows(frame, 'expect', row => ({
+      topic: str(row, 'topic'),
+      partition: uint(row, 'partition'),
+      offset: uint(row, 'offset'),
+    })),
     commit: commitFields === undefined ? undefined : commit({ op, ...commitFields }),
     ack: ackFields === undefined ? undefined : acknowledge({ op, ...ackFields }),
     producer: producerOf(frame),
   }
 }
 
-function publishedBatches(frame: Frame): PublishRequest['batches'] {
-  return optRows(frame, 'batches', row => ({
-    topic: str(row, 'topic'),
-    partition: uint(row, 'partition'),
-    batch: bin(row, 'batch'),
-    partitions: optUint(row, 'partitions'),
-  }))
-}
-
 function recordsOf(frame: Frame): readonly PublishedRecord[] {
-  return optRows(frame, 'records', (row, i) => recordOf(frame, row, i)) ?? missing(frame)
-}
-
-/** Throws the error for a request with neither `records` nor `batches`. */
-function missing(frame: Frame): never {
+  const records = optRows(frame, 'records', (row, i) => recordOf(frame, row, i))
+  if (records !== undefined) return records
   throw invalid(frame, 'field records must be an array, got nothing', 'records')
 }
 

@@ -2,29 +2,31 @@
 
 import { optBool, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type {
-  AcknowledgeRequest,
-  OpenShareGroupRequest,
-  RecordRun,
-  Requests,
-  ShareFetchRequest,
-} from '../../service/requests.ts'
-import { formatOf, invalid, memberOf, optRows, optStrings, producerOf, rows } from './fields.ts'
+import type { AcknowledgeRequest, RecordRun } from '../../service/requests.ts'
+import {
+  formatOf,
+  invalid,
+  memberOf,
+  optRows,
+  optStrings,
+  type Parsers,
+  producerOf,
+  rows,
+} from './fields.ts'
 
-export function openShareGroup(frame: Frame): OpenShareGroupRequest {
-  const topics = optStrings(frame, 'topics')
-  if (topics === undefined) throw invalid(frame, 'field topics is required', 'topics')
-  return {
-    group: str(frame, 'group'),
-    topics,
-    autoOffsetReset: optStr(frame, 'autoOffsetReset'),
-    deliveryCountLimit: optUint(frame, 'deliveryCountLimit'),
-    keepsDead: optBool(frame, 'keepsDead'),
-  }
-}
-
-export function shareFetch(frame: Frame): ShareFetchRequest {
-  return {
+export const shareGroupParsers = {
+  openShareGroup: frame => {
+    const topics = optStrings(frame, 'topics')
+    if (topics === undefined) throw invalid(frame, 'field topics is required', 'topics')
+    return {
+      group: str(frame, 'group'),
+      topics,
+      autoOffsetReset: optStr(frame, 'autoOffsetReset'),
+      deliveryCountLimit: optUint(frame, 'deliveryCountLimit'),
+      keepsDead: optBool(frame, 'keepsDead'),
+    }
+  },
+  shareFetch: frame => ({
     group: str(frame, 'group'),
     memberId: str(frame, 'memberId'),
     topics: optStrings(frame, 'topics'),
@@ -34,8 +36,10 @@ export function shareFetch(frame: Frame): ShareFetchRequest {
     maxWaitMs: optUint(frame, 'maxWaitMs'),
     isolation: optStr(frame, 'isolation'),
     ...formatOf(frame),
-  }
-}
+  }),
+  leaveShareGroup: frame => ({ ...memberOf(frame), except: optRows(frame, 'except', runOf) }),
+  shareAcknowledge: acknowledge,
+} satisfies Partial<Parsers>
 
 /** Also parses the `ack` of a publish. */
 export function acknowledge(frame: Frame): AcknowledgeRequest {
@@ -53,10 +57,6 @@ export function acknowledge(frame: Frame): AcknowledgeRequest {
     })),
     producer: producerOf(frame),
   }
-}
-
-export function leaveShareGroup(frame: Frame): Requests['leaveShareGroup'] {
-  return { ...memberOf(frame), except: optRows(frame, 'except', runOf) }
 }
 
 function runOf(row: Frame): RecordRun {

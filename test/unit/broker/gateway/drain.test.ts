@@ -1,7 +1,7 @@
 // A drain notifies each connection once, staggered over time, and leaves none open.
 
 import { describe, expect, it } from 'vitest'
-import { Drain, spreadOf } from '../../../../broker/gateway/drain.ts'
+import { drainConnections, spreadOf } from '../../../../broker/gateway/drain.ts'
 import { nodeClock, nodeRandom } from '../../../../loglets/ports/node-clock.ts'
 
 class FakeConnection {
@@ -48,7 +48,7 @@ describe('a drain', () => {
   it('notifies each connection once, staggered, and closes it', async () => {
     const all = new Set<FakeConnection>()
     const made = Array.from({ length: 60 }, () => new FakeConnection(all))
-    await new Drain(all, 5000, nodeClock, nodeRandom).run(10_000)
+    await drainConnections(all, { clock: nodeClock, random: nodeRandom }, 5000, 10_000)
     expect(made.every(({ told, closed }) => told === 1 && closed)).toBe(true)
     const times = new Set(made.map(({ notifiedAt }) => notifiedAt))
     expect(times.size).toBeGreaterThan(5)
@@ -61,7 +61,7 @@ describe('a drain', () => {
     const all = new Set<FakeConnection>()
     const busy = new FakeConnection(all)
     busy.idle = false
-    const draining = new Drain(all, 0, nodeClock, nodeRandom).run(100)
+    const draining = drainConnections(all, { clock: nodeClock, random: nodeRandom }, 0, 100)
     const late = new FakeConnection(all)
     await draining
     expect(late).toMatchObject({ told: 1, closed: true })
@@ -74,7 +74,7 @@ describe('a drain', () => {
     deaf.close = () => {
       deaf.closed = true
     }
-    await new Drain(all, 0, nodeClock, nodeRandom).run(0)
+    await drainConnections(all, { clock: nodeClock, random: nodeRandom }, 0, 0)
     expect(deaf.terminated).toBe(true)
   })
 })
