@@ -173,7 +173,6 @@ class EventStream {
     from: number,
   ): Promise<{ readonly items: readonly StreamItem[]; readonly next: number }> {
     const { http, topic } = this
-    const { caller, context } = http
     const reader = this.readerOf(partition)
     const budget = new RecordBudget({
       elementsMax: pageElementsMax,

@@ -52,7 +52,7 @@ async function createTopic(
   dryRun: boolean,
 ): Promise<CreatedTopic> {
   const { assignments, configs, name, numPartitions, replicationFactor } = topic
-  const { broker, settings } = ctx.context
+  const { broker } = ctx.context
   if (assignments.length > 0 && (numPartitions !== -1 || replicationFactor !== -1))
     invalidRequest(
       'specify either replica assignments, or a partition count and replication factor',
