@@ -3,8 +3,8 @@
 // Guarantees: every failure prints one error with a code to stderr and exits with a code from exit-codes.ts. If stdout
 // is closed, the command exits silently with 0.
 
-import { readFileSync } from 'node:fs'
 import { CommanderError } from 'commander'
+import { packageVersion } from '../host/package-version.ts'
 import { exitCodeOf, exitCodes, UsageError } from './base/exit-codes.ts'
 import { formatFailure } from './base/failure.ts'
 import { BrokenPipe, type Format, printStderr } from './base/output.ts'
@@ -62,9 +62,4 @@ function formatOf(args: readonly string[]): Format {
     (at >= 0 && args[at + 1] === 'json') ||
     ((args.includes('table') || args.includes('sql')) && args.includes('--json'))
   return isJson ? 'json' : 'table'
-}
-
-function packageVersion(): string {
-  const text = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')
-  return String((JSON.parse(text) as { version: unknown }).version)
 }

@@ -7,7 +7,7 @@ import { operationsOn } from '../../security/acl.ts'
 import { aclOperations, allOperations } from '../../security/grant.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
-import { collect, examples, type GlobalOptions, globalsOf } from '../base/options.ts'
+import { collect, examples, type GlobalOptions } from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 
@@ -29,6 +29,8 @@ type AclOptions = RuleOptions & GlobalOptions
 type PrincipalFilter = Pick<AclFilter, 'principal' | 'permission' | 'host'>
 type ResourceFilter = Pick<AclFilter, 'resource' | 'name' | 'pattern'>
 
+const filterPatternHelp = 'literal, prefixed, or match (any ACL that applies to the name)'
+
 export function addAclCommand(program: Command): void {
   const acl = program.command('acl').description('manage access control lists (ACLs)')
   addRuleOptions(acl.command('create'))
@@ -45,26 +47,18 @@ export function addAclCommand(program: Command): void {
         'logloom acl create --allow-principal User:etl --operation write --transactional-id etl --host 10.0.0.0/8',
       ),
     )
-    .action((o: RuleOptions, command: Command) => create({ ...o, ...globalsOf(command) }))
+    .action((_, command: Command) => create(command.optsWithGlobals()))
   addRuleOptions(acl.command('list'))
     .description('list ACLs, optionally filtered')
-    .option(
-      '--pattern <kind>',
-      'literal, prefixed, or match (any ACL that applies to the name)',
-      filterPattern,
-    )
+    .option('--pattern <kind>', filterPatternHelp, filterPattern)
     .addHelpText(
       'after',
       examples('logloom acl list', 'logloom acl list --topic orders --pattern match'),
     )
-    .action((o: RuleOptions, command: Command) => list({ ...o, ...globalsOf(command) }))
+    .action((_, command: Command) => list(command.optsWithGlobals()))
   addRuleOptions(acl.command('delete'))
     .description('delete matching ACLs')
-    .option(
-      '--pattern <kind>',
-      'literal, prefixed, or match (any ACL that applies to the name)',
-      filterPattern,
-    )
+    .option('--pattern <kind>', filterPatternHelp, filterPattern)
     .option('--all', 'delete all ACLs')
     .option('--dry-run', 'show what would be deleted')
     .addHelpText(
@@ -74,7 +68,7 @@ export function addAclCommand(program: Command): void {
         'logloom acl delete --allow-principal User:alice --deny-principal User:alice',
       ),
     )
-    .action((o: RuleOptions, command: Command) => remove({ ...o, ...globalsOf(command) }))
+    .action((_, command: Command) => remove(command.optsWithGlobals()))
 }
 
 function addRuleOptions(command: Command): Command {

@@ -9,7 +9,7 @@ import { adviseStriping } from '../../../wire/text/striping-advice.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { failureOf, warn } from '../base/failure.ts'
-import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
+import { examples, type GlobalOptions, globalsOf, subcommandFactory } from '../base/options.ts'
 import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 import { warnIfStale } from './log-command.ts'
@@ -19,22 +19,18 @@ const progressIntervalMs = 2000
 
 export function addClusterCommand(program: Command): void {
   const cluster = program.command('cluster').description('manage cluster nodes')
-  cluster
-    .command('describe')
-    .description('show the nodes and the log placement, as seen by this broker')
-    .addHelpText(
-      'after',
-      examples('logloom cluster describe', 'logloom cluster describe --format json'),
-    )
-    .action((_, command: Command) => describe(globalsOf(command)))
-  cluster
-    .command('add')
-    .description('allow a node to join; then start it with --join')
+  const add = subcommandFactory(cluster)
+  add(
+    'describe',
+    'show the nodes and the log placement, as seen by this broker',
+    'describe',
+    'describe --format json',
+  ).action((_, command: Command) => describe(globalsOf(command)))
+  add('add', 'allow a node to join; then start it with --join', 'add n4 ws://10.0.0.4:5740')
     .argument('<node>', 'node id, as given to --node')
     .argument('<peer-url>', 'peer listener of the node: ws://HOST:PORT')
-    .addHelpText('after', examples('logloom cluster add n4 ws://10.0.0.4:5740'))
     .action((node: string, peerUrl: string, _, command: Command) =>
-      add(node, peerUrl, globalsOf(command)),
+      addNode(node, peerUrl, globalsOf(command)),
     )
   cluster
     .command('remove')
@@ -56,7 +52,7 @@ ${examples('logloom cluster remove n4', 'logloom cluster remove n4 --cancel')}`,
     )
 }
 
-function add(node: string, peerUrl: string, { url, format }: GlobalOptions): Promise<void> {
+function addNode(node: string, peerUrl: string, { url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
     const admin = client.admin()
     await admin.addNode(node, peerUrl)

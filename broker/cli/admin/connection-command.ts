@@ -5,26 +5,23 @@ import type { Command } from 'commander'
 import { LogloomError } from '../../../wire/errors.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
-import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import { type GlobalOptions, globalsOf, integer, subcommandFactory } from '../base/options.ts'
 import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 
 export function addConnectionCommand(program: Command): void {
   const connection = program.command('connection').description('list and close client connections')
-  connection
-    .command('list')
-    .description('list the connections of the broker at --url, oldest first')
+  const add = subcommandFactory(connection)
+  add(
+    'list',
+    'list the connections of the broker at --url, oldest first',
+    'list',
+    'list --format json',
+  )
     .option('--limit <count>', 'maximum number to show, up to 1000 (default: 1000)', integer(1))
-    .addHelpText(
-      'after',
-      examples('logloom connection list', 'logloom connection list --format json'),
-    )
     .action((o: { readonly limit?: number }, command: Command) => list(o, globalsOf(command)))
-  connection
-    .command('close')
-    .description('close a connection; SDK clients reconnect without losing data')
+  add('close', 'close a connection; SDK clients reconnect without losing data', 'close 42')
     .argument('<id>', 'id from `logloom connection list` on the same broker', integer(1))
-    .addHelpText('after', examples('logloom connection close 42'))
     .action((id: number, _, command: Command) => close(id, globalsOf(command)))
 }
 

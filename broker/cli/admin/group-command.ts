@@ -14,7 +14,7 @@ import { pluralize } from '../../../wire/text/plural.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import { type GlobalOptions, globalsOf, integer, subcommandFactory } from '../base/options.ts'
 import { type Format, writeJson, writeText } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { offsetFormats, parseStartOffset } from '../base/start-offset.ts'
@@ -38,21 +38,21 @@ interface DeleteOptions {
 
 export function addGroupCommand(program: Command): void {
   const group = program.command('group').description('manage consumer groups')
-  group
-    .command('list')
-    .description('list groups with their member count and lag')
-    .addHelpText('after', examples('logloom group list', 'logloom group list --format json'))
-    .action((_, command: Command) => list(globalsOf(command)))
-  group
-    .command('describe')
-    .description("show a group's members, offsets and lag")
-    .argument('<group>')
-    .addHelpText('after', examples('logloom group describe billing'))
-    .action((name: string, _, command: Command) => describe(name, globalsOf(command)))
-  group
-    .command('reset')
-    .description('reset the offsets of a group with no active members')
-    .argument('<group>')
+  const add = subcommandFactory(group)
+  add('list', 'list groups with their member count and lag', 'list', 'list --format json').action(
+    (_, command: Command) => list(globalsOf(command)),
+  )
+  add('describe <group>', "show a group's members, offsets and lag", 'describe billing').action(
+    (name: string, _, command: Command) => describe(name, globalsOf(command)),
+  )
+  add(
+    'reset <group>',
+    'reset the offsets of a group with no active members',
+    'reset billing --to beginning --dry-run',
+    'reset billing --to shift:-100',
+    'reset billing --to @2026-01-31T08:00:00Z --topic orders,payments',
+    'reset billing --to 1200 --topic orders --partition 3',
+  )
     .requiredOption(
       '--to <where>',
       'beginning, end, an offset N, -N (the last N records), @TIME, or shift:N (relative)',
@@ -65,27 +65,10 @@ export function addGroupCommand(program: Command): void {
     )
     .option('--partition <numbers>', 'comma-separated partitions of --topic', numbers)
     .option('--dry-run', 'show the new offsets without committing them')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom group reset billing --to beginning --dry-run',
-        'logloom group reset billing --to shift:-100',
-        'logloom group reset billing --to @2026-01-31T08:00:00Z --topic orders,payments',
-        'logloom group reset billing --to 1200 --topic orders --partition 3',
-      ),
-    )
-    .action((name: string, o: ResetOptions, command: Command) =>
-      reset(name, { ...o, ...globalsOf(command) }),
-    )
-  group
-    .command('delete')
-    .description('delete an empty group and its offsets')
-    .argument('<group>')
+    .action((name: string, _, command: Command) => reset(name, command.optsWithGlobals()))
+  add('delete <group>', 'delete an empty group and its offsets', 'delete billing')
     .option('--dry-run', 'show what would be deleted')
-    .addHelpText('after', examples('logloom group delete billing'))
-    .action((name: string, o: DeleteOptions, command: Command) =>
-      remove(name, { ...o, ...globalsOf(command) }),
-    )
+    .action((name: string, _, command: Command) => remove(name, command.optsWithGlobals()))
 }
 
 function list({ url, format }: GlobalOptions): Promise<void> {

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { exitCodes } from '../base/exit-codes.ts'
-import { duration, examples, type GlobalOptions, globalsOf } from '../base/options.ts'
+import { duration, examples, type GlobalOptions } from '../base/options.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { formatFields, formatTable } from '../base/table.ts'
@@ -38,7 +38,7 @@ ${examples(
   'logloom health --url ws://10.0.0.1:5640,ws://10.0.0.2:5640,ws://10.0.0.3:5640',
 )}`,
     )
-    .action((o: HealthOptions, command: Command) => health({ ...o, ...globalsOf(command) }))
+    .action((_, command: Command) => health(command.optsWithGlobals()))
 }
 
 /** True for `health --wait`, which also waits for files that do not exist yet. */

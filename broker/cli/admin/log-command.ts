@@ -8,7 +8,13 @@ import type { VerifyResult } from '../../engine/verify-log.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { exitCodes } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { duration, examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import {
+  duration,
+  type GlobalOptions,
+  globalsOf,
+  integer,
+  subcommandFactory,
+} from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { progressLine, withProgress } from '../base/progress.ts'
 import { formatFields, formatTable } from '../base/table.ts'
@@ -39,14 +45,17 @@ interface VerifyOptions {
 
 export function addLogCommand(program: Command): void {
   const log = program.command('log').description('inspect and reconfigure the shared log')
-  log
-    .command('describe')
-    .description('show the segment chain')
-    .addHelpText('after', examples('logloom log describe', 'logloom log describe --format json'))
-    .action((_, command: Command) => describe(globalsOf(command)))
-  log
-    .command('switch')
-    .description('seal the open segment and continue on another loglet, with no downtime')
+  const add = subcommandFactory(log)
+  add('describe', 'show the segment chain', 'describe', 'describe --format json').action(
+    (_, command: Command) => describe(globalsOf(command)),
+  )
+  add(
+    'switch',
+    'seal the open segment and continue on another loglet, with no downtime',
+    'switch striped:auto:file',
+    'switch file,sync=1000ms',
+    'switch striped:3,servers=disjoint:native',
+  )
     .argument(
       '<spec>',
       'file, memory, striped:auto:file or striped:N:file; in a cluster native, striped:N:native or ' +
@@ -54,20 +63,13 @@ export function addLogCommand(program: Command): void {
         'or a zookeeper://, etcd://, kafka:// or s3:// URL',
     )
     .option('--expected-index <n>', 'fail unless this is still the open segment', integer(0))
-    .addHelpText(
-      'after',
-      examples(
-        'logloom log switch striped:auto:file',
-        'logloom log switch file,sync=1000ms',
-        'logloom log switch striped:3,servers=disjoint:native',
-      ),
-    )
-    .action((spec: string, o: SwitchOptions, command: Command) =>
-      switchTo(spec, { ...o, ...globalsOf(command) }),
-    )
-  log
-    .command('try')
-    .description('measure the live load, switch, measure again, and switch back')
+    .action((spec: string, _, command: Command) => switchTo(spec, command.optsWithGlobals()))
+  add(
+    'try',
+    'measure the live load, switch, measure again, and switch back',
+    'try striped:4:file --for 60s',
+    'try file,sync=1000ms --yes --keep',
+  )
     .argument('<spec>', 'loglet spec, as for `logloom log switch`')
     .addOption(
       new Option('--for <time>', 'how long to measure each loglet: 60, 90s, up to 5m')
@@ -76,13 +78,6 @@ export function addLogCommand(program: Command): void {
     )
     .option('--keep', 'stay on the new loglet')
     .option('--yes', 'accept weaker durability without a prompt')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom log try striped:4:file --for 60s',
-        'logloom log try file,sync=1000ms --yes --keep',
-      ),
-    )
     .action(async (spec: string, o: TryFlags, command: Command) => {
       const { logTry } = await import('./log-try.ts')
       const seconds = Math.ceil(o.for / 1000)
@@ -93,38 +88,33 @@ export function addLogCommand(program: Command): void {
         addressFlags: addressFlagsOf(command),
       })
     })
-  log
-    .command('seal')
-    .description('seal the open segment and start a new one with the same spec')
-    .addHelpText('after', examples('logloom log seal'))
-    .action((_, command: Command) => seal(globalsOf(command)))
-  log
-    .command('confirm-time')
-    .description("confirm that the broker's clock is right, and set log time to it")
-    .addHelpText('after', examples('logloom log confirm-time'))
-    .action((_, command: Command) => confirmTime(globalsOf(command)))
+  add('seal', 'seal the open segment and start a new one with the same spec', 'seal').action(
+    (_, command: Command) => seal(globalsOf(command)),
+  )
+  add(
+    'confirm-time',
+    "confirm that the broker's clock is right, and set log time to it",
+    'confirm-time',
+  ).action((_, command: Command) => confirmTime(globalsOf(command)))
   addMoveCommand(log)
   addTakeoverCommand(log)
-  log
-    .command('trim')
-    .description('delete the log before a position; fails if that includes live records')
+  add('trim', 'delete the log before a position; fails if that includes live records', 'trim 40960')
     .argument('<lsn>', 'first position to keep', integer(0))
     .option('--force', 'delete live records too')
-    .addHelpText('after', examples('logloom log trim 40960'))
-    .action((lsn: number, o: TrimOptions, command: Command) =>
-      trim(lsn, { ...o, ...globalsOf(command) }),
-    )
-  log
-    .command('verify')
-    .description('read the whole log and report corrupt ranges')
+    .action((lsn: number, _, command: Command) => trim(lsn, command.optsWithGlobals()))
+  add(
+    'verify',
+    'read the whole log and report corrupt ranges',
+    'verify',
+    'verify --data ./.logloom',
+  )
     .option('--data <dir>', "verify a stopped broker's data directory offline")
     .option('--log-dirs <list>', 'with --data: its log directories, if they are at other paths now')
     .option(
       '--loglet-modules <list>',
       'with --data: modules of custom loglets, as for `logloom start`',
     )
-    .addHelpText('after', examples('logloom log verify', 'logloom log verify --data ./.logloom'))
-    .action((o: VerifyOptions, command: Command) => verify({ ...o, ...globalsOf(command) }))
+    .action((_, command: Command) => verify(command.optsWithGlobals()))
 }
 
 function addressFlagsOf(command: Command): readonly string[] {

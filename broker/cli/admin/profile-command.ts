@@ -6,51 +6,39 @@ import { assertNoCredentials } from '../../../client/connection/broker-url.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import type { IdentityOptions } from '../base/identity.ts'
-import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
+import { type GlobalOptions, globalsOf, subcommandFactory } from '../base/options.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { type Profile, profileOf, readProfiles, writeProfiles } from '../base/profiles.ts'
 import { formatTable } from '../base/table.ts'
 
 export function addProfileCommand(program: Command): void {
   const profile = program.command('profile').description('manage connection profiles')
-  profile
-    .command('add')
-    .description('save --url, --token-file and --ca-file as a new or updated profile')
+  const add = subcommandFactory(profile)
+  add(
+    'add',
+    'save --url, --token-file and --ca-file as a new or updated profile',
+    'add prod --url wss://logloom.example.com --token-file ~/.prod.token',
+    'add local --url ws://localhost:5640 --use',
+  )
     .argument('<name>', 'letters, digits, dot, underscore and hyphen')
     .option('--use', 'make it the active profile')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom profile add prod --url wss://logloom.example.com --token-file ~/.prod.token',
-        'logloom profile add local --url ws://localhost:5640 --use',
-      ),
-    )
     .action((name: string, { use }: { readonly use?: true }, command: Command) =>
-      add(name, use === true, program, command),
+      save(name, use === true, program, command),
     )
-  profile
-    .command('list')
-    .description('list profiles; * marks the active one')
-    .addHelpText('after', examples('logloom profile list'))
-    .action((_, command: Command) => list(globalsOf(command)))
-  profile
-    .command('use')
-    .description('set the active profile')
-    .argument('[name]')
+  add('list', 'list profiles; * marks the active one', 'list').action((_, command: Command) =>
+    list(globalsOf(command)),
+  )
+  add('use [name]', 'set the active profile', 'use prod', 'use --none')
     .option('--none', 'clear the active profile')
-    .addHelpText('after', examples('logloom profile use prod', 'logloom profile use --none'))
     .action((name: string | undefined, { none }: { readonly none?: true }, command: Command) =>
       use(name, none === true, globalsOf(command)),
     )
-  profile
-    .command('remove')
-    .description('remove a profile, keeping its token and CA files')
-    .argument('<name>')
-    .addHelpText('after', examples('logloom profile remove prod'))
-    .action((name: string, _, command: Command) => remove(name, globalsOf(command)))
+  add('remove <name>', 'remove a profile, keeping its token and CA files', 'remove prod').action(
+    (name: string, _, command: Command) => remove(name, globalsOf(command)),
+  )
 }
 
-async function add(
+async function save(
   name: string,
   activate: boolean,
   program: Command,

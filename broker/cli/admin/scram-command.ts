@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { LogloomError } from '../../../wire/errors.ts'
 import { withBroker } from '../base/broker-client.ts'
-import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
+import { type GlobalOptions, globalsOf, subcommandFactory } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 
@@ -11,16 +11,12 @@ export function addScramCommand(program: Command): void {
   const scram = program
     .command('scram')
     .description('manage SCRAM users, which kafka-configs creates')
-  scram
-    .command('list')
-    .description('list SCRAM users and their mechanisms')
-    .addHelpText('after', examples('logloom scram list'))
-    .action((_, command: Command) => list(globalsOf(command)))
-  scram
-    .command('delete')
-    .description("delete a SCRAM user's passwords, and close its connections")
+  const add = subcommandFactory(scram)
+  add('list', 'list SCRAM users and their mechanisms', 'list').action((_, command: Command) =>
+    list(globalsOf(command)),
+  )
+  add('delete', "delete a SCRAM user's passwords, and close its connections", 'delete User:alice')
     .argument('<principal>', 'User:NAME')
-    .addHelpText('after', examples('logloom scram delete User:alice'))
     .action((principal: string, _, command: Command) => remove(principal, globalsOf(command)))
 }
 

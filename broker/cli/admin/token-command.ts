@@ -4,7 +4,13 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type { ScopeGrant } from '../../../client/index.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
-import { collect, duration, examples, type GlobalOptions, globalsOf } from '../base/options.ts'
+import {
+  collect,
+  duration,
+  type GlobalOptions,
+  globalsOf,
+  subcommandFactory,
+} from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatTable } from '../base/table.ts'
@@ -35,34 +41,34 @@ const ttl = duration(undefined, 1, Number.MAX_SAFE_INTEGER)
 
 export function addTokenCommand(program: Command): void {
   const token = program.command('token').description('manage API keys and short-lived tokens')
-  token
-    .command('create')
-    .description('create an API key; it is printed once, and only its hash is stored')
+  const add = subcommandFactory(token)
+  add(
+    'create',
+    'create an API key; it is printed once, and only its hash is stored',
+    'create --principal User:alice',
+    "create --principal User:ci --ttl 30d --description 'nightly build' > ci.token",
+  )
     .requiredOption('--principal <name>', 'owner of the key: User:alice')
     .option('--ttl <time>', 'lifetime: 90m, 12h, 30d (default: no expiry)', ttl)
     .option('--description <text>', 'what the key is for')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom token create --principal User:alice',
-        "logloom token create --principal User:ci --ttl 30d --description 'nightly build' > ci.token",
-      ),
-    )
-    .action((o: CreateOptions, command: Command) => create({ ...o, ...globalsOf(command) }))
-  token
-    .command('list')
-    .description('list API keys with owner and expiry; secrets are never shown')
-    .addHelpText('after', examples('logloom token list'))
-    .action((_, command: Command) => list(globalsOf(command)))
-  token
-    .command('revoke')
-    .description('revoke an API key and its minted tokens, and close their connections')
+    .action((_, command: Command) => create(command.optsWithGlobals()))
+  add('list', 'list API keys with owner and expiry; secrets are never shown', 'list').action(
+    (_, command: Command) => list(globalsOf(command)),
+  )
+  add(
+    'revoke',
+    'revoke an API key and its minted tokens, and close their connections',
+    'revoke k3j9x0q2m5v8t1aa',
+  )
     .argument('<id>', 'id from `logloom token list`')
-    .addHelpText('after', examples('logloom token revoke k3j9x0q2m5v8t1aa'))
     .action((id: string, _, command: Command) => revoke(id, globalsOf(command)))
-  token
-    .command('revoke-subject')
-    .description("invalidate an end user's existing tokens, and close their connections")
+  add(
+    'revoke-subject',
+    "invalidate an end user's existing tokens, and close their connections",
+    'revoke-subject ann',
+    'revoke-subject ann --minter User:app',
+    'revoke-subject ann --minter jwt --jwt-lifetime 12h',
+  )
     .argument('<subject>', 'subject of the minted tokens, or the user name in the JWTs')
     .option('--minter <name>', 'principal that minted the tokens, or jwt (default: you)')
     .option(
@@ -70,20 +76,17 @@ export function addTokenCommand(program: Command): void {
       'longest lifetime of the JWTs, after which the revocation is dropped (default: never)',
       ttl,
     )
-    .addHelpText(
-      'after',
-      examples(
-        'logloom token revoke-subject ann',
-        'logloom token revoke-subject ann --minter User:app',
-        'logloom token revoke-subject ann --minter jwt --jwt-lifetime 12h',
-      ),
+    .action((subject: string, _, command: Command) =>
+      revokeSubject(subject, command.optsWithGlobals()),
     )
-    .action((subject: string, o: RevokeSubjectOptions, command: Command) =>
-      revokeSubject(subject, { ...o, ...globalsOf(command) }),
-    )
-  token
-    .command('mint')
-    .description('create a short-lived token with a subset of your permissions, for browsers')
+  add(
+    'mint',
+    'create a short-lived token with a subset of your permissions, for browsers',
+    'mint --topic chat --operation read,write --ttl 15m',
+    "mint --topic 'orders-*' --group page --operation read",
+    "mint --row 'carts/ann/*' --operation read,write",
+    'mint --topic chat --operation read,write --subject ann --key ann',
+  )
     .option('--topic <name>', 'topic name, or PREFIX*; repeatable', collect)
     .option('--group <name>', 'group name, or PREFIX*; repeatable', collect)
     .option('--row <name>', 'rows of a table: TABLE/KEY, or TABLE/PREFIX*; repeatable', collect)
@@ -95,16 +98,7 @@ export function addTokenCommand(program: Command): void {
     .option('--subject <name>', 'end user, who gets their own quota and can be revoked')
     .option('--key <key>', 'the only record key that the token may write to its topics')
     .option('--ttl <time>', 'lifetime: 90s, 15m, 24h (default: 15m)', ttl)
-    .addHelpText(
-      'after',
-      examples(
-        'logloom token mint --topic chat --operation read,write --ttl 15m',
-        "logloom token mint --topic 'orders-*' --group page --operation read",
-        "logloom token mint --row 'carts/ann/*' --operation read,write",
-        'logloom token mint --topic chat --operation read,write --subject ann --key ann',
-      ),
-    )
-    .action((o: MintOptions, command: Command) => mint({ ...o, ...globalsOf(command) }))
+    .action((_, command: Command) => mint(command.optsWithGlobals()))
 }
 
 function create(o: CreateOptions & GlobalOptions): Promise<void> {

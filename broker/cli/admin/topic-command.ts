@@ -9,11 +9,16 @@ import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { examples, type GlobalOptions, globalsOf, integer, keyValue } from '../base/options.ts'
+import {
+  type GlobalOptions,
+  globalsOf,
+  integer,
+  keyValue,
+  subcommandFactory,
+} from '../base/options.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { parseStartOffset, type StartOffset } from '../base/start-offset.ts'
 import { formatFields, formatTable } from '../base/table.ts'
-import type { CreateOptions } from './topic-changes.ts'
 
 interface AlterOptions {
   readonly config?: Record<string, string>
@@ -28,9 +33,13 @@ interface TrimOptions {
 
 export function addTopicCommand(program: Command): void {
   const topic = program.command('topic').description('manage topics')
-  topic
-    .command('create')
-    .description('create topics; if any already exists, none is created')
+  const add = subcommandFactory(topic)
+  add(
+    'create',
+    'create topics; if any already exists, none is created',
+    'create orders --partitions 4',
+    'create orders payments --config retention.ms=7d --if-not-exists',
+  )
     .argument('<name...>', 'up to 249 letters, digits, dots, underscores and hyphens')
     .option(
       '--partitions <n>',
@@ -40,60 +49,41 @@ export function addTopicCommand(program: Command): void {
     .option('--config <key=value>', 'topic setting, such as retention.ms=7d; repeatable', keyValue)
     .option('--verifiable', 'sign its history, so that `logloom proof` can detect changes')
     .option('--if-not-exists', 'succeed if the topic already exists')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom topic create orders --partitions 4',
-        'logloom topic create orders payments --config retention.ms=7d --if-not-exists',
-      ),
-    )
-    .action(async (names: readonly string[], o: CreateOptions, command: Command) => {
-      const { createTopics } = await import('./topic-changes.ts')
-      await createTopics(names, { ...o, ...globalsOf(command) })
-    })
-  topic
-    .command('list')
-    .description('list topics')
-    .addHelpText('after', examples('logloom topic list', 'logloom topic list --format json'))
-    .action((_, command: Command) => list(globalsOf(command)))
-  topic
-    .command('describe')
-    .description("show a topic's settings and partition offsets")
-    .argument('<name>')
-    .addHelpText('after', examples('logloom topic describe orders'))
-    .action((name: string, _, command: Command) => describeTopic(name, globalsOf(command)))
-  topic
-    .command('delete')
-    .description('delete topics and their records; if any is missing, none is deleted')
-    .argument('<name...>')
-    .addHelpText(
-      'after',
-      examples('logloom topic delete orders', 'logloom topic delete test-1 test-2 test-3'),
-    )
     .action(async (names: readonly string[], _, command: Command) => {
-      const { deleteTopics } = await import('./topic-changes.ts')
-      await deleteTopics(names, globalsOf(command))
+      const { createTopics } = await import('./topic-changes.ts')
+      await createTopics(names, command.optsWithGlobals())
     })
-  topic
-    .command('alter')
-    .description("change a topic's settings or add partitions")
-    .argument('<name>')
+  add('list', 'list topics', 'list', 'list --format json').action((_, command: Command) =>
+    list(globalsOf(command)),
+  )
+  add('describe <name>', "show a topic's settings and partition offsets", 'describe orders').action(
+    (name: string, _, command: Command) => describeTopic(name, globalsOf(command)),
+  )
+  add(
+    'delete <name...>',
+    'delete topics and their records; if any is missing, none is deleted',
+    'delete orders',
+    'delete test-1 test-2 test-3',
+  ).action(async (names: readonly string[], _, command: Command) => {
+    const { deleteTopics } = await import('./topic-changes.ts')
+    await deleteTopics(names, globalsOf(command))
+  })
+  add(
+    'alter <name>',
+    "change a topic's settings or add partitions",
+    'alter orders --config max.message.bytes=65536',
+    'alter orders --partitions 12',
+  )
     .option('--config <key=value>', 'topic setting to change; repeatable', keyValue)
     .option('--partitions <n>', 'new partition count; can only increase', integer(1))
-    .addHelpText(
-      'after',
-      examples(
-        'logloom topic alter orders --config max.message.bytes=65536',
-        'logloom topic alter orders --partitions 12',
-      ),
-    )
-    .action((name: string, o: AlterOptions, command: Command) =>
-      alter(name, { ...o, ...globalsOf(command) }),
-    )
-  topic
-    .command('trim')
-    .description("delete a topic's records before an offset or time")
-    .argument('<name>')
+    .action((name: string, _, command: Command) => alter(name, command.optsWithGlobals()))
+  add(
+    'trim <name>',
+    "delete a topic's records before an offset or time",
+    'trim orders --before @-7d',
+    'trim orders --before @2026-01-31T00:00:00Z',
+    'trim orders --before 1200 --partition 0 --dry-run',
+  )
     .requiredOption(
       '--before <where>',
       'end, an offset N, -N (keep the last N per partition), or @TIME',
@@ -101,17 +91,7 @@ export function addTopicCommand(program: Command): void {
     )
     .option('--partition <n>', 'this partition only (default: all)', integer(0))
     .option('--dry-run', 'show what would be deleted')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom topic trim orders --before @-7d',
-        'logloom topic trim orders --before @2026-01-31T00:00:00Z',
-        'logloom topic trim orders --before 1200 --partition 0 --dry-run',
-      ),
-    )
-    .action((name: string, o: TrimOptions, command: Command) =>
-      trim(name, { ...o, ...globalsOf(command) }),
-    )
+    .action((name: string, _, command: Command) => trim(name, command.optsWithGlobals()))
 }
 
 function list(o: GlobalOptions): Promise<void> {

@@ -3,26 +3,23 @@
 import type { Command } from 'commander'
 import { LogloomError } from '../../../wire/errors.ts'
 import { withBroker } from '../base/broker-client.ts'
-import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import { type GlobalOptions, globalsOf, integer, subcommandFactory } from '../base/options.ts'
 import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 
 export function addTransactionCommand(program: Command): void {
   const transaction = program.command('transaction').description('list and abort open transactions')
-  transaction
-    .command('list')
-    .description('list open transactions, oldest first; they block read_committed consumers')
+  const add = subcommandFactory(transaction)
+  add(
+    'list',
+    'list open transactions, oldest first; they block read_committed consumers',
+    'list',
+    'list --format json',
+  )
     .option('--limit <count>', 'maximum number to show, up to 1000 (default: 1000)', integer(1))
-    .addHelpText(
-      'after',
-      examples('logloom transaction list', 'logloom transaction list --format json'),
-    )
     .action((o: { readonly limit?: number }, command: Command) => list(o, globalsOf(command)))
-  transaction
-    .command('abort')
-    .description('abort an open transaction; its producer must start a new one')
+  add('abort', 'abort an open transaction; its producer must start a new one', 'abort 17')
     .argument('<id>', 'id from `logloom transaction list`', integer(1))
-    .addHelpText('after', examples('logloom transaction abort 17'))
     .action((id: number, _, command: Command) => abort(id, globalsOf(command)))
 }
 

@@ -100,3 +100,12 @@ export function keyValue(
 export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map(line => `  $ ${line}`).join('\n')}`
 }
+
+/** Returns a function that adds a subcommand to `parent`. Its examples are given without `logloom PARENT`. */
+export function subcommandFactory(parent: Command) {
+  return (usage: string, description: string, ...lines: readonly string[]): Command =>
+    parent
+      .command(usage)
+      .description(description)
+      .addHelpText('after', examples(...lines.map(line => `logloom ${parent.name()} ${line}`)))
+}

@@ -2,18 +2,14 @@
 
 import { type Command, Option } from 'commander'
 import { listedStates } from '../../../wire/jobs.ts'
-import { examples, globalsOf, integer } from '../base/options.ts'
+import { globalsOf, integer, subcommandFactory } from '../base/options.ts'
 
 const offsetHelp = 'select a failed job by its offset in `job list --state failed`'
 const jsonValuesHelp = 'with --format json, embed JSON values instead of quoting them'
 
 export function addJobCommand(program: Command): void {
   const job = program.command('job').description('inspect background jobs, and retry failed ones')
-  const add = (usage: string, description: string, ...lines: readonly string[]): Command =>
-    job
-      .command(usage)
-      .description(description)
-      .addHelpText('after', examples(...lines.map(line => `logloom job ${line}`)))
+  const add = subcommandFactory(job)
   const inspect = () => import('./inspect.ts')
   const change = () => import('./change.ts')
   add('queues', 'list job queues with their counts', 'queues', 'queues --format json').action(

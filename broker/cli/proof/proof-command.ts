@@ -1,7 +1,7 @@
 // Declares `logloom proof …`. The implementations are loaded on demand.
 
 import type { Command } from 'commander'
-import { examples, integer } from '../base/options.ts'
+import { integer, subcommandFactory } from '../base/options.ts'
 
 const keyHelp = 'file with the output of `logloom proof key`'
 
@@ -9,11 +9,7 @@ export function addProofCommand(program: Command): void {
   const proof = program
     .command('proof')
     .description('audit verifiable topics, and prove that they hold a record')
-  const add = (usage: string, description: string, ...lines: readonly string[]): Command =>
-    proof
-      .command(usage)
-      .description(description)
-      .addHelpText('after', examples(...lines.map(line => `logloom proof ${line}`)))
+  const add = subcommandFactory(proof)
   add('key <topic>', 'print the verifier key of each partition', 'key audit > audit.key').action(
     async (topic: string, _, command: Command) =>
       (await import('./keys.ts')).printKeys(topic, command.optsWithGlobals()),

@@ -10,10 +10,10 @@ import { warn } from '../base/failure.ts'
 import {
   collect,
   duration,
-  examples,
   type GlobalOptions,
   globalsOf,
   keyValue,
+  subcommandFactory,
 } from '../base/options.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { progressLine } from '../base/progress.ts'
@@ -38,9 +38,13 @@ interface RestoreFlags extends GlobalOptions {
 
 export function addSnapshotCommand(program: Command): void {
   const snapshot = program.command('snapshot').description('back up and restore topics and groups')
-  snapshot
-    .command('create')
-    .description('write a consistent snapshot of the cluster to a file')
+  const add = subcommandFactory(snapshot)
+  add(
+    'create',
+    'write a consistent snapshot of the cluster to a file',
+    'create /backup/',
+    'create monday.snapshot --format json',
+  )
     .argument('<path>', 'output file, or a directory to create it in')
     .option(
       '--hold-ms <ms>',
@@ -49,26 +53,19 @@ export function addSnapshotCommand(program: Command): void {
     )
     .option('--no-security', 'omit API key hashes, SCRAM users, ACLs and quotas')
     .option('--force', 'write the snapshot even if it lacks rows of a damaged table')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom snapshot create /backup/',
-        'logloom snapshot create monday.snapshot --format json',
-      ),
-    )
     .action((path: string, _, command: Command) => create(path, command.optsWithGlobals()))
-  snapshot
-    .command('list')
-    .description('list the snapshots in a directory')
+  add('list', 'list the snapshots in a directory', 'list /backup --verify')
     .argument('[folder]', 'directory to list', '.')
     .option('--verify', 'verify each file in full')
-    .addHelpText('after', examples('logloom snapshot list /backup --verify'))
     .action((folder: string, o: { readonly verify?: boolean }, command: Command) =>
       list(folder, o.verify === true, globalsOf(command)),
     )
-  snapshot
-    .command('restore')
-    .description('restore topics and groups from a snapshot, atomically')
+  add(
+    'restore',
+    'restore topics and groups from a snapshot, atomically',
+    'restore monday.snapshot --dry-run',
+    'restore monday.snapshot --topic orders --prefix restored-',
+  )
     .argument('<file>', 'output of `logloom snapshot create`')
     .option('--topic <name>', 'restore only this topic; repeatable', collect)
     .option('--prefix <text>', 'prefix for restored topic names')
@@ -80,19 +77,9 @@ export function addSnapshotCommand(program: Command): void {
     .option('--no-zookeeper', 'leave out the ZooKeeper nodes, as --topic, --prefix and --rename do')
     .option('--dry-run', 'check the file and the cluster without restoring')
     .option('--drop', 'discard an unfinished restore of this file')
-    .addHelpText(
-      'after',
-      examples(
-        'logloom snapshot restore monday.snapshot --dry-run',
-        'logloom snapshot restore monday.snapshot --topic orders --prefix restored-',
-      ),
-    )
     .action((file: string, _, command: Command) => restore(file, command.optsWithGlobals()))
-  snapshot
-    .command('unfinished')
-    .description('list unfinished restores, whose topics are still hidden')
+  add('unfinished', 'list unfinished restores, whose topics are still hidden', 'unfinished')
     .option('--drop <restore>', 'discard this restore; the snapshot file is not needed')
-    .addHelpText('after', examples('logloom snapshot unfinished'))
     .action((_, command: Command) => unfinished(command.optsWithGlobals()))
 }
 

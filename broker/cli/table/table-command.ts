@@ -7,11 +7,11 @@ import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import {
   duration,
-  examples,
   type GlobalOptions,
   globalsOf,
   integer,
   keyValue,
+  subcommandFactory,
 } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
@@ -32,11 +32,7 @@ export function addTableCommand(program: Command): void {
     .hook('preAction', () => {
       if (table.opts()['json'] === true) program.setOptionValue('format', 'json')
     })
-  const add = (usage: string, description: string, ...lines: readonly string[]): Command =>
-    table
-      .command(usage)
-      .description(description)
-      .addHelpText('after', examples(...lines.map(line => `logloom table ${line}`)))
+  const add = subcommandFactory(table)
   const rows = () => import('./rows.ts')
   add('create <table>', 'create a table', 'create stock --if-not-exists')
     .option('--config <key=value>', 'topic setting; repeatable', keyValue)
