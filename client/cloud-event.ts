@@ -5,15 +5,15 @@
 //   binary       ce_specversion, ce_id, ce_source, …, content-type        the data
 //   structured   content-type: application/cloudevents+json               the whole event as JSON
 
+import { invalidRequest } from '../wire/errors.ts'
 import { LogloomError } from '../wire/index.ts'
 import { isoTimeExample, parseIsoTime } from '../wire/text/iso-time.ts'
+import { withoutUndefined } from '../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
-import { invalidRequest } from './base/failures.ts'
 import { bytesOf } from './base/plain-bytes.ts'
 import { randomId } from './base/random-id.ts'
 import type { OutgoingRecord } from './base/records.ts'
 import { stringifyStrict } from './base/stringify.ts'
-import { withoutUndefined } from './base/values.ts'
 import { decodeUtf8 } from './reader/decoder.ts'
 
 type AttributeValue = string | number | boolean

@@ -5,8 +5,8 @@
 // the append, nothing is written. Readers never see a partial transaction, and no transaction markers are needed.
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
+import { invalidRequest } from '../wire/errors.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
-import { invalidRequest } from './base/failures.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'

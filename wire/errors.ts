@@ -6,6 +6,7 @@
 
 import { hints } from '#hints'
 import { hints as allHints } from './hints/all-hints.ts'
+import { withoutUndefined } from './without-undefined.ts'
 
 interface ErrorSpec {
   readonly retriable: boolean
@@ -113,4 +114,27 @@ export class LogloomError extends Error {
     const { code, message, retriable, hint, ...details } = error
     return new LogloomError(code as ErrorCode, message, details, { retriable, hint })
   }
+}
+
+/** The error for an invalid argument or option. */
+export function invalidRequest(
+  message: string,
+  { field, ...options }: { field?: string; hint?: string | undefined; cause?: unknown } = {},
+): LogloomError {
+  return new LogloomError(
+    'INVALID_REQUEST',
+    message,
+    withoutUndefined({ field }),
+    withoutUndefined(options),
+  )
+}
+
+/** The error for an invalid field of a request. */
+export function invalidField(field: string, reason: string): LogloomError {
+  return invalidRequest(`field ${field}: ${reason}`, { field })
+}
+
+/** True if `error` is a {@link LogloomError} with one of the codes. */
+export function hasCode(error: unknown, codes: readonly string[]): error is LogloomError {
+  return error instanceof LogloomError && codes.includes(error.code)
 }

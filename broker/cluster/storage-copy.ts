@@ -8,6 +8,7 @@ import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore
 import { contentOf } from '../../loglets/metastore/handover.ts'
 import { isCopied, locationsOutside, relocateChain } from '../../loglets/relocate-chain.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { invalidConfig } from '../config/setting-value.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 
 /** Does nothing unless the metastore is a copy. @throws INVALID_CONFIG if it shares loglets with its original */
@@ -23,14 +24,11 @@ export async function detachCopy(
   const chain = relocateChain({ ...found, version: found.version + 1, copyId: randomUUID() }, name)
   const shared = locationsOutside(chain, name)
   if (shared.length > 0)
-    throw new LogloomError(
-      'INVALID_CONFIG',
+    throw invalidConfig(
       `${name} is a copy of ${found.location}, and would delete that log's data on ${shared.join(', ')}; ` +
         'nothing was changed',
-      { key: 'storage' },
-      {
-        hint: 'start it with --read-only, run `logloom snapshot create`, and restore that into a new log',
-      },
+      'storage',
+      'start it with --read-only, run `logloom snapshot create`, and restore that into a new log',
     )
   await checkStore(chain)
   // If this fails, another broker on the copy was first.

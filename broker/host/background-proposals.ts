@@ -4,7 +4,7 @@
 // one attempt with `logUnexpected` is enough. Periodic tasks use background-tasks.ts instead.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
-import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
+import { type ErrorCode, hasCode, type LogloomError } from '../../wire/errors.ts'
 import type { BrokerLogger } from './logger.ts'
 
 export interface RetryContext {
@@ -68,10 +68,6 @@ export function logUnexpected(
   return error => {
     if (!hasCode(error, expected)) logFailure(logger, operation, error)
   }
-}
-
-function hasCode(error: unknown, codes: readonly string[]): boolean {
-  return error instanceof LogloomError && codes.includes(error.code)
 }
 
 function logFailure(logger: BrokerLogger | undefined, operation: string, error: unknown): void {

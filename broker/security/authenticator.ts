@@ -6,7 +6,7 @@
 
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import { sleepUnref } from '../../loglets/ports/timers.ts'
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { type AdminToken, administrator } from './admin-token.ts'
@@ -205,10 +205,8 @@ export class Authenticator {
     requestedTtlMs?: number,
   ): { readonly token: string; readonly expiresAt: number } {
     if (!this.required)
-      throw new LogloomError(
-        'INVALID_REQUEST',
+      throw invalidRequest(
         'mintToken: authentication is off, so there is no principal to mint a token for',
-        {},
         { hint: 'start the broker with --authentication required' },
       )
     const { mintedTokenLifetimeMaxMs: limit } = this.options.settings

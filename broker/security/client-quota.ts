@@ -1,6 +1,6 @@
 // Kafka's client quotas (KIP-13, KIP-546), except for the byte rates of a user, which belong to its `Quota`.
 
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidField } from '../../wire/errors.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
 import { parseRange } from './ip-range.ts'
 import { checkPrincipal } from './principal-name.ts'
@@ -36,16 +36,16 @@ export function entityKey({ principal, clientId, ip }: QuotaEntity): string {
 export function readEntity({ principal, clientId, ip, ...others }: Fields): QuotaEntity {
   const isUserOrClient = principal !== undefined || clientId !== undefined
   if (Object.keys(others).length > 0 || isUserOrClient === (ip !== undefined))
-    throw invalid('entity', 'use a principal, a clientId, both, or an ip')
+    throw invalidField('entity', 'use a principal, a clientId, both, or an ip')
   if (ip === null || (typeof ip === 'string' && parseRange(ip)?.hostBits === 0n)) return { ip }
   if (ip !== undefined)
-    throw invalid('entity', 'ip must be an IP address; host names are not resolved')
+    throw invalidField('entity', 'ip must be an IP address; host names are not resolved')
   if (principal !== undefined && typeof principal !== 'string')
-    throw invalid('entity', 'principal must be a string')
+    throw invalidField('entity', 'principal must be a string')
   const user = principal === undefined ? {} : { principal: checkPrincipal(principal, true) }
   if (clientId === undefined) return user
   if (clientId === null || isClientId(clientId)) return { ...user, clientId }
-  throw invalid(
+  throw invalidField(
     'entity',
     `clientId must have 1 to ${quotaClientIdLengthMax} characters (quotaClientIdLengthMax), and no control characters`,
   )
@@ -66,20 +66,17 @@ export function readClientQuota({ clientId, ip }: QuotaEntity, fields: Fields): 
       ? clientQuotaKinds.slice(clientId === undefined ? byteRateKinds.length : 0, -1)
       : ['connectionCreationRate']
   const limits = Object.entries(fields)
-  if (limits.length === 0) throw invalid('quota', 'it sets no limit; use nil to remove the quota')
+  if (limits.length === 0)
+    throw invalidField('quota', 'it sets no limit; use nil to remove the quota')
   for (const [kind, value] of limits) {
     if (!kinds.includes(kind))
-      throw invalid(
+      throw invalidField(
         'quota',
         `${kind.slice(0, 60)} does not apply to this entity: use ${kinds.join(', ')}`,
       )
     const min = kind.endsWith('ByteRate') ? 1 : Number.MIN_VALUE
     if (typeof value !== 'number' || !(value >= min && value <= Number.MAX_SAFE_INTEGER))
-      throw invalid('quota', `${kind} must be a positive number, and a byte rate at least 1`)
+      throw invalidField('quota', `${kind} must be a positive number, and a byte rate at least 1`)
   }
   return Object.fromEntries(limits)
-}
-
-function invalid(field: string, reason: string): LogloomError {
-  return new LogloomError('INVALID_REQUEST', `field ${field}: ${reason}`, { field })
 }

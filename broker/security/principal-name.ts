@@ -1,6 +1,6 @@
 // Principal names in Kafka's format: `User:alice`. `User:*` means all principals.
 
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { everyone } from './acl.ts'
 
 /** In characters, including `User:`. An OpenID subject has up to 255. */
@@ -18,10 +18,8 @@ export function checkPrincipal(text: string, allowWildcard = false): string {
       { field: 'principal', limit: principalLengthMax, actual: text.length },
     )
   if (text === everyone && !allowWildcard)
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      `principal ${shown} matches all principals: specify a single one`,
-      { field: 'principal' },
-    )
+    throw invalidRequest(`principal ${shown} matches all principals: specify a single one`, {
+      field: 'principal',
+    })
   return text
 }

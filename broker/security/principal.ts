@@ -1,5 +1,6 @@
 // The authenticated client of a connection.
 
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Grant } from './grant.ts'
 import type { ScramCredential } from './scram-credential.ts'
 
@@ -57,9 +58,7 @@ export function identityOf({ name, mechanism, tokenId, issuer, subject }: Princi
   return {
     principal: name,
     mechanism,
-    ...(tokenId === undefined ? {} : { tokenId }),
-    ...(issuer === undefined ? {} : { issuer }),
-    ...(subject === undefined ? {} : { tokenSubject: subject }),
+    ...withoutUndefined({ tokenId, issuer, tokenSubject: subject }),
   }
 }
 

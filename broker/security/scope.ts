@@ -4,7 +4,7 @@
 //            topic:orders:read   topic:chat-*:read,write   group:billing:read   cluster:logloom:describe
 //            row:carts/ann:read   row:carts/ann/*:read,write
 
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { array, str } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { tableLimits } from '../../wire/tables.ts'
@@ -151,7 +151,5 @@ function oneOf<T extends string>(known: readonly T[], text: unknown, field: stri
 }
 
 function invalid(reason: string): LogloomError {
-  return new LogloomError('INVALID_REQUEST', `mintToken: field grants: ${reason}`, {
-    field: 'grants',
-  })
+  return invalidRequest(`mintToken: field grants: ${reason}`, { field: 'grants' })
 }

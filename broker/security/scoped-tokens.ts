@@ -9,6 +9,7 @@
 
 import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
 import { existsSync } from 'node:fs'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Grant } from './grant.ts'
 import type { Principal } from './principal.ts'
@@ -72,8 +73,7 @@ export class ScopedTokens {
       ...(issuer.superUser ? { s: true } : {}),
       e: expiresAt,
       g: scope,
-      ...(issuer.subject === undefined ? {} : { u: issuer.subject }),
-      ...(issuer.issuedAt === undefined ? {} : { i: issuer.issuedAt }),
+      ...withoutUndefined({ u: issuer.subject, i: issuer.issuedAt }),
       n: randomBytes(6).toString('base64url'),
     }
     const text = Buffer.from(JSON.stringify(claims)).toString('base64url')
@@ -104,8 +104,7 @@ export class ScopedTokens {
       ...(claims.k === undefined ? {} : { tokenId: claims.k }),
       expiresAt: claims.e,
       scope: claims.g,
-      ...(claims.u === undefined ? {} : { subject: claims.u }),
-      ...(claims.i === undefined ? {} : { issuedAt: claims.i }),
+      ...withoutUndefined({ subject: claims.u, issuedAt: claims.i }),
     }
   }
 }

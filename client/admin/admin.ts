@@ -4,6 +4,7 @@
 // idempotent requests are retried until the timeout. A log switch or seal is sent only once, and an unknown outcome is
 // reported as such. Responses are passed through uninterpreted.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
@@ -56,8 +57,8 @@ import type {
 import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import type { StreamDescription } from '../../wire/streams.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import {
@@ -67,7 +68,6 @@ import {
   unwrapTopicField,
   type WithTypedTopic,
 } from '../base/topic.ts'
-import { withoutUndefined } from '../base/values.ts'
 import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
 import { explainOldBroker } from '../jobs/job-client.ts'

@@ -1,9 +1,9 @@
 // Searches a topic on the broker, one page at a time (protocol.md 6.6).
 
 import type { SearchPage } from '../../wire/search.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
-import { withoutUndefined } from '../base/values.ts'
 import type { AdminCalls, AdminOptions } from './admin-calls.ts'
 
 /** Options of {@link Admin.searchRecords}. `timeoutMs` applies to each page. */

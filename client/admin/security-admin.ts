@@ -4,11 +4,10 @@
 // receives only its hash.
 
 import { formatApiKey } from '../../wire/api-key.ts'
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import type { AclBinding, ScopeGrant, TokenListing } from '../../wire/responses/security.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
-import { withoutUndefined } from '../base/values.ts'
 import type { AdminCalls, AdminOptions } from './admin-calls.ts'
 import { scramVerifiers } from './scram-verifiers.ts'
 

@@ -3,8 +3,8 @@
 //
 // Each table of options is declared next to its type, and the compiler verifies that it names every key.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Aliases, nearestName, unknownOption, warnOnce } from '../../wire/text/did-you-mean.ts'
-import { invalidRequest } from './failures.ts'
 import { typeName } from './values.ts'
 
 /** The options that a call accepts. */

@@ -2,7 +2,6 @@
 
 import { defaultHint, LogloomError } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
-import { withoutUndefined } from './values.ts'
 
 /** True if retrying a read-only request may help. */
 export function isTransient(error: unknown): boolean {
@@ -24,19 +23,6 @@ export function asLogloomError(error: unknown): LogloomError {
   if (error instanceof LogloomError) return error
   const message = error instanceof Error ? error.message : String(error)
   return new LogloomError('INTERNAL', message, {}, { cause: error })
-}
-
-/** The error for an invalid argument or option. */
-export function invalidRequest(
-  message: string,
-  { field, ...options }: { field?: string; hint?: string | undefined; cause?: unknown } = {},
-): LogloomError {
-  return new LogloomError(
-    'INVALID_REQUEST',
-    message,
-    withoutUndefined({ field }),
-    withoutUndefined(options),
-  )
 }
 
 /** The error for calls on a closed client, producer or reader. */

@@ -4,14 +4,13 @@
 // topic IDs by the index of their topic: `lr1~orders:0=2s,1=a;audit:0=7;~id:0=1f`. To SDKs before 0.10.0, that group is
 // a topic which they do not read. Some of them wrote the ID after its topic instead: `lr1~orders:0=2s,1=a:1f`.
 
-import type { LogloomError } from '../../wire/index.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import type {
   Lsn,
   Offset,
   PartitionOffset,
   TopicPartition,
 } from '../../wire/responses/positions.ts'
-import { invalidRequest } from './failures.ts'
 
 export type { Lsn, Offset, PartitionOffset, TopicPartition }
 

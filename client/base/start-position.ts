@@ -3,7 +3,7 @@
 // Kafka's `earliest` and `latest` are accepted wherever `beginning` and `end` are, and a time can be a Date. The broker
 // validates the rest.
 
-import { invalidRequest } from './failures.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 
 /** Either end of a partition. `earliest` is the same as `beginning`, and `latest` the same as `end`. */
 export type PartitionEnd = 'beginning' | 'end' | 'earliest' | 'latest'

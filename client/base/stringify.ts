@@ -3,8 +3,8 @@
 // The usual JSON rules still apply: undefined properties are omitted, undefined in an array becomes null, and `toJSON`
 // is honored, as for dates.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
-import { invalidRequest } from './failures.ts'
 import { classTag } from './values.ts'
 
 /** @throws INVALID_REQUEST with the path of the offending value and a hint */

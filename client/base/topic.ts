@@ -3,12 +3,12 @@
 // An untyped topic stores strings and bytes as is and everything else as JSON. A codec is either a pair of functions or
 // a Standard Schema validator (zod, valibot, arktype), for which see schema/schema-codec.ts.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName, LogloomError } from '../../wire/index.ts'
 import { applySchema, serializeWithSchema } from '../schema/schema-codec.ts'
 import type { StandardSchema } from '../schema/standard-schema.ts'
 import { checkWriteBack, type WriteBack } from '../schema/write-back.ts'
 import { checkOptions, type KnownOptions } from './check-options.ts'
-import { invalidRequest } from './failures.ts'
 import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
 import { typeName } from './values.ts'

@@ -1,8 +1,8 @@
 // The request of a transaction (protocol.md 14.3, 17.2), its limits and errors, and how requests are merged.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'

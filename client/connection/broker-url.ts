@@ -1,7 +1,6 @@
 // Normalizes broker addresses to WebSocket URLs: `localhost:5640`, `http://broker/`, or a comma-separated list.
 
-import type { LogloomError } from '../../wire/errors.ts'
-import { invalidRequest } from '../base/failures.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 
 const defaultPort = 5640
 

@@ -6,16 +6,11 @@
 // resend their own pending work.
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError, onAbort } from '../../wire/index.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
-import {
-  asLogloomError,
-  closedError,
-  invalidRequest,
-  isTransient,
-  notSentError,
-} from '../base/failures.ts'
+import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'

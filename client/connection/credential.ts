@@ -5,9 +5,9 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError, warn } from '../../wire/index.ts'
 import { type ClientClock, systemClock } from '../base/clock.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
 
 /**

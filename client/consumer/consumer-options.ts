@@ -1,11 +1,11 @@
 // Consumer options and their defaults. The names are Kafka's, in camelCase.
 
+import { invalidRequest } from '../../wire/errors.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { withoutUndefined } from '../base/values.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
 import {
   type OnInvalid,

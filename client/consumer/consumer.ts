@@ -4,10 +4,12 @@
 // committed before they are released, and the others are never paused. Handlers can take any amount of time, because
 // membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
-import { closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { closedError, isMissingTopic } from '../base/failures.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
 import { partitionKey } from '../base/positions.ts'
@@ -19,7 +21,6 @@ import {
   type WithTypedTopic,
 } from '../base/topic.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
-import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { type WindowBounds, windowShare } from '../reader/adaptive-window.ts'
 import { type BatchOptions, batchOptions, resolveMaxRecords } from '../reader/batch-options.ts'

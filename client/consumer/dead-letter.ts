@@ -6,8 +6,9 @@
 // dropped if they would make the record too large for the topic. If it still does not fit, it is compressed, as its
 // producer may have done. An auto-created dead-letter topic gets a higher `max.message.bytes` from the record's topic.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
-import { invalidRequest, isTooLarge } from '../base/failures.ts'
+import { isTooLarge } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { classTag } from '../base/values.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'

@@ -1,7 +1,7 @@
 // The records and batches that a consumer delivers, and the offsets that commit them.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { Offset, PartitionOffset, TopicPartition } from '../base/positions.ts'
 import { headerText } from '../reader/decoder.ts'
 import type { ReadRecord, RecordFields } from '../reader/read-record.ts'

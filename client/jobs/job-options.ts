@@ -1,11 +1,12 @@
 // The options of jobs, and their conversion to the actions of `commitJobs` (protocol.md 17.2).
 
+import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { type JobEntry, type JobRepeat, jobLimits, type ListedState } from '../../wire/jobs.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { typeName, withoutUndefined } from '../base/values.ts'
+import { typeName } from '../base/values.ts'
 import type { QueueErrorInfo } from '../queue/queue-options.ts'
 
 export interface AddJobOptions {

@@ -1,7 +1,7 @@
 // The object that a worker passes to its handler, and the actions that keep the row of a job with an id current.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { jobLimits, repeatHeader } from '../../wire/jobs.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { errorMessage } from '../consumer/dead-letter.ts'

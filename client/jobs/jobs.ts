@@ -1,5 +1,6 @@
 // Background jobs (docs/reference/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
 import {
   type JobCounts,
@@ -12,7 +13,7 @@ import {
 } from '../../wire/jobs.ts'
 import { checkRun } from '../base/check-options.ts'
 import type { CloseOptions } from '../base/close-deadline.ts'
-import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { isMissingTopic } from '../base/failures.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
 import { recordInput } from '../producer/record-input.ts'

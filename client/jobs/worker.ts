@@ -3,11 +3,11 @@
 // A job without an id costs nothing more than a queue record. One with an id is started in the broker first, which is
 // how a cancellation takes effect, and its row changes in the same entry as its acknowledgment.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { onAbort } from '../../wire/index.ts'
 import { failedTopicName, workersGroupName } from '../../wire/jobs.ts'
-import { invalidRequest } from '../base/failures.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Topic } from '../base/topic.ts'
-import { withoutUndefined } from '../base/values.ts'
 import { type DeadLetters, errorMessage, messageLengthMax } from '../consumer/dead-letter.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import { type Queue, queueOrigins } from '../queue/queue.ts'

@@ -3,7 +3,7 @@
 // A source requests one shared ID and keeps it across reconnects. A lane whose sequence is broken gets its own new ID,
 // so the other lanes are unaffected. Retrying `initProducer` at worst wastes an ID.
 
-import { withoutUndefined } from '../base/values.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Connection } from '../connection/connection.ts'
 import { u32Of, uintOf } from '../connection/validate-response.ts'
 

@@ -2,9 +2,9 @@
 //
 // The defaults follow Kafka 4 (KIP-1030): a linger of up to 5 ms, idempotence, and `acks: 'all'`.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Codec, LogloomError, supportedCodecs } from '../../wire/index.ts'
 import type { KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
 import type { OutgoingRecord } from '../base/records.ts'
 import type { PlainValue, Topic, WithTypedTopic } from '../base/topic.ts'

@@ -6,6 +6,7 @@
 // `maxInflightBytes`. Options, batching and ordering follow Kafka (KIP-91, KIP-98, KIP-480).
 
 import { abortable } from '../../wire/async/abortable.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import {
   checkTopicName,
   type HeadersInput,
@@ -17,7 +18,6 @@ import { checkOptions } from '../base/check-options.ts'
 import {
   asLogloomError,
   closedError,
-  invalidRequest,
   isTransient,
   notSentError,
   notStarted,

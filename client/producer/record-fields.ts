@@ -5,10 +5,9 @@
 // comes from a misspelled property. Records from readers, consumers and queues pass unchanged. Field values are checked
 // elsewhere.
 
-import type { LogloomError } from '../../wire/index.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import { nearestName, warnOnce } from '../../wire/text/did-you-mean.ts'
 import { rejectUnsupported } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
 import { unsupportedRecordFields } from './unsupported-options.ts'
 

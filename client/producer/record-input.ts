@@ -2,8 +2,8 @@
 //
 // The batch builder trusts its input, so invalid types and timestamps must be caught here, before any byte is written.
 
-import type { HeadersInput, LogloomError, RecordInput } from '../../wire/index.ts'
-import { invalidRequest } from '../base/failures.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
+import type { HeadersInput, RecordInput } from '../../wire/index.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import type { OutgoingRecord } from '../base/records.ts'
 import { type PlainValue, serializePlain, type Topic } from '../base/topic.ts'

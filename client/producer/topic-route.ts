@@ -4,9 +4,9 @@
 // Records reach their partitions in the order in which they were added, including those added before the count was
 // known. Partitioning matches Kafka's: murmur2 of the key, or sticky partitioning for keyless records (KIP-480).
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { partitionForKey, type RecordInput } from '../../wire/index.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { PendingTicket } from '../base/records.ts'
 import type { PartitionLane } from './partition-lane.ts'

@@ -9,10 +9,10 @@
 
 import { type Frame, LogloomError, nextLoopIteration, wireLimits } from '../../wire/index.ts'
 import type { RejectedRange } from '../../wire/responses/groups.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { ClientClock } from '../base/clock.ts'
 import { asLogloomError } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
-import { withoutUndefined } from '../base/values.ts'
 import { rejectedRangesOf } from '../connection/validate-response.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import type { Tracing } from '../tracing/tracing.ts'

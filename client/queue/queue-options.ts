@@ -1,9 +1,9 @@
 // Queue options and their defaults. The names are those of KIP-932, in camelCase.
 
 import type { Backoff } from '../../wire/async/backoff.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName } from '../../wire/index.ts'
 import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'

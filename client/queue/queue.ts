@@ -8,10 +8,11 @@
 // limit is dead-lettered atomically with its acknowledgment, or archived. Order is not guaranteed, although older
 // records are delivered first.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
-import { closedError, invalidRequest } from '../base/failures.ts'
+import { closedError } from '../base/failures.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'

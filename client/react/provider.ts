@@ -11,7 +11,7 @@ import {
   useMemo,
   useState,
 } from 'react'
-import { invalidRequest } from '../base/failures.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { classTag } from '../base/values.ts'
 import { type Client, connect } from '../client.ts'
 import type { ClientOptions } from '../connection/open-connection.ts'

@@ -1,10 +1,10 @@
 // `useRows`: the rows of a table, kept up to date by `table.watch`.
 
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { closedError } from '../base/failures.ts'
 import type { Topic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { withoutUndefined } from '../base/values.ts'
 import type { Client } from '../client.ts'
 import { decodeOptionNames, type ReadAs, type ReadableTopic } from '../reader/decoder.ts'
 import { isInRange, scanOf } from '../table/lookup.ts'

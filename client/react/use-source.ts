@@ -1,7 +1,7 @@
 // Connects a component to its provider's store. Each public hook describes its data as a `Source` and passes it here.
 
 import { type Context, createContext, useContext, useMemo, useSyncExternalStore } from 'react'
-import { invalidRequest } from '../base/failures.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { topicName } from '../base/topic.ts'
 import type { ReadableTopic } from '../reader/decoder.ts'
 import type { Store } from './store.ts'

@@ -1,7 +1,7 @@
 // The options of `batches()`, for readers and consumers.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import type { KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 
 export interface BatchOptions {
   /**

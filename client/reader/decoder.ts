@@ -4,9 +4,9 @@
 // forwards it keeps working, and one that converts it to a string gets an error. Equal binary keys are interned, so
 // `===`, `Map` and `Set` treat them like strings.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 
 /** How to decode an untyped topic's values. `text` means UTF-8. */

@@ -1,8 +1,7 @@
 // Reader options and their defaults.
 
-import type { LogloomError } from '../../wire/index.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import { errorOrSkip, type KnownOptions, type Unsupported } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken, type TopicPartition } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import { nonNegativeInteger, numberOption } from '../base/validate-number.ts'

@@ -6,12 +6,13 @@
 // partition. A reader is single-use: `break`, `return`, an abort or an error closes it.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
-import { type LogloomError, onAbort } from '../../wire/index.ts'
+import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
+import { onAbort } from '../../wire/index.ts'
 import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import { isStreamTopic } from '../../wire/streams.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
-import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { asLogloomError, closedError, isMissingTopic } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { Offset, Position, TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'

@@ -1,7 +1,7 @@
 // Calls a Standard Schema validator (https://standardschema.dev), and turns its issues into errors that name the field.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { formatPath, type Path } from './paths.ts'
 
 /** The subset of Standard Schema v1 that the SDK uses. Validators must be synchronous. */

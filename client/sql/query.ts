@@ -4,6 +4,7 @@
 // error is an unhandled rejection. A loop takes over the buffered pages, and fetches the rest under backpressure.
 
 import { onFirstAbort } from '../../wire/async/abortable.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import {
   mayWrite,
@@ -12,11 +13,11 @@ import {
   type SqlSummary,
   uniqueNames,
 } from '../../wire/sql.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
-import { typeName, withoutUndefined } from '../base/values.ts'
+import { typeName } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { fetchPages, interrupted, type SqlProgress } from './cursor.ts'
 import { decodeRows, parametersOf, type SqlValue } from './values.ts'

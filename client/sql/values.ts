@@ -1,6 +1,6 @@
 // Converts JavaScript values to SQL parameters, and the cells of a result to JavaScript values (wire/sql.ts).
 
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import {
   type CellKind,
   cellKindOf,
@@ -8,7 +8,7 @@ import {
   type SqlColumn,
   type SqlParameter,
 } from '../../wire/sql.ts'
-import { asLogloomError, invalidRequest } from '../base/failures.ts'
+import { asLogloomError } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { classTag, typeName } from '../base/values.ts'

@@ -1,6 +1,6 @@
 // Encodes the values of a stream. What would not read back equal is an error.
 
-import { invalidRequest } from '../base/failures.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { hasSchema, type Topic } from '../base/topic.ts'

@@ -4,9 +4,9 @@
 // source is silent, the stream does not expire, and a close by someone else is noticed within a second.
 
 import { abortable, linkSignals } from '../../wire/async/abortable.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import { typeName } from '../base/values.ts'
 import {

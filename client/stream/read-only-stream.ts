@@ -1,10 +1,11 @@
 // The reading side of a stream. It is separate from the writing side, so that the read-only client does not bundle
 // that.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { type StreamDescription, streamTopic } from '../../wire/streams.ts'
 import { checkOptions } from '../base/check-options.ts'
-import { invalidRequest, isMissingTopic, streamsUnsupported } from '../base/failures.ts'
+import { isMissingTopic, streamsUnsupported } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { ReadRecord } from '../reader/read-record.ts'

@@ -1,8 +1,8 @@
 // The options of streams, and the codec for their values.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { checkStreamName, streamTopic } from '../../wire/streams.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { Topic } from '../base/topic.ts'
 import type { ReadAs, ReadableTopic } from '../reader/decoder.ts'
 import type { ReadOptions } from '../reader/read-options.ts'

@@ -6,10 +6,10 @@
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { streamLimits } from '../../wire/streams.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { asLogloomError, closedError, isTransient, notStarted } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import { randomId } from '../base/random-id.ts'
-import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
 import { explainNoStreams } from './read-only-stream.ts'

@@ -1,13 +1,15 @@
 // A handle to a stream: a sequence of values that can be closed and expires (docs/reference/streams.md).
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError, warn } from '../../wire/index.ts'
 import { type StreamDescription, streamLimits } from '../../wire/streams.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { isMissingTopic } from '../base/failures.ts'
 import type { Offset } from '../base/positions.ts'
 import { randomId } from '../base/random-id.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { typeName, withoutUndefined } from '../base/values.ts'
+import { typeName } from '../base/values.ts'
 import { uintOf } from '../connection/validate-response.ts'
 import type { Readers } from '../reader/read-topics.ts'
 import { chunkEncoder, contentTypeFor, encodeValue } from './encoding.ts'

@@ -5,9 +5,9 @@
 // different moments, so its checks are also tested if it throws or writes nothing.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { CommitRequest, Write } from '../commit/commit-request.ts'
 import type { Requirement, TableClient, TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'

@@ -5,11 +5,12 @@
 // exclusion depends on neither: the conditional put alone decides.
 
 import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
+import { hasCode, invalidRequest } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { compareKeys } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { asLogloomError, closedError, isMissingTopic } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { quoteKey } from '../commit/commit-request.ts'
@@ -198,7 +199,7 @@ export class LockRequest<V, K, R> {
         row => this.#release(row, lease),
         (cause: unknown) => isInDoubt(asLogloomError(cause)) && abandon(lease),
       )
-      if (hasCode(error, 'CONFLICT') && error !== signal?.reason) return undefined
+      if (hasCode(error, ['CONFLICT']) && error !== signal?.reason) return undefined
       // Closing the client ends its leases.
       if (error === lease.signal.reason) committer.assertOpen()
       throw error
@@ -242,11 +243,11 @@ export class LockRequest<V, K, R> {
     try {
       await abortable(this.#context.committer.commit({ tables, leases: [lease.id] }), lease.signal)
     } catch (error) {
-      if (hasCode(error, 'CONFLICT') && lease === this.#options.lease)
+      if (hasCode(error, ['CONFLICT']) && lease === this.#options.lease)
         await this.#releaseRewritten(row, lease).catch(() => abandon(lease))
-      if (hasCode(error, 'CONFLICT') || isMissingTopic(error)) return this.#lostError()
+      if (hasCode(error, ['CONFLICT']) || isMissingTopic(error)) return this.#lostError()
       // The lease's own signal says only that the response took too long.
-      if (hasCode(error, 'LEASE_EXPIRED') && error !== lease.signal.reason) return error
+      if (hasCode(error, ['LEASE_EXPIRED']) && error !== lease.signal.reason) return error
       void abandon(lease)
     }
     return undefined
@@ -290,7 +291,7 @@ export class LockRequest<V, K, R> {
         lease.signal,
       )
     } catch (error) {
-      if (!hasCode(error, 'CONFLICT') && !isMissingTopic(error)) throw error
+      if (!hasCode(error, ['CONFLICT']) && !isMissingTopic(error)) throw error
     }
   }
 
@@ -324,8 +325,4 @@ function abandon(lease: Lease): Promise<void> {
 
 function isInDoubt(error: LogloomError): boolean {
   return classifyFailure(error) === 'doubt' && error.details['outcome'] !== 'not-written'
-}
-
-function hasCode(error: unknown, code: string): error is LogloomError {
-  return error instanceof LogloomError && error.code === code
 }

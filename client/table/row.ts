@@ -3,8 +3,8 @@
 // Values are decoded as for `client.read`, and encoded so that the same table handle reads back what it wrote. Unlike
 // in a record, `null` is not a tombstone. Bytes are copied in both directions.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { tableLimits } from '../../wire/tables.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import {

@@ -1,7 +1,7 @@
 // The options of a table handle and of its methods.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import type { KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import type { ExpiryOptions } from '../commit/commit-request.ts'
 import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'

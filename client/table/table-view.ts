@@ -4,9 +4,9 @@
 // check, computed from the broker's response alone, because a range check is only sound for rows from one moment. If
 // all checks hold at commit, everything that the transaction has seen is the table's state at that moment.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { compareKeys, type KeyRange, keyText } from '../../wire/tables.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { Check, TableCommit, Write } from '../commit/commit-request.ts'
 import { checkLimit, quoteKey } from '../commit/commit-request.ts'
 import type { Requirement } from './context.ts'

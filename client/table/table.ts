@@ -1,8 +1,8 @@
 // A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/reference/tables.md).
 
+import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import { typeName } from '../base/values.ts'

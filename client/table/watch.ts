@@ -3,10 +3,10 @@
 // Changes are staged until a push marks a state of the table, so the application never sees part of a snapshot or of
 // a transaction. A snapshot after the first one is yielded as its difference from the replica.
 
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { keyText } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
 import type { TableContext } from './context.ts'

@@ -7,7 +7,7 @@
 import { crc32 } from '../bytes/crc32.ts'
 import { setU64 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
-import { LogloomError } from '../errors.ts'
+import { invalidRequest, LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
 
 /** Strings are stored as UTF-8. Use the array form to repeat a header name. */
@@ -138,8 +138,7 @@ export class BatchBuilder {
    */
   build(producer: BatchProducer = noProducer, span?: number): Uint8Array {
     const { view, records } = this
-    if (records === 0)
-      throw new LogloomError('INVALID_REQUEST', 'a batch must have at least one record')
+    if (records === 0) throw invalidRequest('a batch must have at least one record')
     // Use the shortest array header, directly before the first record.
     const headerSize = records < 16 ? 1 : records < 65_536 ? 3 : 5
     const start = 5 - headerSize

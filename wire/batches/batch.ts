@@ -10,7 +10,7 @@ import { WeightedSemaphore } from '../async/weighted-semaphore.ts'
 import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../bytes/crc32.ts'
 import { getU32, readU64 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
-import { LogloomError } from '../errors.ts'
+import { invalidRequest, LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
 import { type BatchRecord, corrupt, noHeaders, readBody } from './batch-body.ts'
 import {
@@ -84,8 +84,7 @@ export function encodeBatch(
   const span = options.span ?? (deltas.at(-1) ?? 0) + 1
   const isIncreasing = deltas.every((delta, i) => delta > (deltas[i - 1] ?? -1))
   if (deltas.length !== records.length || !isIncreasing || (deltas.at(-1) ?? 0) >= span)
-    throw new LogloomError(
-      'INVALID_REQUEST',
+    throw invalidRequest(
       `offset deltas must be one per record, strictly increasing and below the span ${span}`,
       { field: 'offsetDeltas' },
     )

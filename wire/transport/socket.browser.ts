@@ -1,6 +1,6 @@
 // The browser's implementation of `#socket`, on the global WebSocket.
 
-import { LogloomError } from '../errors.ts'
+import { invalidRequest, LogloomError } from '../errors.ts'
 import {
   closeReason,
   createWebSocket,
@@ -27,8 +27,7 @@ export function openSocket(url: string, options: OpenSocketOptions = {}): Promis
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted()
     if (ca !== undefined)
-      throw new LogloomError(
-        'INVALID_REQUEST',
+      throw invalidRequest(
         'a browser app cannot choose which certificates to trust: remove tls.ca',
         { field: 'tls.ca' },
       )

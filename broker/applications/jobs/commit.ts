@@ -1,7 +1,7 @@
 // The changes to jobs in a transaction, which become the action of its command (protocol.md 17.2).
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, workersGroupName } from '../../../wire/jobs.ts'
 import {
@@ -23,13 +23,7 @@ import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
 import { requireJobTopic } from './open.ts'
 import { firstRun } from './repeat.ts'
-import {
-  checkJobLimit,
-  invalid,
-  parseAction,
-  type RequestedAction,
-  recordBytes,
-} from './requests.ts'
+import { checkJobLimit, parseAction, type RequestedAction, recordBytes } from './requests.ts'
 import { type JobAction, jobsLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
@@ -234,7 +228,7 @@ class ActionBuilder {
           run.type !== 'renew',
       )
     if (!isAcknowledged)
-      throw invalid('ack', `${type} must acknowledge the job in ${workersGroupName(topic)}`)
+      throw invalidField('ack', `${type} must acknowledge the job in ${workersGroupName(topic)}`)
   }
 
   /** @throws INVALID_REQUEST */
@@ -242,7 +236,7 @@ class ActionBuilder {
     const failed = failedTopicName(topic)
     const { batches = [] } = this.request
     this.deadLetter = batches.findIndex((batch, i) => i > this.deadLetter && batch.topic === failed)
-    if (this.deadLetter < 0) throw invalid('batches', `each fail needs a batch for ${failed}`)
+    if (this.deadLetter < 0) throw invalidField('batches', `each fail needs a batch for ${failed}`)
     return this.deadLetter
   }
 }

@@ -3,6 +3,7 @@
 import { array, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isFinished, type JobDescription, type JobState } from '../../../wire/jobs.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import {
   type ApplicationContext,
   type ApplicationOperation,
@@ -96,10 +97,7 @@ function describe(lifecycle: Lifecycle, topicId: number, row: JobRow): JobDescri
     state: stateOf(lifecycle, topicId, row),
     ...(slot && { dueAt: slot.dueAt }),
     ...(row.repeats && { repeats: true }),
-    ...(finishedAt !== undefined && { finishedAt }),
-    ...(progress !== undefined && { progress }),
-    ...(result !== undefined && { result }),
-    ...(error !== undefined && { error }),
+    ...withoutUndefined({ finishedAt, progress, result, error }),
   }
 }
 

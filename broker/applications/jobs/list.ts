@@ -2,6 +2,7 @@
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
+import { invalidField } from '../../../wire/errors.ts'
 import { optStr, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
@@ -20,7 +21,7 @@ import {
 } from '../../application-api.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
 import { failureField, idOf, type JobRecord, readJobs } from './read-jobs.ts'
-import { invalid, parseId, timeMax } from './requests.ts'
+import { parseId, timeMax } from './requests.ts'
 import { mayWrite } from './scheduler.ts'
 import { unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
@@ -101,16 +102,16 @@ export const listJobsOperation: ApplicationOperation<ListJobsRequest> = {
 
 function parseListJobs(frame: Frame): ListJobsRequest {
   const state = listedStates.find(each => each === str(frame, 'state'))
-  if (state === undefined) throw invalid('state', `use one of ${listedStates.join(', ')}`)
+  if (state === undefined) throw invalidField('state', `use one of ${listedStates.join(', ')}`)
   const [, major, minor] = /^(\d{1,15})-(\d{1,15})$/.exec(optStr(frame, 'cursor') ?? '0-0') ?? []
   const cursor = [Number(major), Number(minor)] as const
   if (!(cursor[0] <= timeMax && (state !== 'scheduled' || cursor[1] <= timeMax)))
-    throw invalid('cursor', 'use the cursor of the previous page')
+    throw invalidField('cursor', 'use the cursor of the previous page')
   const limit = Math.min(Math.max(optUint(frame, 'limit') ?? pageJobsDefault, 1), pageJobsMax)
   const jobId = optStr(frame, 'jobId') === undefined ? undefined : parseId(frame, 'jobId')
   const offset = optUint(frame, 'offset')
   if (offset !== undefined && state !== 'failed')
-    throw invalid('offset', 'it applies only to failed jobs')
+    throw invalidField('offset', 'it applies only to failed jobs')
   return {
     topic: str(frame, 'topic'),
     state,

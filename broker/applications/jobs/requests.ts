@@ -1,6 +1,6 @@
 // The `jobs` field of `commitJobs`, and the fields that the other operations share (protocol.md 17).
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import { bin, optArray, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type JobRepeat, jobLimits } from '../../../wire/jobs.ts'
@@ -52,8 +52,10 @@ export function parseAction(row: Frame): RequestedAction {
     case 'add': {
       const id = optStr(row, 'id') === undefined ? undefined : parseId(row)
       const [delayMs, at] = [optDuration(row, 'delayMs'), optUint(row, 'at')]
-      if (delayMs !== undefined && at !== undefined) throw invalid('at', 'use either at or delayMs')
-      if (at !== undefined && at > timeMax) throw invalid('at', `${at} is not a Unix time in ms`)
+      if (delayMs !== undefined && at !== undefined)
+        throw invalidField('at', 'use either at or delayMs')
+      if (at !== undefined && at > timeMax)
+        throw invalidField('at', `${at} is not a Unix time in ms`)
       return { type, id, delayMs, at, ...parseNewJob(row) }
     }
     case 'repeat':
@@ -77,7 +79,7 @@ export function parseAction(row: Frame): RequestedAction {
     case 'fail':
       return { type, error: str(row, 'error').slice(0, errorLengthMax), ...parseHeldJob(row) }
     default:
-      throw invalid(
+      throw invalidField(
         'type',
         `${JSON.stringify(type.slice(0, 40))} is not one of add, repeat, cancel, start, progress, complete, fail`,
       )
@@ -87,14 +89,14 @@ export function parseAction(row: Frame): RequestedAction {
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
 export function parseId(frame: Frame, field = 'id'): string {
   const id = boundedText(frame, field, 'jobIdBytesMax')
-  if (id === '') throw invalid(field, 'the id of a job cannot be empty')
+  if (id === '') throw invalidField(field, 'the id of a job cannot be empty')
   return id
 }
 
 /** @throws INVALID_REQUEST */
 export function parsePosition(frame: Frame): Position {
   const partition = uint(frame, 'partition')
-  if (partition >= 2 ** 31) throw invalid('partition', `${partition} is not a partition`)
+  if (partition >= 2 ** 31) throw invalidField('partition', `${partition} is not a partition`)
   return { partition, offset: uint(frame, 'offset') }
 }
 
@@ -108,7 +110,7 @@ export function parseRecord(frame: Frame): Pick<NewJob, 'value' | 'headers'> {
     typeof pair[0] === 'string' &&
     pair[1] instanceof Uint8Array
   if (pairs.length > headersMax || !pairs.every(isHeader))
-    throw invalid('headers', `use at most ${headersMax} pairs of a string and binary`)
+    throw invalidField('headers', `use at most ${headersMax} pairs of a string and binary`)
   checkJobLimit(
     recordBytes({ value, headers: pairs }),
     'bytes in a job that is scheduled, has an id or is added in a transaction',
@@ -125,7 +127,8 @@ export function recordBytes({ value, headers }: Pick<NewJob, 'value' | 'headers'
 export function optDuration(frame: Frame, field: string): number | undefined {
   const ms = optUint(frame, field)
   const { jobDelayMsMax: max } = jobLimits
-  if (ms !== undefined && ms > max) throw invalid(field, `${ms}: use 0 to ${max} (jobDelayMsMax)`)
+  if (ms !== undefined && ms > max)
+    throw invalidField(field, `${ms}: use 0 to ${max} (jobDelayMsMax)`)
   return ms
 }
 
@@ -138,10 +141,6 @@ export function checkJobLimit(actual: number, unit: string, name: keyof typeof j
     ? 'store large data elsewhere, and refer to it by a key'
     : 'split it into several requests or transactions'
   throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual }, { hint })
-}
-
-export function invalid(field: string, reason: string): LogloomError {
-  return new LogloomError('INVALID_REQUEST', `field ${field}: ${reason}`, { field })
 }
 
 function parseNewJob(row: Frame): NewJob {

@@ -2,7 +2,7 @@
 // command, so concurrent or repeated requests add it once.
 
 import { compressBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import { optBool, optStr, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { failedTopicName, failureHeaderPrefix } from '../../../wire/jobs.ts'
@@ -20,7 +20,7 @@ import {
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
 import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
-import { invalid, parseId } from './requests.ts'
+import { parseId } from './requests.ts'
 import { unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 
@@ -52,7 +52,7 @@ function parseResolve(frame: Frame): ResolveRequest {
   if (
     [jobId, to, optBool(frame, 'all') || undefined].filter(each => each !== undefined).length !== 1
   )
-    throw invalid('jobId', 'use exactly one of jobId, to and all')
+    throw invalidField('jobId', 'use exactly one of jobId, to and all')
   return { topic: str(frame, 'topic'), jobId, from: optUint(frame, 'from'), to }
 }
 

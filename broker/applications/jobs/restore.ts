@@ -2,10 +2,11 @@
 // again.
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
-import type { LogloomError } from '../../../wire/errors.ts'
+import { invalidField, type LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { jobLimits } from '../../../wire/jobs.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import {
   type ApplicationContext,
   commandOf,
@@ -16,7 +17,6 @@ import { checkedNextRun, parseRepeat } from './repeat.ts'
 import {
   boundedText,
   errorLengthMax,
-  invalid,
   optDuration,
   parseId,
   parsePosition,
@@ -37,7 +37,8 @@ import { pageRowsMax } from './state/snapshot.ts'
 
 export async function restorePage(context: ApplicationContext, page: Frame): Promise<void> {
   const items = array(page, 'items')
-  if (items.length > pageRowsMax) throw invalid('items', `a page has at most ${pageRowsMax} rows`)
+  if (items.length > pageRowsMax)
+    throw invalidField('items', `a page has at most ${pageRowsMax} rows`)
   // A cron expression takes milliseconds to check.
   const rows = await mapSliced(items, item => {
     const [key, value] = Array.isArray(item) ? (item as readonly unknown[]) : []
@@ -133,7 +134,4 @@ function oneOf(values: readonly unknown[], value: unknown): unknown {
   return value
 }
 
-const withoutUndefined = (row: Frame): Frame =>
-  Object.fromEntries(Object.entries(row).filter(([, value]) => value !== undefined))
-
-const malformed = (): LogloomError => invalid('page', 'a row of the jobs is malformed')
+const malformed = (): LogloomError => invalidField('page', 'a row of the jobs is malformed')

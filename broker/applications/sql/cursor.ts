@@ -1,6 +1,6 @@
 // Cuts the result of a query into pages. It buffers one chunk of rows, and the query waits for the next request.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest } from '../../../wire/errors.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../../wire/sql.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import { type Query, runQuery } from './query.ts'
@@ -46,8 +46,7 @@ export class Cursor {
   }
 
   async nextPage(): Promise<{ readonly page: Page; readonly bytes: number }> {
-    if (this.isFetching)
-      throw new LogloomError('INVALID_REQUEST', 'the cursor already has a request in flight')
+    if (this.isFetching) throw invalidRequest('the cursor already has a request in flight')
     const { settings, timers } = this.context
     const page: Page = { rows: [] }
     this.isFetching = true

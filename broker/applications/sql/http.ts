@@ -4,7 +4,7 @@
 // response, because a client that does not look for it must not take a part of the result for the whole.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { SqlColumn, SqlSummary } from '../../../wire/sql.ts'
 import { csvLineOf, jsonLineOf, type RowFormatter } from '../../../wire/sql-formats.ts'
 import { rawCsvField } from '../../../wire/text/csv.ts'
@@ -137,12 +137,7 @@ function checkOrigin({ context, message }: HttpRequest): void {
 function parseBody(body: Uint8Array): Query {
   const text = decodeText(body, 'the body')
   if (!text.trimStart().startsWith('{'))
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      'the body is not a JSON object',
-      {},
-      { hint: 'send {"sql": "select …"}' },
-    )
+    throw invalidRequest('the body is not a JSON object', { hint: 'send {"sql": "select …"}' })
   const { sql, values, asOf, bulk, ...others } = parseJsonObject(text)
   rejectUnknownFields(others)
   const query = parseQuery({ op: 'sql', sql, values, asOf, bulk }, 'sql')

@@ -1,6 +1,6 @@
 // `sql`, `sqlFetch` and `sqlClose` (protocol.md 15). The client pulls a result in pages, which is its backpressure.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type AnyOperation, anyPrincipal, type Call } from '../../application-api.ts'
@@ -47,11 +47,9 @@ export function sqlOperations(service: SqlService): Record<string, AnyOperation>
   async function fetch({ broker }: ServiceContext, id: number, session: Session, call: Call) {
     const cursor = cursorsOf(session).get(id)
     if (cursor === undefined)
-      throw new LogloomError(
-        'INVALID_REQUEST',
+      throw invalidRequest(
         `cursor ${id} is not open: it has ended, or was not read within sqlTimeoutMs`,
-        { field: 'cursor' },
-        { hint: 'run the query again, and read its rows without long pauses' },
+        { field: 'cursor', hint: 'run the query again, and read its rows without long pauses' },
       )
     const start = broker.clock.now()
     call.reportsDenials = true

@@ -1,7 +1,7 @@
 // A query over WebSocket or HTTP: a text of one or more statements, with one result. Nothing outlives it.
 
 import { runSliced } from '../../../wire/async/time-slice.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { optArray, optBool, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { mayWrite, type SqlParameter, type SqlSummary } from '../../../wire/sql.ts'
@@ -29,12 +29,10 @@ export function parseQuery(frame: Frame, textField = 'text'): Query {
 function parseParameter(value: unknown, index: number): SqlParameter {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
     return value as SqlParameter
-  throw new LogloomError(
-    'INVALID_REQUEST',
-    `the value of $${index + 1} is an array or an object`,
-    { field: 'values' },
-    { hint: `send it as JSON text, and cast it: $${index + 1}::json` },
-  )
+  throw invalidRequest(`the value of $${index + 1} is an array or an object`, {
+    field: 'values',
+    hint: `send it as JSON text, and cast it: $${index + 1}::json`,
+  })
 }
 
 /** The events of the last statement other than COMMIT. Its `end` comes once everything has committed. */

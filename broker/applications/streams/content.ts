@@ -3,7 +3,7 @@
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../wire/streams.ts'
 import { findJsonError } from '../../../wire/text/json-check.ts'
 import type { ApplicationContext, PartitionBatch, TopicState } from '../../application-api.ts'
@@ -19,12 +19,10 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export function checkContentType(contentType: string): void {
   const limit = streamLimits.streamTextLengthMax
   if (contentType.length <= limit && contentTypePattern.test(contentType)) return
-  throw new LogloomError(
-    'INVALID_REQUEST',
-    `${JSON.stringify(contentType.slice(0, 60))} is not a content type`,
-    { field: 'contentType' },
-    { hint: `use TYPE/SUBTYPE, such as text/plain, with at most ${limit} characters` },
-  )
+  throw invalidRequest(`${JSON.stringify(contentType.slice(0, 60))} is not a content type`, {
+    field: 'contentType',
+    hint: `use TYPE/SUBTYPE, such as text/plain, with at most ${limit} characters`,
+  })
 }
 
 export const contentTypeOf = ({ config }: Pick<TopicState, 'config'>): string =>
@@ -40,12 +38,10 @@ export const isJson = (contentType: string): boolean =>
 /** Decodes a JSON text. @throws INVALID_REQUEST that calls it `label` */
 export async function decodeJson(bytes: Uint8Array, label: string): Promise<string> {
   const fail = (problem: string, cause?: unknown): LogloomError =>
-    new LogloomError(
-      'INVALID_REQUEST',
-      `${label} is not JSON: ${problem}`,
-      {},
-      { hint: 'the stream has the content type application/json', cause },
-    )
+    invalidRequest(`${label} is not JSON: ${problem}`, {
+      hint: 'the stream has the content type application/json',
+      cause,
+    })
   let text: string
   try {
     text = utf8.decode(bytes)

@@ -1,6 +1,6 @@
 // The rows of a transaction (protocol.md 14.3): a batch for each table, and conditions that apply tests.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
   type ApplicationContext,
@@ -93,9 +93,7 @@ function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
   for (const { checks = [], writes = [] } of tables) {
     // It would reveal that the table exists without needing any permission.
     if (checks.length + writes.length === 0)
-      throw new LogloomError('INVALID_REQUEST', 'commit: each table needs checks or writes', {
-        field: 'tables',
-      })
+      throw invalidRequest('commit: each table needs checks or writes', { field: 'tables' })
     count += writes.length
     writes.forEach(checkWrite)
   }

@@ -1,6 +1,6 @@
 // Checks requests against the limits of tables before anything is read or proposed.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import type { KeyRange, tableLimits } from '../../../wire/tables.ts'
 import type { Rejection } from '../../application-api.ts'
 import type { Write } from './requests.ts'
@@ -11,7 +11,7 @@ const ttlMsMax = 3_155_760_000_000
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
 export function checkKey(key: Uint8Array): void {
-  if (key.length === 0) throw invalid('key', 'the key of a row cannot be empty')
+  if (key.length === 0) throw invalidField('key', 'the key of a row cannot be empty')
   requireLimit(key.length, 'bytes in a key', 'rowKeyBytesMax')
 }
 
@@ -26,17 +26,17 @@ export function checkWrite({ key, value, ttlMs, lease }: Write): void {
   requireLimit(value?.length ?? 0, 'bytes in a value', 'rowValueBytesMax')
   if (ttlMs === undefined && lease === undefined) return
   const field = ttlMs === undefined ? 'lease' : 'ttlMs'
-  if (value === undefined) throw invalid(field, 'a delete cannot expire')
+  if (value === undefined) throw invalidField(field, 'a delete cannot expire')
   if (lease !== undefined) checkLease(lease)
   if (ttlMs === undefined) return
-  if (lease !== undefined) throw invalid(field, 'a row has either a TTL or a lease')
+  if (lease !== undefined) throw invalidField(field, 'a row has either a TTL or a lease')
   if (!(Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax))
-    throw invalid(field, `${ttlMs}: use 1 to ${ttlMsMax} (ttlMsMax)`)
+    throw invalidField(field, `${ttlMs}: use 1 to ${ttlMsMax} (ttlMsMax)`)
 }
 
 /** @throws INVALID_REQUEST */
 export function checkLease(lease: string): void {
-  if (!isLeaseId(lease)) throw invalid('lease', 'use an id from grantLease')
+  if (!isLeaseId(lease)) throw invalidField('lease', 'use an id from grantLease')
 }
 
 /** @throws LIMIT_EXCEEDED */
@@ -48,8 +48,4 @@ export function requireLimit(actual: number, unit: string, name: keyof typeof ta
 export function throwIfRejected(rejection: Rejection | undefined): void {
   if (rejection !== undefined)
     throw new LogloomError(rejection.code, rejection.message, rejection.details)
-}
-
-function invalid(field: string, reason: string): LogloomError {
-  return new LogloomError('INVALID_REQUEST', `field ${field}: ${reason}`, { field })
 }

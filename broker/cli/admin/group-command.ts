@@ -11,6 +11,7 @@ import type {
 import { LogloomError } from '../../../wire/errors.ts'
 import { timeFormatsHelp } from '../../../wire/text/iso-time.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
@@ -182,11 +183,7 @@ function reset(name: string, o: ResetOptions & GlobalOptions): Promise<void> {
     throw new UsageError('group reset: --partition requires --topic', 'add --topic')
   return withBroker(url, async client => {
     const admin = client.admin()
-    const request = {
-      to,
-      ...(topic === undefined ? {} : { topics: topic }),
-      ...(partition === undefined ? {} : { partitions: partition }),
-    }
+    const request = { to, ...withoutUndefined({ topics: topic, partitions: partition }) }
     // The broker would clamp an out-of-range offset, so do a dry run first and reject it here.
     const preview = await admin.resetOffsets(name, { ...request, dryRun: true })
     if (typeof to === 'number') assertInRange(preview.offsets, to)

@@ -3,7 +3,7 @@
 // Nothing is written to stdout before the log is switched back, so a closed stdout cannot leave it on the tried spec.
 
 import type { Admin, LoadPoint, SwitchCheck } from '../../../client/index.ts'
-import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
+import { type ErrorCode, hasCode, LogloomError } from '../../../wire/errors.ts'
 import { settleSeconds } from '../../../wire/load-history.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { canPrompt, confirm } from '../base/confirm.ts'
@@ -16,7 +16,7 @@ import { progressLine } from '../base/progress.ts'
 import { shellCommand } from '../base/shell-quote.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
 import { formatComparison } from '../bench/comparison-table.ts'
-import { hasCode, SwitchSession } from '../bench/switch-session.ts'
+import { SwitchSession } from '../bench/switch-session.ts'
 import { supersededError, type Trial, type TrialOptions, trySpec } from '../bench/trial.ts'
 
 export interface TryOptions extends GlobalOptions {

@@ -2,6 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import type { ScopeGrant } from '../../../client/index.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import {
@@ -104,11 +105,9 @@ export function addTokenCommand(program: Command): void {
 function create(o: CreateOptions & GlobalOptions): Promise<void> {
   return withBroker(o.url, async client => {
     const { principal, ttl, description } = o
-    const created = await client.admin().createToken({
-      principal,
-      ...(ttl === undefined ? {} : { ttlMs: ttl }),
-      ...(description === undefined ? {} : { description }),
-    })
+    const created = await client
+      .admin()
+      .createToken({ principal, ...withoutUndefined({ ttlMs: ttl, description }) })
     return writeResult(o.format, created, `${created.token}\n`)
   })
 }
@@ -138,10 +137,9 @@ function revoke(id: string, o: GlobalOptions): Promise<void> {
 function revokeSubject(subject: string, o: RevokeSubjectOptions & GlobalOptions): Promise<void> {
   return withBroker(o.url, async client => {
     const { minter, jwtLifetime } = o
-    const revoked = await client.admin().revokeSubject(subject, {
-      ...(minter === undefined ? {} : { minter }),
-      ...(jwtLifetime === undefined ? {} : { jwtLifetimeMs: jwtLifetime }),
-    })
+    const revoked = await client
+      .admin()
+      .revokeSubject(subject, withoutUndefined({ minter, jwtLifetimeMs: jwtLifetime }))
     return writeResult(
       o.format,
       revoked,
@@ -163,11 +161,9 @@ function mint(o: MintOptions & GlobalOptions): Promise<void> {
   if (grants.length === 0) throw new UsageError('token mint: specify --topic, --group or --row')
   return withBroker(o.url, async client => {
     const { ttl } = o
-    const minted = await client.admin().mintToken({
-      grants,
-      ...(subject === undefined ? {} : { subject }),
-      ...(ttl === undefined ? {} : { ttlMs: ttl }),
-    })
+    const minted = await client
+      .admin()
+      .mintToken({ grants, ...withoutUndefined({ subject, ttlMs: ttl }) })
     return writeResult(o.format, minted, `${minted.token}\n`)
   })
 }

@@ -7,6 +7,7 @@
 import { type Admin, LogloomError } from '../../../client/index.ts'
 import { checkTopicName } from '../../../wire/index.ts'
 import { verifiableConfigKey } from '../../../wire/verifiable.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { warn } from '../base/failure.ts'
 import type { GlobalOptions } from '../base/options.ts'
@@ -31,10 +32,7 @@ export function createTopics(
 ): Promise<void> {
   const { partitions, ifNotExists = false } = o
   const config = o.verifiable === true ? { ...o.config, [verifiableConfigKey]: 'true' } : o.config
-  const settings = {
-    ...(partitions === undefined ? {} : { partitions }),
-    ...(config === undefined ? {} : { config }),
-  }
+  const settings = withoutUndefined({ partitions, config })
   return change(names, o, {
     doing: 'creating',
     done: 'created',

@@ -1,6 +1,7 @@
 // Implements `logloom bench switch`: runs a load while the log is switched to each spec and back.
 
 import type { Admin, Client, SwitchComparison } from '../../../client/index.ts'
+import { hasCode } from '../../../wire/errors.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { withProgress } from '../base/progress.ts'
 import { onInterrupt } from '../base/stop-signal.ts'
@@ -8,7 +9,7 @@ import { formatFields, formatTable } from '../base/table.ts'
 import { assertAllAcked, type LatencyOptions, machine, rounded, withTopic } from './bench.ts'
 import { type Load, OpenLoad, quantile, SaturatingLoad } from './bench-load.ts'
 import { formatComparison } from './comparison-table.ts'
-import { hasCode, type Switched, SwitchSession } from './switch-session.ts'
+import { type Switched, SwitchSession } from './switch-session.ts'
 import { comparisonsOf, supersededError, undoing } from './trial.ts'
 
 export interface SwitchBenchOptions extends LatencyOptions {

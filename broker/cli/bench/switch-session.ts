@@ -7,7 +7,7 @@ import type { Admin, LogSegment } from '../../../client/index.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { linkSignals, sleepUnless, withAbortTimeout } from '../../../wire/async/abortable.ts'
 import { retry } from '../../../wire/async/backoff.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { hasCode } from '../../../wire/errors.ts'
 
 export type SwitchAdmin = Pick<Admin, 'describeLog' | 'switchLog'>
 
@@ -138,8 +138,4 @@ function withRetry<T>(work: () => Promise<T>, codes: readonly string[]): Promise
     sleep: ms => nodeClock.sleep(ms),
     shouldRetry: error => hasCode(error, codes) && nodeClock.now() < deadline,
   })
-}
-
-export function hasCode(error: unknown, codes: readonly string[]): boolean {
-  return error instanceof LogloomError && codes.includes(error.code)
 }

@@ -3,9 +3,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin, LoadPoint, SwitchComparison } from '../../../client/index.ts'
-import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
+import { type ErrorCode, hasCode, LogloomError } from '../../../wire/errors.ts'
 import { settleSeconds, windowSecondsMax } from '../../../wire/load-history.ts'
-import { hasCode, type SwitchAdmin, type Switched, SwitchSession } from './switch-session.ts'
+import { type SwitchAdmin, type Switched, SwitchSession } from './switch-session.ts'
 
 export type TrialAdmin = SwitchAdmin & Pick<Admin, 'describeLoad'>
 

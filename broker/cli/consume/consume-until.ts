@@ -5,6 +5,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import type { Client, Position, ReadBatch } from '../../../client/index.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 
 /** Timer delays cannot exceed 2^31 - 1. */
@@ -80,10 +81,7 @@ export async function resolveStopOffsets(
   if (typeof until === 'object' && 'timestamp' in until) await sleepUntil(until.timestamp, signal)
   if (signal.aborted) return
   const found = new Map<string, number>()
-  const o = {
-    ...(partition === undefined ? {} : { partition }),
-    ...(asOf === undefined ? {} : { asOf }),
-  }
+  const o = withoutUndefined({ partition, asOf })
   for (const topic of topics)
     for (const each of await client.admin().listOffsets(topic, until, o))
       found.set(keyOf(topic, each.partition), each.offset)

@@ -4,7 +4,7 @@
 // not parsed.
 
 import { isUtf8 } from 'node:buffer'
-import { LogloomError } from '../../../client/index.ts'
+import { invalidRequest, type LogloomError } from '../../../wire/errors.ts'
 import { explainJsonError } from '../../../wire/text/json-error.ts'
 import { memberSource, numbersIn } from '../../../wire/text/json-text.ts'
 import { notUtf8 } from '../../../wire/text/text-input.ts'
@@ -168,12 +168,7 @@ function notAnObject(text: string, number: number, option: string, cause: unknow
       : text.startsWith('[')
         ? `${option} expects one JSON object per line; split an array with jq -c '.[]' FILE`
         : `${cause === undefined ? '' : describeSyntaxError(text)}${option} expects one JSON object per line`
-  return new LogloomError(
-    'INVALID_REQUEST',
-    `line ${number} is not a JSON object`,
-    {},
-    { cause, hint },
-  )
+  return invalidRequest(`line ${number} is not a JSON object`, { cause, hint })
 }
 
 function describeSyntaxError(text: string): string {

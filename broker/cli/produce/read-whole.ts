@@ -2,7 +2,7 @@
 
 import { createReadStream } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { UsageError } from '../base/exit-codes.ts'
 
 /** Checks all files before the first one is used. @throws UsageError if one cannot be read */
@@ -36,12 +36,7 @@ export async function readWhole(
     }
   } catch (error) {
     if (file === '-' && process.stdin.destroyed) return undefined
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      `cannot read ${file}: ${(error as Error).message}`,
-      {},
-      { cause: error },
-    )
+    throw invalidRequest(`cannot read ${file}: ${(error as Error).message}`, { cause: error })
   }
   if (length <= bytesMax)
     return file === '-' && !process.stdin.readableEnded ? undefined : Buffer.concat(chunks, length)

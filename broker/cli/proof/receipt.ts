@@ -4,7 +4,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection } from '../../../client/connection/connection.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { parseHash } from '../../applications/verifiable/tlog/checkpoint.ts'
 import {
   decodeRecord,
@@ -138,10 +138,5 @@ async function readRecord(tree: RemoteTree, offset: number): Promise<HashedRecor
   }
   const [record] = item === undefined ? [] : recordsIn(item, offset, offset + 1)
   if (record !== undefined) return record
-  throw new LogloomError(
-    'INVALID_REQUEST',
-    `${subject} was aborted`,
-    {},
-    { hint: 'use the offset of a committed record' },
-  )
+  throw invalidRequest(`${subject} was aborted`, { hint: 'use the offset of a committed record' })
 }

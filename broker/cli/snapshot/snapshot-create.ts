@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto'
 import { access, constants, readdir, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import type { Connection } from '../../../client/connection/connection.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { array, bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
@@ -128,17 +128,12 @@ async function checkTarget(path: string): Promise<void> {
   const folder = found?.isDirectory() === true || isFolder ? path : dirname(resolve(path))
   const hint = `create it (mkdir -p ${folder}) or choose another path`
   if ((await stat(folder).catch(() => undefined))?.isDirectory() !== true)
-    throw new LogloomError('INVALID_REQUEST', `directory ${folder} does not exist`, {}, { hint })
+    throw invalidRequest(`directory ${folder} does not exist`, { hint })
   try {
     await access(folder, constants.W_OK)
   } catch (cause) {
     const message = `cannot write to directory ${folder}: ${(cause as Error).message}`
-    throw new LogloomError(
-      'INVALID_REQUEST',
-      message,
-      {},
-      { cause, hint: 'choose another directory' },
-    )
+    throw invalidRequest(message, { cause, hint: 'choose another directory' })
   }
 }
 

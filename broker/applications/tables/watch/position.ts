@@ -1,7 +1,7 @@
 // The position of a watch: `TOPIC_ID-CREATED_AT-OFFSET`, opaque to clients. The creation time tells tables apart that
 // have the same id in different logs.
 
-import { LogloomError } from '../../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
 import type { TopicState } from '../../../application-api.ts'
 
 export function positionOf({ id, createdAt }: TopicState, offset: number): string {
@@ -15,12 +15,7 @@ export function offsetAt(topic: TopicState, position: string): number | LogloomE
   const [actual, end] = [Number(digits), partitions[0]?.next ?? 0]
   const hint = 'start a new watch'
   if (digits === undefined)
-    return new LogloomError(
-      'INVALID_REQUEST',
-      'watch: field after is not a position',
-      { field: 'after' },
-      { hint },
-    )
+    return invalidRequest('watch: field after is not a position', { field: 'after', hint })
   if (position !== positionOf(topic, actual))
     return new LogloomError(
       'UNKNOWN_TOPIC',
