@@ -90,11 +90,6 @@ export function nullableStringSince(from: number): Type<string | null> {
     write: (writer, value) => writer.string(writer.version < from ? (value ?? '') : value),
   }
 }
-/** A view of the message. */
-export const nullableBytes: Type<Uint8Array | null> = {
-  read: reader => reader.data(),
-  write: (writer, value) => writer.data(value),
-}
 export const bytes: Type<Uint8Array> = {
   read: reader => notNull(reader.data()),
   write: (writer, value) => writer.data(value),
@@ -339,3 +334,6 @@ function notNull<T>(value: T | null): T {
   if (value === null) throw new KafkaFormatError('null in a non-nullable field')
   return value
 }
+
+/** The error of a response, or of one of its elements. */
+export const errorFields = { errorCode: int16, errorMessage: withDefault(null, nullableString) }

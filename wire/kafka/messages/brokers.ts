@@ -1,9 +1,10 @@
-// Schemas for describing the cluster, its log directories and its quorum, and for updating features.
+// Schemas for describing the cluster, its log directories and its quorum.
 
 import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
+  errorFields,
   int8,
   int16,
   int32,
@@ -14,7 +15,6 @@ import {
   string,
   structArray,
   uint16,
-  until,
   uuid,
   withDefault,
 } from '../codec/types.ts'
@@ -34,8 +34,7 @@ export const describeCluster = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     endpointType: since(1, int8, 1),
     clusterId: string,
     controllerId: withDefault(-1, int32),
@@ -119,38 +118,6 @@ export const describeQuorum = api({
       structArray({
         nodeId: int32,
         listeners: structArray({ name: string, host: string, port: uint16 }),
-      }),
-      [],
-    ),
-  },
-})
-
-export const updateFeatures = api({
-  key: 57,
-  name: 'UpdateFeatures',
-  versions: [0, 2],
-  flexibleFrom: 0,
-  request: {
-    timeoutMs: int32,
-    features: structArray({
-      name: string,
-      maxVersionLevel: int16,
-      allowDowngrade: until(0, boolean, false),
-      /** 1 upgrade, 2 safe downgrade, 3 unsafe downgrade. */
-      upgradeType: since(1, int8, 1),
-    }),
-    validateOnly: since(1, boolean, false),
-  },
-  response: {
-    throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
-    features: until(
-      1,
-      structArray({
-        name: string,
-        errorCode: int16,
-        errorMessage: withDefault(null, nullableString),
       }),
       [],
     ),

@@ -5,6 +5,7 @@ import {
   arrayOf,
   between,
   boolean,
+  errorFields,
   int8,
   int16,
   int32,
@@ -18,7 +19,6 @@ import {
   tagged,
   until,
   uuid,
-  withDefault,
 } from '../codec/types.ts'
 import { zeroUuid } from './records.ts'
 
@@ -126,8 +126,7 @@ export const findCoordinator = api({
         nodeId: int32,
         host: string,
         port: int32,
-        errorCode: int16,
-        errorMessage: withDefault(null, nullableString),
+        ...errorFields,
       }),
       [],
     ),

@@ -4,6 +4,7 @@ import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
+  errorFields,
   int8,
   int16,
   int32,
@@ -54,8 +55,7 @@ export const describeConfigs = api({
   response: {
     throttleTimeMs: withDefault(0, int32),
     resources: structArray({
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
+      ...errorFields,
       resourceType: int8,
       resourceName: string,
       configs: withDefault(
@@ -78,12 +78,7 @@ export const describeConfigs = api({
   },
 })
 
-const alterResults = structArray({
-  errorCode: int16,
-  errorMessage: withDefault(null, nullableString),
-  resourceType: int8,
-  resourceName: string,
-})
+const alterResults = structArray({ ...errorFields, resourceType: int8, resourceName: string })
 
 /** Replaces all configs of each resource. */
 export const alterConfigs = api({

@@ -4,8 +4,8 @@ import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
+  errorFields,
   int8,
-  int16,
   int32,
   nullableArrayOf,
   nullableString,
@@ -44,8 +44,7 @@ export const consumerGroupHeartbeat = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     memberId: withDefault(null, nullableString),
     memberEpoch: withDefault(0, int32),
     heartbeatIntervalMs: withDefault(0, int32),
@@ -67,8 +66,7 @@ export const consumerGroupDescribe = api({
   response: {
     throttleTimeMs: withDefault(0, int32),
     groups: structArray({
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
+      ...errorFields,
       groupId: string,
       state: withDefault('', string),
       groupEpoch: withDefault(0, int32),

@@ -5,6 +5,7 @@ import {
   arrayOf,
   boolean,
   bytes,
+  errorFields,
   float64,
   int8,
   int16,
@@ -35,8 +36,7 @@ export const saslAuthenticate = api({
   flexibleFrom: 2,
   request: { authBytes: bytes },
   response: {
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     authBytes: withDefault(noBytes, bytes),
     /** 0: valid as long as the connection lasts. */
     sessionLifetimeMs: since(1, int64, 0),
@@ -72,8 +72,7 @@ export const describeAcls = api({
   request: aclFilter,
   response: {
     throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     resources: withDefault(
       [],
       structArray({
@@ -100,7 +99,7 @@ export const createAcls = api({
   response: {
     throttleTimeMs: withDefault(0, int32),
     /** In the order of the request. */
-    results: structArray({ errorCode: int16, errorMessage: withDefault(null, nullableString) }),
+    results: structArray(errorFields),
   },
 })
 
@@ -114,8 +113,7 @@ export const deleteAcls = api({
     throttleTimeMs: withDefault(0, int32),
     /** In the order of the request. */
     results: structArray({
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
+      ...errorFields,
       acls: withDefault(
         [],
         structArray({
@@ -143,8 +141,7 @@ export const describeClientQuotas = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     /** null on error. */
     entries: nullableStructArray({
       entity: quotaEntity,
@@ -167,11 +164,7 @@ export const alterClientQuotas = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    entries: structArray({
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
-      entity: quotaEntity,
-    }),
+    entries: structArray({ ...errorFields, entity: quotaEntity }),
   },
 })
 
@@ -189,14 +182,12 @@ export const describeUserScramCredentials = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     users: withDefault(
       [],
       structArray({
         name: string,
-        errorCode: int16,
-        errorMessage: withDefault(null, nullableString),
+        ...errorFields,
         credentials: withDefault([], structArray({ mechanism, iterations: int32 })),
       }),
     ),
@@ -220,10 +211,6 @@ export const alterUserScramCredentials = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    users: structArray({
-      name: string,
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
-    }),
+    users: structArray({ name: string, ...errorFields }),
   },
 })

@@ -4,7 +4,7 @@ import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
-  int16,
+  errorFields,
   int32,
   int64,
   nullableString,
@@ -20,7 +20,6 @@ import { operationsOmitted } from './cluster.ts'
 import { zeroUuid } from './records.ts'
 
 const throttleTimeMs = withDefault(0, int32)
-const error = { errorCode: int16, errorMessage: withDefault(null, nullableString) }
 const topic = { name: string, topicId: withDefault(zeroUuid, uuid) }
 
 export const shareGroupDescribe = api({
@@ -32,7 +31,7 @@ export const shareGroupDescribe = api({
   response: {
     throttleTimeMs,
     groups: structArray({
-      ...error,
+      ...errorFields,
       groupId: string,
       state: withDefault('', string),
       groupEpoch: withDefault(0, int32),
@@ -80,10 +79,10 @@ export const describeShareGroupOffsets = api({
           startOffset: withDefault(-1, int64),
           leaderEpoch: withDefault(0, int32),
           lag: since(1, int64, -1),
-          ...error,
+          ...errorFields,
         }),
       }),
-      ...error,
+      ...errorFields,
     }),
   },
 })
@@ -102,8 +101,8 @@ export const alterShareGroupOffsets = api({
   },
   response: {
     throttleTimeMs,
-    ...error,
-    topics: structArray({ ...topic, partitions: structArray({ index: int32, ...error }) }),
+    ...errorFields,
+    topics: structArray({ ...topic, partitions: structArray({ index: int32, ...errorFields }) }),
   },
 })
 
@@ -113,5 +112,5 @@ export const deleteShareGroupOffsets = api({
   versions: [0, 0],
   flexibleFrom: 0,
   request: { groupId: string, topics: structArray({ name: string }) },
-  response: { throttleTimeMs, ...error, topics: structArray({ ...topic, ...error }) },
+  response: { throttleTimeMs, ...errorFields, topics: structArray({ ...topic, ...errorFields }) },
 })

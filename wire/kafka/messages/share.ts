@@ -4,6 +4,7 @@ import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
+  errorFields,
   int8,
   int16,
   int32,
@@ -22,11 +23,7 @@ import {
 
 const topicsById = structArray({ topicId: uuid, partitions: arrayOf(int32) })
 
-const responseHead = {
-  throttleTimeMs: withDefault(0, int32),
-  errorCode: int16,
-  errorMessage: withDefault(null, nullableString),
-}
+const responseHead = { throttleTimeMs: withDefault(0, int32), ...errorFields }
 
 export const shareGroupHeartbeat = api({
   key: 76,

@@ -4,6 +4,7 @@ import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
+  errorFields,
   int8,
   int16,
   int32,
@@ -46,8 +47,7 @@ export const createTopics = api({
     topics: structArray({
       name: string,
       topicId: since(7, uuid, zeroUuid),
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
+      ...errorFields,
       numPartitions: since(5, int32, -1),
       replicationFactor: since(5, int16, -1),
       configs: since(
@@ -132,11 +132,7 @@ export const createPartitions = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    topics: structArray({
-      name: string,
-      errorCode: int16,
-      errorMessage: withDefault(null, nullableString),
-    }),
+    topics: structArray({ name: string, ...errorFields }),
   },
 })
 
@@ -190,11 +186,7 @@ export const electLeaders = api({
     errorCode: since(1, int16, 0),
     topics: structArray({
       name: string,
-      partitions: structArray({
-        index: int32,
-        errorCode: int16,
-        errorMessage: withDefault(null, nullableString),
-      }),
+      partitions: structArray({ index: int32, ...errorFields }),
     }),
   },
 })
@@ -216,15 +208,10 @@ export const alterPartitionReassignments = api({
   response: {
     throttleTimeMs: withDefault(0, int32),
     allowReplicationFactorChange: since(1, boolean, true),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     topics: structArray({
       name: string,
-      partitions: structArray({
-        index: int32,
-        errorCode: int16,
-        errorMessage: withDefault(null, nullableString),
-      }),
+      partitions: structArray({ index: int32, ...errorFields }),
     }),
   },
 })
@@ -241,8 +228,7 @@ export const listPartitionReassignments = api({
   },
   response: {
     throttleTimeMs: withDefault(0, int32),
-    errorCode: int16,
-    errorMessage: withDefault(null, nullableString),
+    ...errorFields,
     topics: structArray({
       name: string,
       partitions: structArray({

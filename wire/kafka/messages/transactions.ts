@@ -4,6 +4,7 @@ import { api } from '../codec/api.ts'
 import {
   arrayOf,
   boolean,
+  errorFields,
   int8,
   int16,
   int32,
@@ -182,8 +183,7 @@ export const describeProducers = api({
       name: string,
       partitions: structArray({
         index: int32,
-        errorCode: int16,
-        errorMessage: withDefault(null, nullableString),
+        ...errorFields,
         producers: withDefault(
           [],
           structArray({
