@@ -12,6 +12,7 @@ import {
 } from '../contract.ts'
 import { countField } from '../native/messages.ts'
 import { decodeAppendError } from '../native/sequencers.ts'
+import type { PendingAppend } from '../pending-append.ts'
 import { NetError, type NodeId, RemoteError } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { UploadTimeout } from '../upload-timeout.ts'
@@ -37,13 +38,6 @@ export interface AppendRouterOptions {
   readonly isSoleWriter: () => boolean
 }
 
-interface Append {
-  readonly entry: Entry
-  readonly bytes: number
-  readonly resolve: (at: Position) => void
-  readonly reject: (error: Error) => void
-}
-
 const timeoutMsMin = 5000
 /** The timeout allows for at least this slow a store, and for a slower one once it has been measured. */
 const bytesPerMsMin = 1000
@@ -57,14 +51,14 @@ export class AppendRouter {
   private readonly options: AppendRouterOptions
   /** The current sequencer; undefined when writing directly. */
   private target: NodeId | undefined
-  private queued: Append[] = []
-  private readonly inFlight = new Map<number, Append>()
+  private queued: PendingAppend[] = []
+  private readonly inFlight = new Map<number, PendingAppend>()
   /** Of all pending appends. */
   private bytes = 0
   private inFlightBytes = 0
   private nextRequest = 0
   /** Appends that had no effect, with their request numbers. They are resent to another target. */
-  private notAppended: (readonly [number, Append])[] = []
+  private notAppended: (readonly [number, PendingAppend])[] = []
   /** The highest request that may have taken effect. */
   private lastEffective = -1
   private readonly avoided = new Map<NodeId, number>()
@@ -131,7 +125,7 @@ export class AppendRouter {
     }
   }
 
-  private send(append: Append): void {
+  private send(append: PendingAppend): void {
     const request = this.nextRequest++
     this.inFlight.set(request, append)
     this.inFlightBytes += append.bytes
@@ -172,7 +166,7 @@ export class AppendRouter {
     if (this.inFlight.size > 0) return
     const notAppended = this.notAppended.sort(([a], [b]) => a - b)
     this.notAppended = []
-    const retries: Append[] = []
+    const retries: PendingAppend[] = []
     for (const [request, append] of notAppended)
       if (request > this.lastEffective) retries.push(append)
       else {

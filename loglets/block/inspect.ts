@@ -10,7 +10,6 @@
 
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import type { Inspection, MissingObjects } from '../contract.ts'
-import type { Clock } from '../ports/ports.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import { Blocks } from './blocks.ts'
 import { decodeHeader, headerBytes, noNonce } from './format.ts'
@@ -24,15 +23,8 @@ import {
   trimKey,
   trimPrefix,
 } from './keys.ts'
-import { Markers } from './markers.ts'
+import { Markers, type MarkersOptions } from './markers.ts'
 import { isRemovalPending } from './removal.ts'
-
-export interface InspectOptions {
-  readonly id: string
-  readonly store: BlockStore
-  readonly clock: Clock
-  readonly graceMs: number
-}
 
 /** The blocks `[from, to)`. */
 interface BlockRun {
@@ -45,7 +37,7 @@ const listPageSize = 1000
 const tailChecksMax = 3
 
 /** Implements `LogletProvider.inspect`. @throws {StoreError} */
-export function inspectLoglet(options: InspectOptions, written: number): Promise<Inspection> {
+export function inspectLoglet(options: MarkersOptions, written: number): Promise<Inspection> {
   return new Inspector(options).run(written)
 }
 
@@ -55,7 +47,7 @@ class Inspector {
   private readonly markers: Markers
   private readonly blocks: Blocks
 
-  constructor(options: InspectOptions) {
+  constructor(options: MarkersOptions) {
     this.id = options.id
     this.store = options.store
     this.markers = new Markers(options)

@@ -61,12 +61,7 @@ export async function readNext(
   for (let at: number = from; at < to && (items.length === 0 || bytes < maxBytes); ) {
     const { before } = context.markers.trim ?? { before: 0 }
     if (at < before) {
-      items.push({
-        kind: 'gap',
-        gap: 'trimmed',
-        from: position(at),
-        to: position(Math.min(to, before)),
-      })
+      items.push(gapItem({ gap: 'trimmed', end: before }, at, to))
       at = Math.min(to, before)
       continue
     }

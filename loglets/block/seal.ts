@@ -6,19 +6,14 @@
 // all of its keys exist. No free key is left before the seal, so no later append can precede it. Extra seal blocks
 // after the first are void.
 
-import type { Random } from '../ports/ports.ts'
-import type { BlockStore } from './block-store.ts'
-import type { Blocks } from './blocks.ts'
 import { encodeSealBlock } from './format.ts'
 import { blockKey, blockPrefix, parseBlockKey } from './keys.ts'
+import type { WriterOptions } from './writer.ts'
 
-export interface SealContext {
-  readonly id: string
-  readonly store: BlockStore
-  readonly blocks: Blocks
-  readonly random: Random
-  readonly writesChecksums: () => boolean
-}
+export type SealContext = Pick<
+  WriterOptions,
+  'id' | 'store' | 'blocks' | 'random' | 'writesChecksums'
+>
 
 const keysPerRoundMax = 256
 const listPageSize = 1000

@@ -4,9 +4,6 @@
 // for example after a crash, and resumes it.
 
 import { type Position, position } from '../contract.ts'
-import type { Clock } from '../ports/ports.ts'
-import type { BlockStore } from './block-store.ts'
-import type { Blocks } from './blocks.ts'
 import { decodeHeader } from './format.ts'
 import { pageBlocks } from './index-page.ts'
 import {
@@ -19,15 +16,10 @@ import {
   trimKey,
   trimPrefix,
 } from './keys.ts'
-import type { Markers } from './markers.ts'
+import type { WriterOptions } from './writer.ts'
 
-export interface TrimmerOptions {
-  readonly id: string
-  readonly store: BlockStore
-  readonly markers: Markers
-  readonly blocks: Blocks
-  readonly clock: Clock
-  readonly closing: AbortSignal
+export interface TrimmerOptions
+  extends Pick<WriterOptions, 'id' | 'store' | 'markers' | 'blocks' | 'clock' | 'closing'> {
   readonly readHeader: (block: number) => Promise<Uint8Array | undefined>
 }
 

@@ -24,6 +24,7 @@ import {
   type Position,
   position,
 } from '../contract.ts'
+import type { PendingAppend } from '../pending-append.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import type { Blocks } from './blocks.ts'
@@ -53,17 +54,10 @@ export interface WriterOptions {
   readonly writesChecksums: () => boolean
 }
 
-interface QueuedAppend {
-  readonly entry: Entry
-  readonly bytes: number
-  readonly resolve: (at: Position) => void
-  readonly reject: (error: Error) => void
-}
-
 interface InFlightBlock {
   readonly block: number
   readonly header: BlockHeader
-  readonly group: readonly QueuedAppend[]
+  readonly group: readonly PendingAppend[]
   readonly parts: readonly Uint8Array[]
   /** `created`: the store created the block, as the markers confirm. `exists`: the key holds this or another one. */
   state: 'sent' | 'created' | 'exists'
@@ -78,7 +72,7 @@ const backoffFactorMax = 2
 
 export class Writer {
   private readonly options: WriterOptions
-  private queued: QueuedAppend[] = []
+  private queued: PendingAppend[] = []
   private queuedBytes = 0
   private inFlight: InFlightBlock[] = []
   private inFlightBytes = 0
@@ -241,7 +235,7 @@ export class Writer {
     this.scheduleFlush()
   }
 
-  private takeGroup(): readonly QueuedAppend[] {
+  private takeGroup(): readonly PendingAppend[] {
     let count = 0
     let bytes = 0
     for (const next of this.queued) {
@@ -254,7 +248,7 @@ export class Writer {
     return this.queued.splice(0, count)
   }
 
-  private send(group: readonly QueuedAppend[]): void {
+  private send(group: readonly PendingAppend[]): void {
     const { blocks, random, writesChecksums, trailerOffset, store } = this.options
     const last = this.inFlight.at(-1)
     const resumePoint = blocks.resumePoint

@@ -3,6 +3,7 @@
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { getU64, setU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
+import { replaceFile } from '../metastore/atomic-file.ts'
 import type { Disk } from '../ports/ports.ts'
 
 const name = 'trim'
@@ -17,17 +18,7 @@ export async function writeTrimPoint(
   const view = viewOf(bytes)
   setU64(view, 0, position)
   view.setUint32(8, crc32(bytes.subarray(0, 8)))
-  const temporary = `${directory}/${name}.tmp`
-  await disk.remove(temporary)
-  const file = await disk.open(temporary, { create: true })
-  try {
-    await file.write([bytes], 0)
-    await file.datasync()
-  } finally {
-    await file.close()
-  }
-  await disk.rename(temporary, `${directory}/${name}`)
-  await disk.syncDir(directory)
+  await replaceFile(disk, directory, name, [bytes], '.tmp')
 }
 
 /** 0 if nothing was trimmed or the file is corrupt; in the latter case trimmed positions read as lost. */

@@ -19,20 +19,14 @@ import {
   type Position,
   position,
 } from '../contract.ts'
+import type { PendingAppend } from '../pending-append.ts'
 import type { TailWatch } from '../tail-watch.ts'
 import { checked, hasErrorName } from './errors.ts'
 import type { Partition, Produced } from './partition.ts'
 import { type BatchId, encodeBatch } from './record-batch.ts'
 
-interface Append {
-  readonly entry: Entry
-  readonly bytes: number
-  readonly resolve: (at: Position) => void
-  readonly reject: (error: Error) => void
-}
-
 interface Batch {
-  readonly appends: readonly Append[]
+  readonly appends: readonly PendingAppend[]
   readonly records: readonly Uint8Array[]
   /** The known tail before the first attempt. */
   readonly offsetMin: number
@@ -59,7 +53,7 @@ export class Appender {
   private readonly partition: Partition
   private readonly watch: TailWatch
   private readonly refreshTail: () => Promise<void>
-  private readonly queue: Append[] = []
+  private readonly queue: PendingAppend[] = []
   private queuedBytes = 0
   private backlogBytes = 0
   private readonly batches: Batch[] = []

@@ -20,9 +20,10 @@ export async function replaceFile(
   dir: string,
   name: string,
   content: readonly Uint8Array[],
+  temporarySuffix = '.new',
 ): Promise<void> {
   const path = `${dir}/${name}`
-  const temporary = `${path}.new`
+  const temporary = path + temporarySuffix
   await disk.remove(temporary)
   const file = await disk.open(temporary, { create: true })
   try {

@@ -17,6 +17,7 @@ import {
 } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
 import { majority } from '../majority.ts'
+import type { PendingAppend } from '../pending-append.ts'
 import type { NodeId } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { runSoon } from '../ports/timers.ts'
@@ -32,13 +33,9 @@ export interface SequencerOptions extends ServerStreamPorts {
   readonly onReplicated?: ((ms: number) => void) | undefined
 }
 
-interface RetainedEntry {
+interface RetainedEntry extends PendingAppend {
   /** Arrival time by the monotonic clock, ms. */
   readonly at: number
-  readonly entry: Entry
-  readonly bytes: number
-  readonly resolve: (at: Position) => void
-  readonly reject: (error: Error) => void
 }
 
 /** Bytes of entries that may wait for a quorum; further appends are refused. */

@@ -1,0 +1,9 @@
+import type { Entry, Position } from './contract.ts'
+
+/** An append that a loglet has accepted, with the functions that settle its promise. */
+export interface PendingAppend {
+  readonly entry: Entry
+  readonly bytes: number
+  readonly resolve: (at: Position) => void
+  readonly reject: (error: Error) => void
+}
