@@ -123,12 +123,10 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     const last = segments.at(-1)
     const placement = last?.directories === undefined ? (last?.placement ?? []) : []
     if (format === 'json') {
-      await writeJson({ nodes, segment: last?.index ?? null, placement, lostCopies, lagging })
-      return
+      return writeJson({ nodes, segment: last?.index ?? null, placement, lostCopies, lagging })
     }
     if (nodes.length === 0) {
-      await writeText('this is a standalone broker, not part of a cluster\n')
-      return
+      return writeText('this is a standalone broker, not part of a cluster\n')
     }
     const rows = nodes.map(node => {
       const sequencers = placement.filter(text => text.startsWith(`${node.node}@`)).length

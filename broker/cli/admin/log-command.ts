@@ -219,10 +219,7 @@ async function verify(o: VerifyOptions & GlobalOptions): Promise<void> {
       )
     : verifyDirectory(data, o))
   if (!result.ok) process.exitCode = exitCodes.error
-  if (o.format === 'json') {
-    await writeJson(result)
-    return
-  }
+  if (o.format === 'json') return writeJson(result)
   const { ok, entries, bytes, damaged } = result
   const summary = `${ok ? 'ok' : 'corrupt'}: ${entries} entries, ${formatBytes(bytes)}\n`
   const rows = damaged.map(({ from, to, kind, detail }) => [`${from}..${to}`, kind, detail])

@@ -93,8 +93,7 @@ async function list({ format }: GlobalOptions): Promise<void> {
       ...profile,
       inUse: name === inUse,
     }))
-    await writeJson({ profiles: found })
-    return
+    return writeJson({ profiles: found })
   }
   const rows = all.map(([name, { caFile, tokenFile, url }]) => [
     name === inUse ? '*' : '',

@@ -160,10 +160,9 @@ function mint(o: MintOptions & GlobalOptions): Promise<void> {
   ]
   if (grants.length === 0) throw new UsageError('token mint: specify --topic, --group or --row')
   return withBroker(o.url, async client => {
-    const { ttl } = o
     const minted = await client
       .admin()
-      .mintToken({ grants, ...withoutUndefined({ subject, ttlMs: ttl }) })
+      .mintToken({ grants, ...withoutUndefined({ subject, ttlMs: o.ttl }) })
     return writeResult(o.format, minted, `${minted.token}\n`)
   })
 }

@@ -49,10 +49,9 @@ export function addTopicCommand(program: Command): void {
     .option('--config <key=value>', 'topic setting, such as retention.ms=7d; repeatable', keyValue)
     .option('--verifiable', 'sign its history, so that `logloom proof` can detect changes')
     .option('--if-not-exists', 'succeed if the topic already exists')
-    .action(async (names: readonly string[], _, command: Command) => {
-      const { createTopics } = await import('./topic-changes.ts')
-      await createTopics(names, command.optsWithGlobals())
-    })
+    .action(async (names: readonly string[], _, command: Command) =>
+      (await import('./topic-changes.ts')).createTopics(names, command.optsWithGlobals()),
+    )
   add('list', 'list topics', 'list', 'list --format json').action((_, command: Command) =>
     list(globalsOf(command)),
   )
@@ -64,10 +63,9 @@ export function addTopicCommand(program: Command): void {
     'delete topics and their records; if any is missing, none is deleted',
     'delete orders',
     'delete test-1 test-2 test-3',
-  ).action(async (names: readonly string[], _, command: Command) => {
-    const { deleteTopics } = await import('./topic-changes.ts')
-    await deleteTopics(names, globalsOf(command))
-  })
+  ).action(async (names: readonly string[], _, command: Command) =>
+    (await import('./topic-changes.ts')).deleteTopics(names, globalsOf(command)),
+  )
   add(
     'alter <name>',
     "change a topic's settings or add partitions",
@@ -173,17 +171,15 @@ function alter(name: string, o: AlterOptions & GlobalOptions): Promise<void> {
     throw new UsageError('topic alter: specify --config, --partitions or both')
   return withBroker(o.url, async client => {
     const admin = client.admin()
-    if (partitions === undefined) {
-      const altered = await admin.alterTopic(name, config ?? {})
-      for (const warning of altered.warnings ?? []) warn(warning, o.format)
-      if (o.format === 'json') return writeJson(altered)
-      return writeText(`altered ${altered.topic}${settingsOf(altered.config)}\n`)
-    }
-    const altered = await admin.createPartitions(name, partitions, config && { config })
+    const grown =
+      partitions === undefined
+        ? undefined
+        : await admin.createPartitions(name, partitions, config && { config })
+    const altered = grown ?? (await admin.alterTopic(name, config ?? {}))
     for (const warning of altered.warnings ?? []) warn(warning, o.format)
     if (o.format === 'json') return writeJson(altered)
-    const settings = settingsOf(altered.config)
-    return writeText(`altered ${altered.topic} partitions=${altered.partitions}${settings}\n`)
+    const count = grown === undefined ? '' : ` partitions=${grown.partitions}`
+    return writeText(`altered ${altered.topic}${count}${settingsOf(altered.config)}\n`)
   })
 }
 

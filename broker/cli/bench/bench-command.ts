@@ -2,7 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { duration, examples, globalsOf, integer, size } from '../base/options.ts'
+import { duration, examples, integer, size } from '../base/options.ts'
 import type { LatencyOptions } from './bench.ts'
 
 export function addBenchCommand(program: Command): void {
@@ -19,20 +19,18 @@ export function addBenchCommand(program: Command): void {
     )
   subcommand(bench, 'produce', 'measure maximum produce throughput')
     .addHelpText('after', examples('logloom bench produce --seconds 20 --clients 8'))
-    .action(async (_, command: Command) => {
-      const { benchProduce } = await import('./bench.ts')
-      await benchProduce(optionsOf(command))
-    })
+    .action(async (_, command: Command) =>
+      (await import('./bench.ts')).benchProduce(optionsOf(command)),
+    )
   subcommand(
     bench,
     'consume',
     'measure consume throughput; each client reads the whole topic, filled first if empty',
   )
     .addHelpText('after', examples('logloom bench consume --topic orders --clients 1'))
-    .action(async (_, command: Command) => {
-      const { benchConsume } = await import('./bench.ts')
-      await benchConsume(optionsOf(command))
-    })
+    .action(async (_, command: Command) =>
+      (await import('./bench.ts')).benchConsume(optionsOf(command)),
+    )
   subcommand(
     bench,
     'latency',
@@ -40,10 +38,9 @@ export function addBenchCommand(program: Command): void {
   )
     .option('--rate <n>', 'records per second', integer(1), 1000)
     .addHelpText('after', examples('logloom bench latency --rate 5000 --size 100'))
-    .action(async (_, command: Command) => {
-      const { benchLatency } = await import('./bench.ts')
-      await benchLatency(optionsOf(command))
-    })
+    .action(async (_, command: Command) =>
+      (await import('./bench.ts')).benchLatency(optionsOf(command)),
+    )
   subcommand(
     bench,
     'switch',
@@ -63,10 +60,9 @@ export function addBenchCommand(program: Command): void {
         'logloom bench switch file,sync=1000ms --saturate',
       ),
     )
-    .action(async (specs: readonly string[], _, command: Command) => {
-      const { benchSwitch } = await import('./bench-switch.ts')
-      await benchSwitch(specs, optionsOf(command))
-    })
+    .action(async (specs: readonly string[], _, command: Command) =>
+      (await import('./bench-switch.ts')).benchSwitch(specs, optionsOf(command)),
+    )
 }
 
 /** Whole seconds, because results are reported per second. */
@@ -91,7 +87,7 @@ function subcommand(bench: Command, name: string, description: string): Command 
 }
 
 function optionsOf(command: Command): LatencyOptions {
-  const o = { ...command.opts<LatencyOptions>(), ...globalsOf(command) }
+  const o = command.optsWithGlobals<LatencyOptions>()
   if (o.size > 900_000) throw new UsageError('--size must be at most 900000 bytes')
   return o
 }

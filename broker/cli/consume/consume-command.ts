@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import { examples, integer } from '../base/options.ts'
 import { parseStartOffset } from '../base/start-offset.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 
@@ -54,19 +54,13 @@ ${examples(
   'logloom consume orders --as-of 48210',
 )}`,
     )
-    .action(
-      async (
-        topics: readonly string[],
-        options: Omit<ConsumeOptions, keyof GlobalOptions>,
-        command: Command,
-      ) => {
-        const o: ConsumeOptions = { ...options, ...globalsOf(command) }
-        if (topics.length === 0 && o.pattern === undefined)
-          throw new UsageError("missing required argument 'topic'", 'specify a topic or --pattern')
-        if (o.jsonValues === true && o.format !== 'json')
-          throw new UsageError('--json-values requires --format json')
-        const { consume } = await import('./consume.ts')
-        await consume([...new Set(topics)], o)
-      },
-    )
+    .action(async (topics: readonly string[], _, command: Command) => {
+      const o = command.optsWithGlobals<ConsumeOptions>()
+      if (topics.length === 0 && o.pattern === undefined)
+        throw new UsageError("missing required argument 'topic'", 'specify a topic or --pattern')
+      if (o.jsonValues === true && o.format !== 'json')
+        throw new UsageError('--json-values requires --format json')
+      const { consume } = await import('./consume.ts')
+      await consume([...new Set(topics)], o)
+    })
 }

@@ -27,10 +27,7 @@ export async function consume(named: readonly string[], options: ConsumeOptions)
   const write = writerOf(options)
   if (options.count === 0) return
   const { asOf, group, queue, until } = options
-  if (queue === undefined && group === undefined) {
-    await read(named, options, write)
-    return
-  }
+  if (queue === undefined && group === undefined) return read(named, options, write)
   const mode = queue === undefined ? 'group' : 'queue'
   if (asOf !== undefined)
     throw new UsageError(

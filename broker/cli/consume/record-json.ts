@@ -22,10 +22,7 @@ export const writeRecordWithJson: RecordWriter = (record, sink, decoded) => {
   if (decoded?.key ?? decoded?.value) return writeDecoded(record, sink, decoded, true)
   const value = jsonBytes(record.value)
   const source = typeof value === 'string' ? sourceOf(value) : undefined
-  if (source === undefined) {
-    writeRecordJson(record, sink)
-    return
-  }
+  if (source === undefined) return writeRecordJson(record, sink)
   // Append the value last: arbitrary header names make it unsafe to splice into the middle.
   const { value: _, ...rest } = jsonOf(record, null)
   sink.text(`${printableJson(rest).slice(0, -1)},"value":${printableSource(source)}}`)

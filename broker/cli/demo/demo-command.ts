@@ -36,8 +36,7 @@ The demo runs three nodes on emulated disks. It ignores --url, logloom.json and 
 Its data is in a temporary directory, which is deleted when it stops.
 ${examples('logloom demo', 'logloom demo --for 5s --linger 0', 'logloom demo --repeat')}`,
     )
-    .action(async (flags: DemoOptions, command: Command) => {
-      const { demo } = await import('./demo.ts')
-      await demo(flags, globalsOf(command).format)
-    })
+    .action(async (flags: DemoOptions, command: Command) =>
+      (await import('./demo.ts')).demo(flags, globalsOf(command).format),
+    )
 }

@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { duration, examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import { duration, examples, integer } from '../base/options.ts'
 import type { Header, ProduceOptions } from './produce.ts'
 
 export function addProduceCommand(program: Command): void {
@@ -55,18 +55,12 @@ ${examples(
   'logloom consume orders -e --format json | logloom produce copy --input json',
 )}`,
     )
-    .action(
-      async (
-        topic: string,
-        options: Omit<ProduceOptions, keyof GlobalOptions>,
-        command: Command,
-      ) => {
-        const o: ProduceOptions = { ...options, ...globalsOf(command) }
-        checkConflicts(o)
-        const { produce } = await import('./produce.ts')
-        await produce(topic, o)
-      },
-    )
+    .action(async (topic: string, _, command: Command) => {
+      const o = command.optsWithGlobals<ProduceOptions>()
+      checkConflicts(o)
+      const { produce } = await import('./produce.ts')
+      await produce(topic, o)
+    })
 }
 
 function header(text: string, previous: readonly Header[] = []): readonly Header[] {

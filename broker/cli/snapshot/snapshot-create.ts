@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto'
 import { access, constants, readdir, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import type { Connection } from '../../../client/connection/connection.ts'
-import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
+import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { array, bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
@@ -75,10 +75,7 @@ export async function createSnapshot(
     try {
       return await attemptSnapshot(connection, path, o)
     } catch (error) {
-      const isLost =
-        error instanceof LogloomError &&
-        error.code === 'SNAPSHOT_EXPIRED' &&
-        error.details['reason'] === 'image'
+      const isLost = hasCode(error, ['SNAPSHOT_EXPIRED']) && error.details['reason'] === 'image'
       if (!isLost || attempt >= attemptsMax) throw error
     }
   }
@@ -375,7 +372,7 @@ class SnapshotCopier {
 
 /** Marks the loss of the broker that held the state image, the only error worth retrying. */
 function asLostImage(error: unknown): never {
-  if (error instanceof LogloomError && error.code === 'SNAPSHOT_EXPIRED')
+  if (hasCode(error, ['SNAPSHOT_EXPIRED']))
     throw new LogloomError('SNAPSHOT_EXPIRED', error.message, { reason: 'image' }, { cause: error })
   throw error
 }

@@ -416,7 +416,7 @@ class RequestWindow {
       (this.running.size >= this.countMax || this.bytes + bytes > this.bytesMax)
     )
       await Promise.race(this.running)
-    this.check()
+    this.failure.signal.throwIfAborted()
     this.bytes += bytes
     const settled: Promise<void> = request(this.failure.signal).then(
       () => this.end(settled, bytes),
@@ -430,15 +430,11 @@ class RequestWindow {
 
   async drained(): Promise<void> {
     await Promise.all(this.running)
-    this.check()
+    this.failure.signal.throwIfAborted()
   }
 
   private end(settled: Promise<void>, bytes: number): void {
     this.running.delete(settled)
     this.bytes -= bytes
-  }
-
-  private check(): void {
-    this.failure.signal.throwIfAborted()
   }
 }

@@ -39,8 +39,7 @@ ${examples(
   'logloom dev --nodes 3 --data /tmp/cluster --port 6000 --format json',
 )}`,
     )
-    .action(async (flags: DevOptions, command: Command) => {
-      const { dev } = await import('./dev.ts')
-      await dev(flags, command)
-    })
+    .action(async (flags: DevOptions, command: Command) =>
+      (await import('./dev.ts')).dev(flags, command),
+    )
 }
