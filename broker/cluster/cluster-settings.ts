@@ -8,7 +8,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import { flagName, type SettingName, type Settings } from '../config/settings.ts'
 import { coreSettings } from '../config/settings-table.ts'
 import { routableAddress } from '../config/storage-defaults.ts'
-import { type ForeignOwner, readOwnedFile } from '../security/file-owner.ts'
+import { readOwnedFile } from '../security/file-owner.ts'
 import { isLoopback } from '../security/origin.ts'
 import { secretBytesMin } from './rpc/peer-limits.ts'
 import { isSocketUrl, socketUrlOf } from './rpc/socket-url.ts'
@@ -289,14 +289,9 @@ function readSecretFile(setting: string, file: string): Secret {
   const remedy =
     `create one with \`head -c 32 /dev/urandom | base64 > ${file}\`, readable by this user only, ` +
     `and copy the same file to all nodes`
-  let text: string
-  let mode: number
-  let foreign: ForeignOwner | undefined
+  let read: ReturnType<typeof readOwnedFile>
   try {
-    const read = readOwnedFile(file)
-    foreign = read.foreign
-    text = read.text.trim()
-    mode = read.mode
+    read = readOwnedFile(file)
   } catch (cause) {
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const message = isMissing
@@ -308,6 +303,8 @@ function readSecretFile(setting: string, file: string): Secret {
       isMissing ? remedy : `make ${file} readable by the user that runs the node`,
     )
   }
+  const { foreign, mode } = read
+  const text = read.text.trim()
   if (foreign !== undefined) throw invalid(setting, `${setting}: ${foreign.message}`, foreign.hint)
   const bytes = Buffer.byteLength(text)
   if (bytes < secretBytesMin)

@@ -13,7 +13,7 @@ import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { retry } from '../../wire/async/backoff.ts'
-import { LogloomError } from '../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../wire/errors.ts'
 import type { WriteFence } from '../backends/backend.ts'
 
 export interface FenceOptions {
@@ -85,8 +85,7 @@ export class Fence implements WriteFence {
   /** Passes a fatal error on, unless this process is fenced. */
   async report(error: Error, onFatal: (error: Error) => void): Promise<void> {
     // The successor's trim may have overtaken this process. A restart would register again, and fence the successor.
-    if (error instanceof LogloomError && error.code === 'STATE_BEHIND')
-      await this.confirm().catch(() => {})
+    if (hasCode(error, ['STATE_BEHIND'])) await this.confirm().catch(() => {})
     if (!this.signal.aborted) onFatal(error)
   }
 

@@ -15,7 +15,7 @@ import type { Net } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidConfig } from '../config/setting-value.ts'
 import { notOwner } from '../engine/not-owner.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { ephemeralDisk } from '../host/ephemeral-disk.ts'
@@ -49,8 +49,9 @@ const paxosKind: MetaStoreKind = {
   stored: async disk => {
     const other = await seenBackendMetaStore(disk)
     if ((other?.version ?? 0) > 0)
-      throw invalid(
+      throw invalidConfig(
         'metastore=paxos, but the cluster of this node has its metastore on a storage backend',
+        'metastore',
         'use the same --metastore or --storage as before',
       )
     return readAcceptorState(disk, paxosDir)
@@ -69,11 +70,11 @@ function providerOf(
   const provider = registers.find(each => each.kind === kind)
   const known = ['paxos', ...registers.map(each => `${each.kind}://…`)].join(', ')
   if (provider === undefined || address === undefined)
-    throw invalid(`${key}=${metastore} is not supported`, `use ${known}`, key)
+    throw invalidConfig(`${key}=${metastore} is not supported`, key, `use ${known}`)
   try {
     provider.validate(address)
   } catch (error) {
-    throw invalid(`${key}: ${(error as Error).message}`, 'correct the address', key)
+    throw invalidConfig(`${key}: ${(error as Error).message}`, key, 'correct the address')
   }
   return () => provider.open(address)
 }
@@ -88,8 +89,9 @@ export function metaStoreKindOf(
   return {
     stored: async disk => {
       if ((await readAcceptorState(disk, paxosDir)).version > 0)
-        throw invalid(
+        throw invalidConfig(
           `metastore=${metastore}, but the cluster of this node has its metastore on the nodes`,
+          'metastore',
           'use --metastore paxos, or omit it; a cluster can only move to --storage',
         )
       return (await seenBackendMetaStore(disk)) ?? { birth: undefined, version: 0 }
@@ -147,8 +149,4 @@ export function rejectCopyWithMetaStore(
 ): void {
   if (origin.isCopy && metastore !== 'paxos')
     throw notOwner(new NotOwnerError('copy', `the metastore ${metastore}`))
-}
-
-function invalid(message: string, hint: string, key = 'metastore'): LogloomError {
-  return new LogloomError('INVALID_CONFIG', message, { key }, { hint })
 }

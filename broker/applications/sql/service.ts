@@ -5,7 +5,7 @@
 
 import { runEvery } from '../../../loglets/ports/timers.ts'
 import { linkSignals } from '../../../wire/async/abortable.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type { Account } from '../../load/account.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { ServiceContext } from '../../service/context.ts'
@@ -49,8 +49,7 @@ export class SqlService {
       try {
         this.check(caller)
       } catch (error) {
-        if (error instanceof LogloomError && error.code === 'AUTHORIZATION_FAILED')
-          report('sql', error)
+        if (hasCode(error, ['AUTHORIZATION_FAILED'])) report('sql', error)
         throw error
       }
     }

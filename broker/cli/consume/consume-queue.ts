@@ -4,12 +4,8 @@
 // killed, some records may be printed again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  type Client,
-  LogloomError,
-  type QueueRecord,
-  type SharePartitionDescription,
-} from '../../../client/index.ts'
+import type { Client, QueueRecord, SharePartitionDescription } from '../../../client/index.ts'
+import { hasCode } from '../../../wire/errors.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { writeBytes } from '../base/output.ts'
@@ -96,7 +92,7 @@ async function partitionsOf(
   try {
     return (await client.admin().describeShareGroup(group)).partitions
   } catch (error) {
-    if (error instanceof LogloomError && error.code === 'UNKNOWN_GROUP') return []
+    if (hasCode(error, ['UNKNOWN_GROUP'])) return []
     throw error
   }
 }

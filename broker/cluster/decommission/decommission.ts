@@ -14,7 +14,7 @@ import { encodePlacement } from '../../../loglets/native/placement.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { usesNode } from '../../../loglets/virtual-log/draining.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import type { DrainStatus, SegmentLoss } from '../../../wire/responses/log.ts'
 import { drainCancelled } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
@@ -99,8 +99,7 @@ export class Decommission {
       await sendRemovalNotice(this.options, node, 'removing')
       losses = await this.removeVoter(node, force, canDrain)
     } catch (error) {
-      const isRejected =
-        error instanceof LogloomError && ['TOO_FEW_NODES', 'NODE_EXISTS'].includes(error.code)
+      const isRejected = hasCode(error, ['TOO_FEW_NODES', 'NODE_EXISTS'])
       if (isRejected) await sendRemovalNotice(this.options, node, 'rejected')
       if (isRejected && !wasDraining) await this.stopDraining(node)
       throw error
