@@ -2,24 +2,17 @@
 //
 // Unless `maxRecords` is set, it asks only for the records that will start soon, and releases those that wait too long.
 
-import type { LogloomError } from '../../wire/index.ts'
-import type { ClientClock } from '../base/clock.ts'
+import type { LogloomError } from '../../wire/errors.ts'
 import { Notifier } from '../base/notifier.ts'
-import { type AckBatcher, ackOf } from './ack-batcher.ts'
+import { ackOf } from './ack-batcher.ts'
 import type { HeldRecord } from './held-record.ts'
-import type { HeldRecords } from './held-records.ts'
-import type { Isolation } from './isolation.ts'
+import type { HeldRecords, HeldRecordsOptions } from './held-records.ts'
 import { Prefetch } from './prefetch.ts'
-import type { QueueSettings } from './queue-options.ts'
 
-export interface DispatcherOptions {
-  readonly clock: ClientClock
-  readonly settings: QueueSettings
+export interface DispatcherOptions extends Omit<HeldRecordsOptions, 'onRemoved'> {
   /** Undefined for a `for await` loop, whose slot stays occupied after a timeout. */
   readonly concurrency: number | undefined
-  readonly acks: AckBatcher
   readonly records: HeldRecords
-  readonly isolation: Isolation
   /** Aborts when the queue starts to close. */
   readonly signal: AbortSignal
   readonly onSlotFreed: () => void

@@ -3,11 +3,10 @@
 // They arrive nearly in order, so insertion searches from the end.
 
 import { type Position, position } from '../contract.ts'
+import type { PendingAppend } from '../pending-append.ts'
 
-interface Pending {
+interface Pending extends Pick<PendingAppend, 'resolve' | 'reject'> {
   readonly at: number
-  readonly resolve: (at: Position) => void
-  readonly reject: (error: Error) => void
 }
 
 export class PendingAcks {

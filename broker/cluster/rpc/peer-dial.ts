@@ -6,8 +6,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import { dialPeer } from '../../../wire/transport/peer-socket.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
-import type { Certificate } from '../../security/certificate.ts'
-import { checkWelcome, helloFrame, type Identity, newNonce, readChallenge } from './handshake.ts'
+import { checkWelcome, helloFrame, newNonce, readChallenge } from './handshake.ts'
 import { PeerConnection } from './peer-connection.ts'
 import {
   handshakeBytesMax,
@@ -15,15 +14,11 @@ import {
   messageChunksMax,
   peerFrameBytesMax,
 } from './peer-limits.ts'
+import type { PeerListenerOptions } from './peer-listener.ts'
 
-export interface PeerDialOptions {
-  readonly me: Identity
+export interface PeerDialOptions extends Omit<PeerListenerOptions, 'admit' | 'onRejection'> {
   readonly to: NodeId
   readonly url: string
-  readonly certificate: Certificate | undefined
-  readonly peerTimeoutMs: number
-  readonly now: () => number
-  readonly onConnection: (connection: PeerConnection) => void
   readonly onFailure: (error: Error) => void
 }
 

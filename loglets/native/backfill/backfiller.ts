@@ -7,25 +7,18 @@ import type { LogItem } from '../../contract.ts'
 import { dataDirId, type LogDir } from '../../file/log-dir.ts'
 import { Knob } from '../../knob.ts'
 import { type Net, NetError, RemoteError } from '../../ports/net.ts'
-import type { Clock } from '../../ports/ports.ts'
 import { listField, parseItems, verbs } from '../messages.ts'
 import { decodePlacement, type LogServerId } from '../placement.ts'
 import { countPositions, covers, type Range, type Ranges, span, subtract } from '../ranges.ts'
 import type { Replica } from '../replica.ts'
-import { isUnknown, type ReplicaStore } from '../replica-store.ts'
+import { isUnknown } from '../replica-store.ts'
 import { BackfillWriter } from './backfill-file.ts'
-import type { Pacer } from './pacer.ts'
-import type { BackfillRequest, RepairStats } from './repair-messages.ts'
-import type { Scrubber } from './scrubber.ts'
+import type { BackfillRequest } from './repair-messages.ts'
+import type { Scrubber, ScrubberOptions } from './scrubber.ts'
 
-export interface BackfillerOptions {
-  readonly replicas: ReplicaStore
+export interface BackfillerOptions extends Omit<ScrubberOptions, 'onGap' | 'onError'> {
   readonly scrubber: Scrubber
   readonly net: Net
-  readonly clock: Clock
-  readonly pacer: Pacer
-  readonly stats: RepairStats
-  readonly signal: AbortSignal
 }
 
 /** A backfill cannot continue. The message starts with the remedy. */
