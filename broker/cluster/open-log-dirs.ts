@@ -1,7 +1,7 @@
 // Opens the log directories of a standalone broker or a cluster node. The chain says which of them a standalone broker
 // uses, and the replicas say it for a log server.
 
-import { decodeChain, LogElsewhereError, type Segment } from '../../loglets/chain.ts'
+import type { Segment } from '../../loglets/chain.ts'
 import { IoMonitor } from '../../loglets/file/io-monitor.ts'
 import { dirIdsOf } from '../../loglets/file/log-dirs.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
@@ -15,6 +15,7 @@ import type { DataDirectory } from '../host/data-directory.ts'
 import { LogDirManager } from '../host/log-dir-manager.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { scaleOutLevel } from '../state/feature-level.ts'
+import { ownChainOf } from './standalone-log.ts'
 
 /** @throws as {@link LogDirManager.open} */
 export function openLogDirs(
@@ -45,13 +46,8 @@ export function openLogDirs(
 
 /** The segments of the chain in the data directory; none if the log is new or belongs to a cluster. */
 export async function standaloneSegments(disk: Disk): Promise<readonly Segment[]> {
-  const { value } = await new FileMetaStore({ disk, dir: 'metastore' }).read()
-  try {
-    return value === undefined ? [] : decodeChain(value).segments
-  } catch (error) {
-    if (error instanceof LogElsewhereError) return []
-    throw error
-  }
+  const chain = await ownChainOf(new FileMetaStore({ disk, dir: 'metastore' }))
+  return chain?.segments ?? []
 }
 
 /** After a rollback, the previous release would not find the replicas. A new node has no release to go back to. */

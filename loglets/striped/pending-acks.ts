@@ -5,7 +5,9 @@
 import { type Position, position } from '../contract.ts'
 import type { PendingAppend } from '../pending-append.ts'
 
-interface Pending extends Pick<PendingAppend, 'resolve' | 'reject'> {
+export type Caller = Pick<PendingAppend, 'resolve' | 'reject'>
+
+interface Pending extends Caller {
   readonly at: number
 }
 

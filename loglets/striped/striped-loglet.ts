@@ -38,7 +38,7 @@ import { readEntries } from '../read-entries.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { dataFrame, fillerFrame, frameKind, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
-import { PendingAcks } from './pending-acks.ts'
+import { type Caller, PendingAcks } from './pending-acks.ts'
 import { readStripedSlices } from './read-slices.ts'
 import { globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.ts'
 import { StripeTails } from './stripe-tails.ts'
@@ -79,11 +79,6 @@ interface Append {
   readonly limit?: number
   /** How often its position was taken. */
   readonly conflicts?: number
-}
-
-interface Caller {
-  readonly resolve: (at: Position) => void
-  readonly reject: (error: Error) => void
 }
 
 export class StripedLoglet implements Loglet {
