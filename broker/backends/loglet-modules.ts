@@ -11,6 +11,7 @@ import { leafKindOf, namePattern, redactSpec } from '../../loglets/spec.ts'
 import { withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { ModuleMonitors } from './module-monitors.ts'
 
 /** `close` is called after the provider's loglets are closed. */
 type ModuleProvider = loglets.LogletProvider & { close?(): void | Promise<void> }
@@ -23,12 +24,14 @@ export type LogletFactory = (context: {
 }) => ModuleProvider | Promise<ModuleProvider>
 
 const builtInKinds = ['striped', 'file', 'memory', 'native', 'zookeeper', 'etcd', 'kafka', 's3']
+const loadTimeoutMs = 30_000
 const closeTimeoutMs = 5000
 const exportHint =
   'export a function that returns a LogletProvider as the default; see docs/reference/loglets.md'
 
 export class LogletModules {
   readonly providers: ModuleProvider[] = []
+  readonly monitors: ModuleMonitors[] = []
   private readonly logger: BrokerLogger
 
   constructor(logger: BrokerLogger) {
@@ -54,6 +57,7 @@ export class LogletModules {
         throw invalidModule(name, duplicate, 'remove the module, or give its provider another kind')
       }
       owners.set(kind, name)
+      this.monitors.push(new ModuleMonitors(provider))
       this.logger.info({ module: name, kind }, 'loaded a loglet provider')
     }
   }
@@ -69,12 +73,9 @@ export class LogletModules {
 
   /** Logs failures, because the shutdown must continue. Idempotent. */
   async close(): Promise<void> {
-    const timeOut = (): never => {
-      throw new Error(`close() took more than ${closeTimeoutMs} ms`)
-    }
     for (const provider of this.providers.splice(0)) {
       try {
-        await withTimeout(nodeClock, closeTimeoutMs, Promise.resolve(provider.close?.()), timeOut)
+        await within(closeTimeoutMs, provider.close?.())
       } catch (error) {
         this.logger.warn(
           { kind: provider.kind, error: String(error) },
@@ -85,10 +86,16 @@ export class LogletModules {
   }
 }
 
+function within<T>(ms: number, result: T | Promise<T>): Promise<T> {
+  return withTimeout(nodeClock, ms, Promise.resolve(result), () => {
+    throw new Error(`it took more than ${ms} ms`)
+  })
+}
+
 async function createProvider(name: string, logger: BrokerLogger): Promise<ModuleProvider> {
   const attempt = async <T>(step: string, run: () => T | Promise<T>): Promise<T> => {
     try {
-      return await run()
+      return await within(loadTimeoutMs, run())
     } catch (cause) {
       const hint = 'fix the module, or install its dependencies next to it'
       throw invalidModule(name, `failed to ${step}: ${String(cause)}`, hint, cause)

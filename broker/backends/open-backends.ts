@@ -16,6 +16,7 @@ import type { WriteFence, WritePolicy } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
 import { kafkaBackend } from './kafka.ts'
+import type { ModuleMonitors } from './module-monitors.ts'
 import { type S3Backend, s3Backend } from './s3.ts'
 import { zookeeperBackend } from './zookeeper.ts'
 
@@ -46,6 +47,7 @@ export interface OpenBackendsOptions {
   readonly directory?: DataDirectory | undefined
   /** Custom backends, which override built-in ones of the same kind. */
   readonly custom?: Engines | undefined
+  readonly moduleMonitors?: readonly ModuleMonitors[]
 }
 
 /** Connects lazily, when a loglet or metastore is first used. @throws INVALID_CONFIG for unreadable credentials */
@@ -67,6 +69,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     kafkaBackend(settings, logger),
     s3,
   ]
+  const monitored = [...builtIn, ...(options.moduleMonitors ?? [])]
   return {
     registers: merged(
       builtIn.flatMap(({ metastore }) => metastore ?? []),
@@ -81,9 +84,9 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
       writeFence = fence
     },
     findings: () =>
-      builtIn.flatMap(backend => backend.monitors()).flatMap(monitor => monitor.findings()),
+      monitored.flatMap(backend => backend.monitors()).flatMap(monitor => monitor.findings()),
     unresponsiveTimes: () =>
-      builtIn.map(backend => ({
+      monitored.map(backend => ({
         engine: backend.kind,
         ms: Math.max(0, ...backend.monitors().map(({ unresponsiveMs }) => unresponsiveMs)),
       })),

@@ -37,6 +37,9 @@ export async function checkBackendOnAllBrokers(
       `nothing was changed: ${failures.length} of ${brokers.length} brokers cannot use ${spec}: ` +
         failures.join('; '),
       { spec },
+      {
+        hint: 'check the address, and the credentials and logletModules of these brokers; then retry',
+      },
     )
 }
 

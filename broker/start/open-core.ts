@@ -220,6 +220,7 @@ export async function openCore(
       : awaitBackend(() => Broker.open(options), { ...options, shouldWait: isOutage }))
   // The broker closes its own log and store.
   cleanups.splice(-2, 2, () => broker.close())
+  for (const each of more.modules?.monitors ?? []) broker.startJob(each.task(() => log.chain))
   if (cluster !== undefined) broker.startJob(backendCheck(broker, backends))
   await cluster?.finishImport(broker)
   void cluster?.membership.endDeadSessions(broker, cluster.roster)

@@ -172,7 +172,8 @@ async function startOnce(
           allowStandalone: config !== undefined,
           onLost: onFatal,
         })
-    const backends = openBackends({ settings, logger, custom, directory })
+    const moduleMonitors = modules.monitors
+    const backends = openBackends({ settings, logger, custom, directory, moduleMonitors })
     cleanups.push(() => backends.close())
     const prepare = async (): Promise<void> => {
       if (directory === undefined || settings.storage === '') return

@@ -10,6 +10,7 @@ import { deleteEntries, PostgresLoglet } from './loglet.js'
 const schema = `DO $$ BEGIN
   PERFORM pg_advisory_xact_lock(hashtext('logloom'));
   IF EXISTS (SELECT FROM pg_tables WHERE schemaname = current_schema AND tablename = 'logloom_loglets') THEN
+    PERFORM FROM logloom_entries LIMIT 0;
     RETURN;
   END IF;
   CREATE TABLE logloom_loglets (
@@ -51,8 +52,14 @@ export default function createProvider({ logger }) {
     try {
       return (await pools.get(address).query(text, values)).rows
     } catch (error) {
-      // A database without the tables has no loglets.
-      if (error.code === undefinedTable) return []
+      if (error.code === undefinedTable) {
+        // A database without this table has no loglets. If only the entries are missing, that is an outage.
+        const [{ found }] = await query(
+          { address },
+          "SELECT to_regclass('logloom_loglets') AS found",
+        )
+        if (!found) return []
+      }
       throw new LogletUnavailableError(
         `postgres://${address}: ${error.message || error.code}`,
         error,

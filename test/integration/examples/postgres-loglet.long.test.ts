@@ -122,12 +122,23 @@ it('keeps each record once through crashes and lost responses, and can be remove
     await progress()
     await postgres.restart()
     await progress()
+    await sql('log', 'ALTER TABLE logloom_entries RENAME TO renamed')
+    await until(() => /logloom_entries.* does not exist/.test(broker.stderr()))
+    await sql('log', 'ALTER TABLE renamed RENAME TO logloom_entries')
+    await progress()
     stopping.abort()
     await writing
     await client.close()
 
     expect(await read(broker)).toEqual(acked)
     await log('switch', 'file')
+    // Only sealed segments are left in PostgreSQL, and nothing reads them.
+    const isReported = async (): Promise<boolean> =>
+      (await runCli(['health', '--url', broker.url])).stdout.includes('restart postgres at')
+    proxy.isDown = true
+    await until(isReported)
+    proxy.isDown = false
+    await until(async () => !(await isReported()))
     await log('move', 'all', 'file')
     expect(await broker.kill('SIGTERM')).toBe(0)
     expect(await sql('log', 'SELECT id FROM logloom_loglets')).toEqual([])
@@ -148,13 +159,14 @@ async function sql(database: string, text: string): Promise<unknown[]> {
 }
 
 /** Can close a connection instead of forwarding the response to an append, which has then committed. */
-async function startProxy(): Promise<{ port: number; responsesToDrop: number }> {
+async function startProxy(): Promise<{ port: number; responsesToDrop: number; isDown: boolean }> {
   const server = createServer({ noDelay: true }, near => {
     const far = dial({ port: postgres.port, host: '127.0.0.1', noDelay: true })
     const close = (): void => void [near.destroy(), far.destroy()]
     for (const socket of [near, far]) socket.on('error', close).on('close', close)
     near.pipe(far).on('data', (chunk: Buffer) => {
-      if (proxy.responsesToDrop > 0 && /position.*INSERT 0 1/s.test(chunk.toString())) {
+      if (proxy.isDown) close()
+      else if (proxy.responsesToDrop > 0 && /position.*INSERT 0 1/s.test(chunk.toString())) {
         proxy.responsesToDrop--
         close()
       } else near.write(chunk)
@@ -162,6 +174,6 @@ async function startProxy(): Promise<{ port: number; responsesToDrop: number }> 
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void server.close())
-  const proxy = { port: (server.address() as AddressInfo).port, responsesToDrop: 0 }
+  const proxy = { port: (server.address() as AddressInfo).port, responsesToDrop: 0, isDown: false }
   return proxy
 }
