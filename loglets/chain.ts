@@ -7,6 +7,7 @@
 // transitions come from the Delos paper: extend, truncate, modify. Each increments the version, which is also the
 // metastore's version.
 
+import { partitionPoint } from '../wire/binary-search.ts'
 import {
   type CheckpointRecord,
   isCheckpointRecord,
@@ -15,7 +16,6 @@ import {
 } from './checkpoint-record.ts'
 import { type Lsn, lsn } from './contract.ts'
 import { type Notice, parseNotice } from './metastore/notice.ts'
-import { upperBound } from './upper-bound.ts'
 
 export interface Segment {
   /** Increases by one per reconfiguration; never reused. */
@@ -215,7 +215,7 @@ export function isRecordedAsLost(holes: readonly Hole[], { from, to }: Omit<Hole
 /** The segment that contains `at`; undefined below the chain's start. The last segment is unbounded. */
 export function segmentAt(chain: Chain, at: Lsn): Segment | undefined {
   const { segments } = chain
-  return segments[upperBound(segments, at, segment => segment.start) - 1]
+  return segments[partitionPoint(segments, segment => segment.start <= at) - 1]
 }
 
 export function segmentByIndex(chain: Chain, index: number): Segment | undefined {

@@ -1,6 +1,8 @@
 // Executes each request once, even if the network duplicates it or the client retries. A client numbers its requests
 // and reports the number below which all are settled.
 
+import { getOrInsert } from '../wire/get-or-insert.ts'
+
 interface Client<T> {
   /** The client has settled all requests below this number, and will not retry them. */
   settled: number
@@ -22,20 +24,11 @@ export class RequestDeduplicator<T> {
     { client: name, request, settled }: NumberedRequest,
     run: () => Promise<T>,
   ): Promise<T> | undefined {
-    let client = this.clients.get(name)
-    if (client === undefined) {
-      client = { settled: 0, requests: new Map() }
-      this.clients.set(name, client)
-    }
+    const client = getOrInsert(this.clients, name, () => ({ settled: 0, requests: new Map() }))
     const { requests } = client
     client.settled = Math.max(client.settled, settled)
     for (const old of requests.keys()) if (old < client.settled) requests.delete(old)
     if (request < client.settled) return undefined
-    let outcome = requests.get(request)
-    if (outcome === undefined) {
-      outcome = run()
-      requests.set(request, outcome)
-    }
-    return outcome
+    return getOrInsert(requests, request, run)
   }
 }

@@ -2,8 +2,8 @@
 // order, where the slices of one segment, file, block or entry are a contiguous run.
 
 import { forEachConcurrentDrained } from '../wire/async/map-concurrent.ts'
+import { partitionPoint } from '../wire/binary-search.ts'
 import type { Slice, SliceResult } from './contract.ts'
-import { upperBound } from './upper-bound.ts'
 
 export const positionOfSlice = (slice: Slice): number => slice.position
 
@@ -38,7 +38,8 @@ export function runEnd<T>(
   to: number,
   positionOf: (slice: T) => number,
 ): number {
-  return Math.max(from + 1, upperBound(slices, to - 1, positionOf))
+  const end = partitionPoint(slices, slice => positionOf(slice) < to)
+  return Math.max(from + 1, end)
 }
 
 /** An array to fill in any order. Writing far past the end of a shorter one would make it a slow dictionary. */

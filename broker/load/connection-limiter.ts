@@ -10,6 +10,7 @@
 
 import type { Socket } from 'node:net'
 import type { Clock } from '../../loglets/ports/ports.ts'
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import type { Settings } from '../config/settings.ts'
 import { addressKey } from '../security/address-key.ts'
 import { isLoopback } from '../security/origin.ts'
@@ -98,13 +99,10 @@ export class ConnectionLimiter {
   }
 
   private addressOf(key: string): Address {
-    let address = this.addresses.get(key)
-    if (address === undefined) {
+    return getOrInsert(this.addresses, key, () => {
       const rate = Math.max(1, this.settings.handshakesPerSecondMax * addressShare)
-      address = { sockets: 0, handshakes: new TokenBucket(rate, this.clock.now()) }
-      this.addresses.set(key, address)
-    }
-    return address
+      return { sockets: 0, handshakes: new TokenBucket(rate, this.clock.now()) }
+    })
   }
 }
 

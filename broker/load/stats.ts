@@ -1,6 +1,7 @@
 // Gateway counters: plain numbers on the hot path, converted to metrics on each scrape.
 
 import type { ErrorCode } from '../../wire/errors.ts'
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { isManagedTopicName } from '../../wire/topic-name.ts'
 import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
@@ -150,12 +151,7 @@ export class GatewayStats {
 
   /** Records a completed Kafka request. */
   kafkaRequest(api: string, seconds: number): void {
-    let histogram = this.kafka.get(api)
-    if (histogram === undefined) {
-      histogram = new Histogram()
-      this.kafka.set(api, histogram)
-    }
-    histogram.observe(seconds)
+    getOrInsert(this.kafka, api, () => new Histogram()).observe(seconds)
   }
 
   throttled(kind: ThrottleKind, seconds: number): void {

@@ -1,6 +1,7 @@
 // Log counters, kept as plain numbers and converted to metrics at scrape time.
 
 import type { VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { count } from '../load/count.ts'
 import { Histogram, latencyBuckets } from '../load/stats.ts'
 
@@ -28,32 +29,19 @@ export class LogStats {
   ])
 
   appended(spec: string, bytes: number, records: number, ms: number): void {
-    let stats = this.appends.get(spec)
-    if (stats === undefined) {
-      stats = { bytes: 0, records: 0, seconds: new Histogram() }
-      this.appends.set(spec, stats)
-    }
+    const create = () => ({ bytes: 0, records: 0, seconds: new Histogram() })
+    const stats = getOrInsert(this.appends, spec, create)
     stats.bytes += bytes
     stats.records += records
     stats.seconds.observe(ms / 1000)
   }
 
   synced(kind: string, ms: number): void {
-    let histogram = this.syncs.get(kind)
-    if (histogram === undefined) {
-      histogram = new Histogram(syncBuckets)
-      this.syncs.set(kind, histogram)
-    }
-    histogram.observe(ms / 1000)
+    getOrInsert(this.syncs, kind, () => new Histogram(syncBuckets)).observe(ms / 1000)
   }
 
   replicated(kind: string, ms: number): void {
-    let histogram = this.replications.get(kind)
-    if (histogram === undefined) {
-      histogram = new Histogram()
-      this.replications.set(kind, histogram)
-    }
-    histogram.observe(ms / 1000)
+    getOrInsert(this.replications, kind, () => new Histogram()).observe(ms / 1000)
   }
 
   event(event: VirtualLogEvent): void {

@@ -3,6 +3,7 @@
 // creation.
 
 import { LogloomError } from '../../wire/errors.ts'
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { checkTopicName, isReservedTopicName } from '../../wire/topic-name.ts'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerCore } from '../core/api.ts'
@@ -101,12 +102,9 @@ export class TopicDirectory {
   }
 
   private create(name: string, principal: Principal): Promise<TopicState> {
-    let creating = this.creating.get(name)
-    if (creating === undefined) {
-      creating = this.createNow(name, principal).finally(() => this.creating.delete(name))
-      this.creating.set(name, creating)
-    }
-    return creating
+    return getOrInsert(this.creating, name, () =>
+      this.createNow(name, principal).finally(() => this.creating.delete(name)),
+    )
   }
 
   private async createNow(name: string, principal: Principal): Promise<TopicState> {

@@ -1,7 +1,7 @@
 // A Map of rows that iterates in the byte order of their keys. A native Map can only append, so the order is kept
 // separately, as sorted leaves of bounded length: an insert or a delete costs two binary searches and one short splice.
 
-import { partitionPoint } from '../../wire/partition-point.ts'
+import { partitionPoint } from '../../wire/binary-search.ts'
 import { keyText } from '../../wire/tables.ts'
 
 /** The ID is the {@link keyText}. */

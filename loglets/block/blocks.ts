@@ -11,8 +11,8 @@
 //
 // Memory: two numbers per block since the last full index page, and one number per earlier page.
 
+import { partitionPoint } from '../../wire/binary-search.ts'
 import { setRecent } from '../../wire/lru.ts'
-import { upperBound } from '../upper-bound.ts'
 import type { BlockStore } from './block-store.ts'
 import { CoalescedTask } from './coalesced-task.ts'
 import { type BlockHeader, blockBytes, decodeHeader, noNonce } from './format.ts'
@@ -121,7 +121,7 @@ export class Blocks {
     for (const indexPage of [this.openPage, ...this.unstoredPages.toReversed()])
       if (position >= (indexPage.firstPositions[0] ?? indexPage.tail))
         return indexPage.find(position)
-    const i = upperBound(this.pageTails, position, tail => tail)
+    const i = partitionPoint(this.pageTails, tail => tail <= position)
     return (await this.page(i))?.find(position)
   }
 

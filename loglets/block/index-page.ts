@@ -7,9 +7,9 @@
 // positions. Numbers are big-endian and 4 bytes unless noted. Pages written below feature level 12 have no CRC, which
 // is detected from their length.
 
+import { partitionPoint } from '../../wire/binary-search.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { Knob } from '../knob.ts'
-import { upperBound } from '../upper-bound.ts'
 import { endsWithCrc } from './format.ts'
 import type { ResumePoint } from './keys.ts'
 
@@ -60,7 +60,7 @@ export class IndexPage {
 
   /** A void block has the same first position as the next valid block, so take the last match. */
   find(position: number): Block | undefined {
-    const i = upperBound(this.firstPositions, position, first => first) - 1
+    const i = partitionPoint(this.firstPositions, first => first <= position) - 1
     return position < this.tail ? this.at(this.block + i) : undefined
   }
 

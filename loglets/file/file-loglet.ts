@@ -2,6 +2,7 @@
 // contract.ts has the contract, format.ts the byte layout, and recovery.ts the rules for what is trusted after a crash.
 
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
+import { partitionPoint } from '../../wire/binary-search.ts'
 import {
   type Entry,
   type LogItem,
@@ -18,7 +19,6 @@ import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Disk } from '../ports/ports.ts'
 import { joinResults, positionOfSlice, readSorted, runEnd } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
-import { upperBound } from '../upper-bound.ts'
 import type { Appender, AppendTarget } from './appender.ts'
 import { isIoError } from './io-monitor.ts'
 import type { OpenFiles } from './open-files.ts'
@@ -251,7 +251,7 @@ export class FileLoglet implements Loglet {
   /** Index of the last segment file that begins at or before the position. */
   private segmentIndexOf(position: number): number {
     const { segments } = this.parts
-    return Math.max(0, upperBound(segments, position, segment => segment.first) - 1)
+    return Math.max(0, partitionPoint(segments, segment => segment.first <= position) - 1)
   }
 
   /**

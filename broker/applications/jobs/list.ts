@@ -1,6 +1,7 @@
 // `describeJobs` and `listJobs` (protocol.md 17.4). A page is current when it is read; the pages are not one snapshot.
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import { invalidField } from '../../../wire/errors.ts'
 import { optStr, optUint, str } from '../../../wire/frames/fields.ts'
@@ -11,7 +12,6 @@ import {
   type ListedState,
   listedStates,
 } from '../../../wire/jobs.ts'
-import { partitionPoint } from '../../../wire/partition-point.ts'
 import {
   type ApplicationContext,
   type ApplicationOperation,

@@ -3,9 +3,9 @@
 
 import type { Chain } from '../../../loglets/chain.ts'
 import type { Lsn } from '../../../loglets/contract.ts'
-import { upperBound } from '../../../loglets/upper-bound.ts'
 import type { LsnSlice } from '../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import { isIntactKafkaBatch } from '../../../wire/kafka/kafka-batch.ts'
 import { checkStored, verifyStored } from '../../batches/stored-batch.ts'
 import type { IndexEntry } from '../../state/topics/topics.ts'
@@ -41,7 +41,7 @@ export function chunksOf<T extends Location>(sorted: readonly T[], { segments }:
     bytes += batch.length
     if (batch.lsn >= segmentEnd || bytes > chunkBytesMax || chunk.length === chunkBatchesMax) {
       segmentEnd =
-        segments[upperBound(segments, batch.lsn, ({ start }) => start)]?.start ?? Infinity
+        segments[partitionPoint(segments, ({ start }) => start <= batch.lsn)]?.start ?? Infinity
       bytes = batch.length
       chunk = []
       chunks.push(chunk)

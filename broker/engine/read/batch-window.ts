@@ -1,7 +1,7 @@
 // Selects the oldest or the newest batches in offset ranges of many partitions, by merging their indexes in log order.
 // It reads no records.
 
-import { upperBound } from '../../../loglets/upper-bound.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
@@ -51,8 +51,10 @@ export function* selectWindow<R extends OffsetRange>(
   const heads: Head<R>[] = []
   const rank = ({ entry }: Head<R>): number =>
     (entry.effectLsn + entry.start / 2 ** 26) * (isReverse ? 1 : -1)
-  const insert = (head: Head<R>): void =>
-    void heads.splice(upperBound(heads, rank(head), rank), 0, head)
+  const insert = (head: Head<R>): void => {
+    const at = partitionPoint(heads, each => rank(each) <= rank(head))
+    heads.splice(at, 0, head)
+  }
 
   for (const range of ranges) {
     const rest = (isReverse ? entriesBackward : entriesForward)(topics, range)

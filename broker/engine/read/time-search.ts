@@ -9,9 +9,9 @@
 // scans cache these bounds, so that later searches can skip the ranges.
 
 import type { Lsn } from '../../../loglets/contract.ts'
-import { upperBound } from '../../../loglets/upper-bound.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { storedHeaderBytes, timestampBound, walkStored } from '../../batches/stored-batch.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
@@ -238,7 +238,7 @@ export class TimeSearch {
 
   private boundAt(state: PartitionState, offset: number): Bound | undefined {
     const bounds = this.bounds.get(state) ?? []
-    const bound = bounds[upperBound(bounds, offset, ({ from }) => from) - 1]
+    const bound = bounds[partitionPoint(bounds, ({ from }) => from <= offset) - 1]
     return bound !== undefined && offset < bound.to ? bound : undefined
   }
 

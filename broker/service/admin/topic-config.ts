@@ -46,10 +46,6 @@ export function topicConfigOf(
       continue
     }
     const definition = context.applications.topicSettings[key]
-    if (definition?.parse !== undefined) {
-      config[key] = definition.parse(textOf(key, value))
-      continue
-    }
     if (definition === undefined || (definition.doc === undefined && source === 'native'))
       throw new LogloomError(
         'INVALID_CONFIG',
@@ -63,7 +59,8 @@ export function topicConfigOf(
       verbatimKeys.test(key) &&
       javaLong.test(text) &&
       (source === 'stored' || Number(text) >= (definition.min ?? 0))
-    if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
+    if (definition.parse !== undefined) config[key] = definition.parse(textOf(key, value))
+    else if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
   checkMessageBytes(context.settings, config)

@@ -1,6 +1,7 @@
 // Tracks how many records the in-flight acquisitions of each share group may take. Otherwise, a single new record would
 // make every waiting member append a log entry.
 
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { GroupWatch } from '../../engine/group-watch.ts'
 
@@ -33,9 +34,5 @@ export class ShareDemand {
 const demands = new WeakMap<BrokerCore, ShareDemand>()
 
 export function demandOf(broker: BrokerCore): ShareDemand {
-  const existing = demands.get(broker)
-  if (existing !== undefined) return existing
-  const demand = new ShareDemand()
-  demands.set(broker, demand)
-  return demand
+  return getOrInsert(demands, broker, () => new ShareDemand())
 }

@@ -3,7 +3,7 @@
 // Each partition goes to exactly one member that subscribes to its topic, if there is one. The result depends only on
 // the order of members by id, and of partitions by topic and number.
 
-import { upperBound } from '../../../loglets/upper-bound.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import type { Assignee, Slot } from './member-heap.ts'
 
 /** The assignment being computed, and which members are eligible for which partitions. */
@@ -40,7 +40,7 @@ export function roundRobin(balance: Assignment): void {
   for (const slot of balance.slots) {
     const assignees = balance.assigneesOf(slot.claim.topicId)
     const assignee =
-      assignees[upperBound(assignees, nextRank - 1, ({ rank }) => rank)] ?? assignees[0]
+      assignees[partitionPoint(assignees, ({ rank }) => rank < nextRank)] ?? assignees[0]
     if (assignee === undefined) continue
     balance.assign(slot, assignee)
     nextRank = assignee.rank + 1

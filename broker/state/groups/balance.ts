@@ -2,6 +2,7 @@
 // as much as the partitions that it moves, with no scan of all members and partitions. After a change that cannot be
 // handled incrementally, the state is rebuilt, with the same result.
 
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { kafka4Level } from '../feature-level.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { TopicState } from '../topics/topics.ts'
@@ -196,11 +197,9 @@ export class Balance implements Assignment {
   assigneesOf(topicId: number): readonly Assignee[] {
     const heaps = this.byTopic.get(topicId) ?? []
     if (heaps.length === this.heaps.size) return this.assignees
-    const known = this.merged.get(heaps)
-    if (known !== undefined) return known
-    const assignees = heaps.flatMap(heap => [...heap.assignees()]).sort((a, b) => a.rank - b.rank)
-    this.merged.set(heaps, assignees)
-    return assignees
+    return getOrInsert(this.merged, heaps, () =>
+      heaps.flatMap(heap => [...heap.assignees()]).sort((a, b) => a.rank - b.rank),
+    )
   }
 
   private touch(slot: Slot): void {

@@ -5,7 +5,7 @@
 //           0 bytes       65 KiB          131 KiB           bytes of all entries ever applied
 
 import { Knob } from '../../../loglets/knob.ts'
-import { upperBound } from '../../../loglets/upper-bound.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import { getU64, putU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { markKey, prefixRange } from '../store/keys.ts'
@@ -104,6 +104,6 @@ export class LogMeter {
 
   /** Index of the last mark at or before the position; -1 when there is none. */
   private lastMark(lsn: number): number {
-    return upperBound(this.marks, lsn, mark => mark.lsn) - 1
+    return partitionPoint(this.marks, mark => mark.lsn <= lsn) - 1
   }
 }

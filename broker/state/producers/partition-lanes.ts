@@ -6,6 +6,7 @@
 import { Knob } from '../../../loglets/knob.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { laneKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
@@ -181,10 +182,5 @@ function keyOf({ producerId, topicId, partition }: Lane): Uint8Array {
 
 /** The map at `key`, which is created if it is missing. */
 function childOf<V>(parent: Map<number, Map<number, V>>, key: number): Map<number, V> {
-  let child = parent.get(key)
-  if (child === undefined) {
-    child = new Map()
-    parent.set(key, child)
-  }
-  return child
+  return getOrInsert(parent, key, () => new Map())
 }

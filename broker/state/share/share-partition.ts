@@ -9,8 +9,8 @@
 // `delayedRecordsMax`, however far apart the unfinished offsets are. Offsets removed by compaction are acquired like
 // any others; the fetching broker finds no record and acknowledges them as gaps.
 
-import { upperBound } from '../../../loglets/upper-bound.ts'
 import { assert } from '../../../wire/assert.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import {
   type AcquireRequest,
   type AcquireResult,
@@ -565,7 +565,7 @@ export class SharePartition {
 }
 
 const above = (offsets: readonly number[], offset: number): number =>
-  upperBound(offsets, offset, each => each)
+  partitionPoint(offsets, each => each <= offset)
 
 function first<T>(items: Iterable<T>): T | undefined {
   for (const item of items) return item

@@ -3,7 +3,7 @@
 //
 //   offsets   |-- trimmed --|-- rows in the store --|-- recent --|
 
-import { upperBound } from '../../../loglets/upper-bound.ts'
+import { partitionPoint } from '../../../wire/binary-search.ts'
 import { getU64, setU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
@@ -176,5 +176,5 @@ export class PartitionRows<T extends PartitionRow> {
 
 /** Index of the first row at or after `at`. */
 function firstAt(rows: readonly PartitionRow[], at: number): number {
-  return upperBound(rows, at - 1, row => row.at)
+  return partitionPoint(rows, row => row.at < at)
 }

@@ -2,6 +2,7 @@
 
 import { getU32, readU64 } from '../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { ClassicOffset } from '../groups/commands.ts'
 import { addTo } from '../set-map.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
@@ -129,11 +130,7 @@ export class TransactionRegistry {
 
   /** Registers the transaction's first batch, which holds back the partition's last stable offset. */
   enter(partition: PartitionState, producerId: number, first: number): void {
-    let open = this.openIn.get(partition)
-    if (open === undefined) {
-      open = new Map()
-      this.openIn.set(partition, open)
-    }
+    const open = getOrInsert(this.openIn, partition, () => new Map())
     open.set(producerId, first)
     this.updateUnstable(partition, open)
   }

@@ -43,10 +43,8 @@ export function streamStatusOf(topic: TopicState): TopicStatus {
 export const isClosedStream = (topic: TopicState): boolean => topic.status === 'closed'
 
 /** Returns the rejection for one more stream, if there is one. */
-export function checkStreamLimits({
-  partitionCount,
-  nextTopicId,
-}: TopicView): Rejection | undefined {
+export function checkStreamLimits(topics: TopicView): Rejection | undefined {
+  const { partitionCount, nextTopicId } = topics
   if (streamsMax.isReachedBy(partitionCount)) {
     return rejected(
       'LIMIT_EXCEEDED',

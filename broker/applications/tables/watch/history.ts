@@ -1,6 +1,6 @@
 // Reads a table's past changes from the log, for watchers that catch up.
 
-import { partitionPoint } from '../../../../wire/partition-point.ts'
+import { partitionPoint } from '../../../../wire/binary-search.ts'
 import { compareKeys, type KeyRange, rangeOfKey } from '../../../../wire/tables.ts'
 import { type PartitionState, readPage } from '../../../application-api.ts'
 import type { BrokerCore } from '../../../core/api.ts'

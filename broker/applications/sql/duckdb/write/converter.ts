@@ -5,6 +5,7 @@
 // of a decimal or a time in a string. Nothing from JSON or from a file is rounded.
 
 import type { DuckDBType } from '@duckdb/node-api'
+import { getOrInsert } from '../../../../../wire/get-or-insert.ts'
 import { cellKindOf } from '../../../../../wire/sql.ts'
 import { elementsOf, entriesOf, isJsonContainer } from '../../../../../wire/text/json-text.ts'
 import { sqlError } from '../../session/errors.ts'
@@ -199,13 +200,10 @@ export class Converter {
 
 /** A `CellKind`, or `JSON` or `VARCHAR`. So `json` is a nested type, and `text` is a time, a UUID or the like. */
 export function kindOf(type: DuckDBType): string {
-  let kind = kinds.get(type)
-  if (kind === undefined) {
+  return getOrInsert(kinds, type, () => {
     const name = typeName(type)
-    kind = /^(JSON|VARIANT)$/.test(name) ? 'JSON' : name === 'VARCHAR' ? name : cellKindOf(name)
-    kinds.set(type, kind)
-  }
-  return kind
+    return /^(JSON|VARIANT)$/.test(name) ? 'JSON' : name === 'VARCHAR' ? name : cellKindOf(name)
+  })
 }
 
 /** An exact match, or else one without case. */

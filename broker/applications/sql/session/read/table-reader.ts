@@ -9,10 +9,10 @@
 import { forEachConcurrent } from '../../../../../wire/async/map-concurrent.ts'
 import type { BatchRecord } from '../../../../../wire/batches/batch.ts'
 import { utf8 } from '../../../../../wire/batches/batch-body.ts'
+import { partitionPoint } from '../../../../../wire/binary-search.ts'
 import { crc32 } from '../../../../../wire/bytes/crc32.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
-import { partitionPoint } from '../../../../../wire/partition-point.ts'
 import {
   compareKeys,
   expiresHeader,
