@@ -5,10 +5,12 @@ import type { Chain } from '../../loglets/chain.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { leafOf, parseSpec } from '../../loglets/spec.ts'
+import { abortable } from '../../wire/async/abortable.ts'
 import type { Task } from '../host/background-tasks.ts'
 import { BackendMonitor } from './backend-monitor.ts'
 
 const probeIntervalMs = 2000
+const probeTimeoutMs = 30_000
 
 export class ModuleMonitors {
   readonly kind: string
@@ -54,7 +56,9 @@ export class ModuleMonitors {
         provider.list?.(params) ?? provider.prove?.(params)
       const done = (): boolean => probing.delete(address)
       // The monitor reports the error.
-      monitor.watch(probe(), () => true).then(done, done)
+      monitor
+        .watch(abortable(probe(), AbortSignal.timeout(probeTimeoutMs)), () => true)
+        .then(done, done)
     }
   }
 }

@@ -6,14 +6,20 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeChain, type Segment } from '../../../loglets/chain.ts'
-import { LogletError, type LogletProvider, lsn } from '../../../loglets/contract.ts'
+import { type Chain, decodeChain, type Segment } from '../../../loglets/chain.ts'
+import {
+  LogletError,
+  LogletLostError,
+  type LogletProvider,
+  lsn,
+} from '../../../loglets/contract.ts'
 import { backendOf } from '../../../loglets/durability.ts'
 import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../../loglets/file/log-dirs-provider.ts'
 import { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { forkLog } from '../../../loglets/metastore/fork.ts'
+import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import { overlayDisk } from '../../../loglets/ports/overlay-disk.ts'
@@ -114,10 +120,16 @@ async function openLog(
     throw new LogloomError('INVALID_REQUEST', message, {}, { hint })
   }
   const ports = { clock: nodeClock, random: nodeRandom }
-  // A module's store has no overlay. A fork creates no loglet there, and without the notes no orphan is deleted.
-  const chain = isLocal(segments.at(-1) as Segment)
-    ? { read: metaStore.read.bind(metaStore), write: metaStore.write.bind(metaStore) }
-    : await forkLog({ readChain: async () => decodeChain(value), registry, ports, spec: 'memory' })
+  // A module's store has no overlay. Without the notes no orphan is deleted there, and a fork creates no loglet.
+  let chain: MetaStore = { read: () => metaStore.read(), write: metaStore.write.bind(metaStore) }
+  if (!isLocal(segments.at(-1) as Segment)) {
+    const readChain = async (): Promise<Chain> => decodeChain(value)
+    chain = await forkLog({ readChain, registry, ports, spec: 'memory' }).catch(error => {
+      // Opening the log reports the loss.
+      if (error instanceof LogletLostError) return chain
+      throw error
+    })
+  }
   return VirtualLog.open({ ...ports, metaStore: chain, registry, initialSpec: 'file' })
 }
 
