@@ -35,7 +35,7 @@ export function section({ hashRates, delaysMs, others }: Result, { records }: Pa
   return {
     body: blocks(
       `One partition gets keyed records of ${bytesText(valueBytes)}. Bursts of ${count(records)} records are written,
-      hashed and signed at ${spread(spreadOf(hashRates))} records/s, including the wait for the job's next run. At
+      hashed and signed at ${spread(spreadOf(hashRates))} records/s, including the wait for the task's next run. At
       ${count(pacedRate)} records/s, a checkpoint covers a record ${number(medianOf(delaysMs))} ms after its
       acknowledgment at the median, and ${number(quantileOf(delaysMs, 0.99))} ms at p99.`,
       `The table shows the records/s of a second topic, which a producer saturates with batches of 1,000 B. Two brokers

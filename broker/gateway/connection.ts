@@ -22,7 +22,7 @@ import { isSliceOver } from '../load/request-scheduler.ts'
 import { describePrincipal, type Principal } from '../security/principal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
-import { invalidField } from '../service/validation.ts'
+import { fieldError } from '../service/validation.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
 import { helloReply } from './hello.ts'
@@ -288,10 +288,7 @@ export class Connection
   private request(frame: Frame, bytes: number, { pipeline }: Authenticated): void {
     const { id, op, acks } = frame
     if (typeof id !== 'number' || !Number.isSafeInteger(id) || id < 0) {
-      const error = invalidField(
-        'id',
-        `field id must be a non-negative integer, got ${describe(id)}`,
-      )
+      const error = fieldError('id', `field id must be a non-negative integer, got ${describe(id)}`)
       this.send({ id: null, error: error.toWire() })
       return
     }
@@ -405,7 +402,7 @@ export class Connection
 function checkAcks(acks: unknown): void {
   if (acks === undefined || acks === null || acks === 'all') return
   if (acks === -1 || acks === 1 || acks === 0) return
-  throw invalidField('acks', `field acks must be "all", -1, 1 or 0, got ${describe(acks)}`)
+  throw fieldError('acks', `field acks must be "all", -1, 1 or 0, got ${describe(acks)}`)
 }
 
 function describe(value: unknown): string {

@@ -17,7 +17,7 @@ import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
 import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
-import { invalidField } from '../service/validation.ts'
+import { fieldError } from '../service/validation.ts'
 import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
 import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
@@ -112,7 +112,7 @@ export async function subscribeMany(
       : existingSet(caller.pushes, request.sub)
   const taken = request.partitions.find(({ slot }) => set.hasSlot(slot))
   if (taken !== undefined)
-    throw invalidField(
+    throw fieldError(
       'partitions',
       `slot ${taken.slot} of subscription ${set.id} is in use: choose another number`,
     )
@@ -274,7 +274,7 @@ function existingSet(pushes: PushScheduler, sub: number): SubscriptionSet {
   const subscription = existing(pushes, sub)
   if (subscription instanceof SubscriptionSet) return subscription
   const message = `subscription ${sub} has no slots, because subscribeMany did not create it`
-  throw invalidField('sub', message)
+  throw fieldError('sub', message)
 }
 
 /** A one-way frame. An unknown subscription is not an error: it may just have ended. */

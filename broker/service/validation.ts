@@ -74,6 +74,6 @@ export function checkRange<K extends string>(
 }
 
 /** An INVALID_REQUEST error that names the request's field in its details. */
-export function invalidField(field: string, message: string): LogloomError {
+export function fieldError(field: string, message: string): LogloomError {
   return new LogloomError('INVALID_REQUEST', message, { field })
 }

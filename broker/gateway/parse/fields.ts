@@ -5,7 +5,7 @@ import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { OffsetSpec } from '../../engine/read/reader.ts'
 import type { FormatOptions, Requests } from '../../service/requests.ts'
-import { invalidField } from '../../service/validation.ts'
+import { fieldError } from '../../service/validation.ts'
 import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 
 /**
@@ -92,7 +92,7 @@ export function offsetSpec(frame: Frame, key: string): OffsetSpec {
     if ('timestamp' in spec) return { timestamp: uint(spec, 'timestamp') }
     if ('last' in spec) return { last: uint(spec, 'last') }
   }
-  throw invalidField(
+  throw fieldError(
     key,
     `field ${key} must be an offset, "beginning", "end", { timestamp } or { last }`,
   )
@@ -102,7 +102,7 @@ export function offsetSpec(frame: Frame, key: string): OffsetSpec {
 export function formatOf(frame: Frame): FormatOptions {
   const format = optStr(frame, 'format')
   if (format !== undefined && format !== 'batches' && format !== 'records')
-    throw invalidField(
+    throw fieldError(
       'format',
       `field format must be "batches" or "records", got ${JSON.stringify(format.slice(0, 40))}`,
     )

@@ -15,7 +15,7 @@ import type { Call, Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { rejectionError } from '../propose.ts'
 import type { Requests } from '../requests.ts'
-import { invalidField } from '../validation.ts'
+import { fieldError } from '../validation.ts'
 
 /** A revocation is kept this much longer than its tokens can live, in case a broker's clock is wrong. */
 const clockMarginMs = 3_600_000
@@ -75,7 +75,7 @@ function tokenLifetimeMs(
   if (jwtLifetimeMs === undefined) return isJwt ? undefined : mintedTokenLifetimeMsMax
   if (isJwt && jwtLifetimeMs >= 1 && jwtLifetimeMs <= jwtLifetimeMsMax) return jwtLifetimeMs
   const remedy = isJwt ? `use 1 to ${jwtLifetimeMsMax}, or omit it` : `it needs minter ${jwtMinter}`
-  throw invalidField(
+  throw fieldError(
     'jwtLifetimeMs',
     `revokeSubject: field jwtLifetimeMs is ${jwtLifetimeMs}: ${remedy}`,
   )

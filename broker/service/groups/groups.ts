@@ -26,7 +26,7 @@ import {
   checkGroupName,
   checkMemberId,
   checkTopicNames,
-  invalidField,
+  fieldError,
 } from '../validation.ts'
 import { Membership } from './membership.ts'
 import { memberKey } from './memberships.ts'
@@ -50,10 +50,10 @@ export async function joinGroup(
   const topics = [...new Set(request.topics)].sort()
   if (pattern !== undefined) checkPattern(pattern)
   if (topics.length === 0 && pattern === undefined)
-    throw invalidField('topics', 'joinGroup: topics or pattern is required')
+    throw fieldError('topics', 'joinGroup: topics or pattern is required')
   const assignor = (request.assignor ?? 'sticky') as Assignor
   if (!assignors.includes(assignor))
-    throw invalidField(
+    throw fieldError(
       'assignor',
       `joinGroup: assignor ${JSON.stringify(assignor.slice(0, 40))} is not one of ${assignors.join(', ')}`,
     )

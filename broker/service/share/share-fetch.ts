@@ -16,7 +16,7 @@ import {
   checkMemberId,
   checkRange,
   checkTopicNames,
-  invalidField,
+  fieldError,
 } from '../validation.ts'
 import { deliver } from './share-delivery.ts'
 import { type Polled, pollShareGroup } from './share-poll.ts'
@@ -85,7 +85,7 @@ function isolationOf(
   if (request.isolation === undefined) return undefined
   const isolation = isolations.find(each => each === request.isolation)
   if (isolation === undefined) {
-    throw invalidField('isolation', `field isolation must be one of ${isolations.join(', ')}`)
+    throw fieldError('isolation', `field isolation must be one of ${isolations.join(', ')}`)
   }
   return broker.levels.has(actionsLevel) ? isolation : undefined
 }

@@ -28,7 +28,7 @@ import {
   checkGroupName,
   checkMemberId,
   checkRange,
-  invalidField,
+  fieldError,
 } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
@@ -40,14 +40,14 @@ const wireAckTypes = new Map(Object.entries({ ...ackTypes, ...isolationAckTypes 
 export const openShareGroup: OpHandler<'openShareGroup'> = async (context, request) => {
   const group = checkGroupName(request.group)
   const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
-  if (names.length === 0) throw invalidField('topics', 'openShareGroup: field topics is empty')
+  if (names.length === 0) throw fieldError('topics', 'openShareGroup: field topics is empty')
   checkCount(names.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
   // A topic may have been recreated on another broker, with a new id.
   await context.broker.fresh()
   const topics: number[] = []
   for (const topic of names) topics.push((await existingTopic(context, topic)).id)
   if (reset !== 'earliest' && reset !== 'latest')
-    throw invalidField(
+    throw fieldError(
       'autoOffsetReset',
       `field autoOffsetReset must be "earliest" or "latest", got ${JSON.stringify(reset.slice(0, 40))}`,
     )
@@ -154,7 +154,7 @@ export async function shareAckOf(
     const { type: name } = row
     const type = wireAckTypes.get(name)
     if (type === undefined)
-      throw invalidField(
+      throw fieldError(
         'type',
         `records: type ${JSON.stringify(name.slice(0, 40))} is not one of ${[...wireAckTypes.keys()].join(', ')}`,
       )

@@ -26,7 +26,7 @@ import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
 import type { Creator } from '../topic-directory.ts'
 import { prepareOwned } from '../topic-hooks.ts'
-import { invalidField } from '../validation.ts'
+import { fieldError } from '../validation.ts'
 import { appendRecords, type WriteAction } from './append.ts'
 import { hasStaleTopic, offsetsOf } from './duplicates.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
@@ -84,7 +84,7 @@ export async function publish(
 ): Promise<ServiceResponse<'publish'>> {
   const { batches, commit, ack } = request
   if (batches?.length === 0 && commit === undefined && ack === undefined)
-    throw invalidField('batches', 'publish: field batches is empty')
+    throw fieldError('batches', 'publish: field batches is empty')
   return (await publishWith(context, request, caller, () => noAddition)).response
 }
 
@@ -194,7 +194,7 @@ async function prepareRecords(
   appliedAt = Number.POSITIVE_INFINITY,
 ): Promise<PreparedPublish> {
   const limit = context.settings.recordsPerPublishMax
-  if (records.length === 0) throw invalidField('records', 'publish: field records is empty')
+  if (records.length === 0) throw fieldError('records', 'publish: field records is empty')
   if (records.length > limit)
     throw new LogloomError(
       'LIMIT_EXCEEDED',

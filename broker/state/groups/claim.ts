@@ -1,6 +1,7 @@
 // A claim tracks a partition's current owner and target owner within a group.
 
 import type { TopicIdPartition } from '../topics/topics.ts'
+
 export interface Claim extends TopicIdPartition {
   /** The member that may consume and commit. Set through `Holdings`. */
   owner: string | undefined

@@ -2,7 +2,8 @@
 // the content that the release reported. Run it once for each new format; existing fixtures never change.
 //
 // The release runs at a fixed date, long before a test opens the files.
-// Usage: npm run build:all && node dist/test/compatibility/upgrade/write-fixture.js BUILT-RELEASE test/fixtures/format-N
+// Usage: npm run build:all && node dist/test/compatibility/upgrade/write-fixture.js BUILT-RELEASE
+// test/fixtures/format-N
 
 import { execFileSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'

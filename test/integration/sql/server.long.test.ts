@@ -34,7 +34,7 @@ import {
 
 const busy = 'logloom_sql_engines{state="busy"}'
 const settings = { loglet: 'memory', port: 0, sql: true, sqlTimeoutMs: 600_000 }
-const jobOf = (text: string): Execution => ({
+const executionOf = (text: string): Execution => ({
   type: 'execute',
   text,
   values: [],
@@ -65,7 +65,7 @@ describe('the pool', () => {
   it('reuses an engine only for its principal, and ends idle ones', async () => {
     const pool = open()
     for (const principal of ['a', 'a', 'b', 'a'])
-      await drain(pool.run(principal, jobOf('select 1'), noCalls))
+      await drain(pool.run(principal, executionOf('select 1'), noCalls))
     expect(engines()).toHaveLength(2)
     vi.advanceTimersByTime(sqlEngineIdleMs)
     await until(() => engines().length === 0)
@@ -75,7 +75,7 @@ describe('the pool', () => {
     const pool = open()
     const canceled = new AbortController()
     const run = (signal?: AbortSignal): Promise<string> =>
-      drain(pool.run('a', jobOf(endless), noCalls, signal)).then(
+      drain(pool.run('a', executionOf(endless), noCalls, signal)).then(
         () => 'done',
         (error: Error) => error.message,
       )
@@ -92,12 +92,12 @@ describe('the pool', () => {
 
   it('gives the engine of a client that has stopped reading to the next, at the time limit', async () => {
     const pool = open()
-    const stalled = pool.run('a', jobOf(endlessRows), noCalls)
+    const stalled = pool.run('a', executionOf(endlessRows), noCalls)
     await stalled.next()
     vi.advanceTimersByTime(1000)
     for (let i = 1; i < sqlEnginesMax; i++)
-      drain(pool.run('a', jobOf(endless), noCalls)).catch(() => {})
-    const next = drain(pool.run('b', jobOf('select 1'), noCalls))
+      drain(pool.run('a', executionOf(endless), noCalls)).catch(() => {})
+    const next = drain(pool.run('b', executionOf('select 1'), noCalls))
     await until(() => engines().length === sqlEnginesMax)
     vi.advanceTimersByTime(sqlTimeoutMs - 1000)
     await next
@@ -300,7 +300,7 @@ describe('an engine process', () => {
       const { EngineProcess } = await import('./dist/broker/applications/sql/session/engine-process.js')
       const engine = new EngineProcess({ isConfined: false })
       for (const _ of [1, 2])
-        for await (const { rows } of engine.run(${JSON.stringify(jobOf('select 1'))}, {}))
+        for await (const { rows } of engine.run(${JSON.stringify(executionOf('select 1'))}, {}))
           if (rows) console.log(rows[0][0])`
     const args = ['--input-type=module', '-e', script]
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: packageRoot() })
@@ -328,7 +328,7 @@ describe('an engine process', () => {
     const memoryBytes = 132 << 20
     const engine = new EngineProcess({ isConfined: false, memoryBytes })
     onTestFinished(() => engine.close())
-    await drain(engine.run(jobOf('select 1'), noCalls))
+    await drain(engine.run(executionOf('select 1'), noCalls))
     const [pid] = enginesOf(memoryBytes)
     expect(processes().find(each => each.pid === pid)).toMatchObject({ pgid: pid })
   })

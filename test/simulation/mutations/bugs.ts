@@ -486,8 +486,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'native: a duplicated request is appended twice',
     file: 'loglets/request-deduplicator.ts',
-    find: `if (outcome === undefined) {`,
-    replace: `if (request >= 0) {`,
+    find: `return getOrInsert(requests, request, run)`,
+    replace: `return run()`,
     scenario: 'cluster',
   },
   {
@@ -778,8 +778,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'blocks: a request that the network repeats is written twice',
     file: 'loglets/request-deduplicator.ts',
-    find: `    let outcome = requests.get(request)`,
-    replace: `    let outcome: Promise<T> | undefined`,
+    find: `return getOrInsert(requests, request, run)`,
+    replace: `return run()`,
     scenario: 'block-loglet',
   },
   {

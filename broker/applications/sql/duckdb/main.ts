@@ -1,4 +1,5 @@
-// The entry point of the engine process: runs executions until its parent ends. The argument is a JSON `EngineOptions`.
+// The entry point of the engine process: executes statements until its parent ends. The argument is a JSON
+// `EngineOptions`.
 
 import './keep-bom.ts'
 import type { EngineMessage, Execution } from '../session/messages.ts'

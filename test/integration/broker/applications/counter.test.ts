@@ -77,7 +77,7 @@ describe('an application', () => {
     }
   })
 
-  it('has its failing job reported in health and metrics', async () => {
+  it('has its failing task reported in health and metrics', async () => {
     const run = (): Promise<never> => Promise.reject(new Error('broken'))
     const tasks = [{ name: 'failing', consequence: 'nothing works', intervalMs: 1, run }]
     const { running, stop } = await start(undefined, { ...counter, start: () => ({ tasks }) })

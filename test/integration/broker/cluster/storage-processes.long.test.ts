@@ -72,7 +72,7 @@ it('a process that was paused in the middle of a trim deletes nothing once it is
   expect(await readAll(successor)).toEqual(['kept'])
 })
 
-it('a broker with a new name takes over the jobs of killed ones, and can remove them', async () => {
+it('a broker with a new name takes over the tasks of killed ones, and can remove them', async () => {
   const brokers = await storageBrokers()
   const names = ['one', 'two']
   const killed = await Promise.all(

@@ -14,7 +14,7 @@ import { until } from '../../../support/until.ts'
 const minuteMs = 60_000
 
 /** Runs in simulated time. */
-function withJobs(
+function withTasks(
   body: (tasks: BackgroundTasks, clock: Process, warnings: object[]) => Promise<void>,
 ): Promise<void> {
   const world = new World(1)
@@ -29,9 +29,9 @@ function withJobs(
   )
 }
 
-describe('a job that fails', () => {
+describe('a task that fails', () => {
   it('is retried before its interval is over, and reported until it succeeds', () =>
-    withJobs(async (tasks, clock, warnings) => {
+    withTasks(async (tasks, clock, warnings) => {
       let failuresLeft = 3
       void tasks.every('token-sweep', 10 * minuteMs, async () => {
         if (failuresLeft-- > 0) throw new Error('no luck')
@@ -47,7 +47,7 @@ describe('a job that fails', () => {
     }))
 
   it('does not flood the log', () =>
-    withJobs(async (tasks, clock, warnings) => {
+    withTasks(async (tasks, clock, warnings) => {
       void tasks.every('group-sweep', 100, () => Promise.reject(new Error('no luck')))
       await clock.sleep(minuteMs)
       expect(tasks.failures.get('group-sweep')).toBeGreaterThan(500)
@@ -55,7 +55,7 @@ describe('a job that fails', () => {
     }))
 
   it('is reported whichever of the periodic tasks it is', () =>
-    withJobs(async (tasks, clock) => {
+    withTasks(async (tasks, clock) => {
       const broken: never = new Proxy({} as never, {
         get: () => {
           throw new Error('broken')
@@ -65,7 +65,7 @@ describe('a job that fails', () => {
       const parts = { machine: broken, log: broken, propose: broken, isLeader: () => true }
       void runPeriodicTasks(tasks, { ...times, ...parts, clock })
       await clock.sleep(11 * minuteMs)
-      expect([...tasks.failures].flatMap(([job, count]) => (count > 0 ? [job] : []))).toEqual([
+      expect([...tasks.failures].flatMap(([task, count]) => (count > 0 ? [task] : []))).toEqual([
         'producer-expiry',
         'group-sweep',
         'token-sweep',
@@ -79,7 +79,7 @@ describe('a job that fails', () => {
 describe('a running broker', () => {
   const scene = useSnapshotFixture()
 
-  it('shows a failing job in health and in its metrics', async () => {
+  it('shows a failing task in health and in its metrics', async () => {
     const s3 = await startBucket()
     const data = join(scene.directory, 'data')
     const first = await scene.broker({ data })

@@ -205,7 +205,7 @@ describe('the catalog', () => {
     expect(await cells('commit; select sku from stock', other)).toEqual(['a'])
   })
 
-  it('runs one job to list 1,000 topics, and two more to describe one', async () => {
+  it('needs one execution to list 1,000 topics, and two more to describe one', async () => {
     const admin = server.admin.admin()
     await Promise.all(Array.from({ length: 1000 }, (_, i) => admin.createTopic(`many.${i}`)))
     const before = await server.executions()

@@ -59,7 +59,7 @@ describe('a stream', () => {
     const overdueAt = Date.now() + 3500
     await until(() => Date.now() > overdueAt)
     const { client } = await start(options)
-    // By now the job has run, but it waits for clients to reconnect.
+    // By now the task has run, but it waits for clients to reconnect.
     await until(() => Date.now() > overdueAt + 600)
     expect(await client.stream('resumed').append('more')).toBe(1)
     expect(await readAll(client.stream('failed'))).toMatchObject({

@@ -22,7 +22,7 @@ async function start(options: Partial<StartBrokerOptions> = {}): Promise<RawClie
   return raw
 }
 
-/** Background jobs also write to the log. @returns the number of commits proposed since this call */
+/** Background tasks also write to the log. @returns the number of commits proposed since this call */
 function countCommits(): () => number {
   const { mock } = vi.spyOn(files.broker().broker, 'propose')
   return () => mock.calls.filter(([{ type }]) => type === 'publish').length

@@ -44,9 +44,9 @@ function manualRepair(): () => Promise<unknown> {
   const spy = vi.spyOn(Broker.prototype, 'startJob').mockImplementation(() => {})
   onTestFinished(() => spy.mockRestore())
   return async () => {
-    const job = spy.mock.calls.flat().findLast(({ name }) => name === 'table-repair')
+    const task = spy.mock.calls.flat().findLast(({ name }) => name === 'table-repair')
     spy.mockRestore()
-    return (job ?? expect.unreachable()).run(new AbortController().signal)
+    return (task ?? expect.unreachable()).run(new AbortController().signal)
   }
 }
 

@@ -60,7 +60,7 @@ describe('a tree', () => {
     expect(await metric(ledger.running, 'logloom_verifiable_hashed_records_total')).toBe(744)
   })
 
-  it('is extended once when two jobs run at the same time', async () => {
+  it('is extended once when two tasks run at the same time', async () => {
     const ledger = await ledgerWith(3)
     await ledger.write(numbered(3, 300))
     await Promise.all([ledger.hash(), ledger.hash()])
@@ -173,7 +173,7 @@ describe('records are deleted only once they are hashed', () => {
       until(() => (broker.enforceRetention(), state?.start === start))
     await ledger.write(numbered(300, 310))
     await retainedFrom(300)
-    // Apply has the same limit as the job that proposes the command.
+    // Apply has the same limit as the task that proposes the command.
     const ids = [state?.topicId, broker.internalTopic('audit/0.0')?.id]
     const partitions = ids.map(id => [id as number, 0] as const)
     await broker.propose({ type: 'retain', partitions, ms: 0, bytes: 0 })
@@ -203,7 +203,7 @@ describe('records are deleted only once they are hashed', () => {
   })
 })
 
-it('writes are not inline, and the job writes nothing without new records', async () => {
+it('writes are not inline, and the task writes nothing without new records', async () => {
   const ledger = await ledgerWith(1)
   const { broker } = ledger.running
   const { applied } = broker
