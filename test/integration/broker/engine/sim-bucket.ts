@@ -99,6 +99,7 @@ export class SimBucket {
           ...ports,
           kind,
           scope: 'cluster',
+          properties: () => ({ metered: kind === 's3', lowCapacity: kind === 'etcd' }),
           parse: address => `${kind}://${address}`,
           open: address => this.connect(process, this.storeOf(address)),
           graceMs: 200,

@@ -9,6 +9,7 @@ import { StateMachine } from '../../../../broker/state/state-machine.ts'
 import { metaKey } from '../../../../broker/state/store/keys.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import type { Lsn } from '../../../../loglets/contract.ts'
+import { FileLogletProvider } from '../../../../loglets/file/file-provider.ts'
 import { MemoryLogletProvider } from '../../../../loglets/memory/memory-provider.ts'
 import { MemoryMetaStore } from '../../../../loglets/metastore/memory.ts'
 import { LogletRegistry } from '../../../../loglets/registry.ts'
@@ -28,7 +29,10 @@ async function startWithPeer(peer: { node?: string; level?: number; says?: reado
   log = await VirtualLog.open({
     ...ports,
     metaStore: new MemoryMetaStore(),
-    registry: new LogletRegistry([new MemoryLogletProvider()]),
+    registry: new LogletRegistry([
+      new MemoryLogletProvider(),
+      new FileLogletProvider({ ...ports, disk: new SimDisk(), root: 'loglets' }),
+    ]),
     initialSpec: 'memory',
   })
   const { node = 'old', level, says = [] } = peer

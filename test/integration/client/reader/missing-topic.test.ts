@@ -156,8 +156,11 @@ describe('a reader', () => {
 
 it('warns when a topic is still missing after a few seconds', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const schedule = (ms: number, run: () => void) => systemClock.schedule(ms / 20, run)
+  let speed = 1
+  const schedule = (ms: number, run: () => void) => systemClock.schedule(ms / speed, run)
   const hurried = await connect(broker().url, { clock: { ...systemClock, schedule } })
+  // Only now, or the client might warn of a slow connection first.
+  speed = 20
   const reading = (async () => {
     for await (const _ of hurried.read('ordres'));
   })()
