@@ -5,6 +5,7 @@ import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import type { MetaStoreProvider } from '../../loglets/metastore/metastore.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import { LogletRegistry } from '../../loglets/registry.ts'
 import type { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import type { Settings } from '../config/settings.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -96,6 +97,12 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
       await Promise.all(builtIn.map(backend => backend.close()))
     },
   }
+}
+
+/** For a chain whose segments on the nodes' own disks are not opened, and so need no provider. */
+export function backendRegistry(providers: readonly LogletProvider[]): LogletRegistry {
+  const reason = 'only storage backends can be read here'
+  return new LogletRegistry(providers, { file: reason, memory: reason, native: reason })
 }
 
 /** A provider that replaces a built-in one has that one's properties, unless it declares its own. */

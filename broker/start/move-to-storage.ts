@@ -21,12 +21,12 @@ import {
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
-import { LogletRegistry } from '../../loglets/registry.ts'
 import { locationOf } from '../../loglets/s3/s3-address.ts'
 import { findLogAt } from '../../loglets/virtual-log/occupied.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import {
+  backendRegistry,
   type OpenBackends,
   type OpenBackendsOptions,
   openBackends,
@@ -100,7 +100,7 @@ async function prepareCache(
       `to move a log, use its --data; for a new log, remove ${flags}`,
     )
   await detachCopy(metaStore, logger, chain => {
-    const registry = new LogletRegistry(backends.createLogletProviders(undefined))
+    const registry = backendRegistry(backends.createLogletProviders(undefined))
     const readChain = async (): Promise<Chain> => chain
     return checkStore({
       readChain,
@@ -247,7 +247,7 @@ class Move {
   }
 
   private async requireNoLoglets(): Promise<void> {
-    const registry = new LogletRegistry(this.backends.createLogletProviders(undefined))
+    const registry = backendRegistry(this.backends.createLogletProviders(undefined))
     const id = await findLogAt(registry, this.storage)
     if (id !== undefined) throw this.occupied(`loglet ${id}`)
   }

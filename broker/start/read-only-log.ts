@@ -10,13 +10,12 @@ import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { forkLog } from '../../loglets/metastore/fork.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
-import { LogletRegistry } from '../../loglets/registry.ts'
 import { relocateChain } from '../../loglets/relocate-chain.ts'
 import { withLoss } from '../../loglets/virtual-log/accept-loss.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
-import type { OpenBackends } from '../backends/open-backends.ts'
+import { backendRegistry, type OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
@@ -65,8 +64,7 @@ export async function openReadOnlyLog(
   const ports = { clock: nodeClock, random: nodeRandom }
   const open = async (): Promise<OpenLog> => {
     const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
-    const local = 'a read-only broker reads only storage backends'
-    const registry = new LogletRegistry([memory, ...backendLoglets], { file: local, native: local })
+    const registry = backendRegistry([memory, ...backendLoglets])
     const loss = await checkStore({
       onDeferred: onCheckDeferred,
       ...ports,

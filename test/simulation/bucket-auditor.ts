@@ -1,12 +1,13 @@
 // An operator who checks the live bucket for missing objects, which must find none, and makes incomplete copies of it:
 // they lack some objects, or have an older metastore. A copy that passes the check must have the whole log.
 
+import { backendRegistry } from '../../broker/backends/open-backends.ts'
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import { decodeHeader } from '../../loglets/block/format.ts'
 import { blockPrefix, parseBlockKey } from '../../loglets/block/keys.ts'
 import { type Chain, lastSegment } from '../../loglets/chain.ts'
 import { LogletLostError, position } from '../../loglets/contract.ts'
-import { LogletRegistry, segmentIdOf } from '../../loglets/registry.ts'
+import { type LogletRegistry, segmentIdOf } from '../../loglets/registry.ts'
 import { checkCompleteness } from '../../loglets/virtual-log/completeness.ts'
 import { chainChangeErrors } from './expected-errors.ts'
 import { InvariantError } from './log-model.ts'
@@ -105,9 +106,7 @@ function isLastBlock({ objects, concurrency }: SimBlockStore, chain: Chain, key:
 
 function registryOn({ process: clock, world }: AuditOptions, store: SimBlockStore): LogletRegistry {
   const ports = { clock, random: world.rng, parse: (address: string) => address, open: () => store }
-  return new LogletRegistry([
-    new BlockLogletProvider({ kind: 'blocks', scope: 'cluster', ...ports }),
-  ])
+  return backendRegistry([new BlockLogletProvider({ kind: 'blocks', scope: 'cluster', ...ports })])
 }
 
 async function readablePositions(

@@ -77,6 +77,7 @@ export class MeteredCluster {
     }
     const provider = new Provider<string>({
       kind: 's3',
+      properties: () => ({ metered: true }),
       scope: 'cluster',
       parse: address => address,
       open: () => this.storeOf(process),
