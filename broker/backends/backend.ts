@@ -14,7 +14,7 @@ export interface WriteFence {
 }
 
 /** What this process may write to remote storage. */
-export interface WritePolicy {
+export interface StorePolicy {
   /** True on a copy of a data directory, and for a read-only broker. */
   readonly isReadOnly: () => boolean
   /** False until all cluster members can read checksummed entries. */

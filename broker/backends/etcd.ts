@@ -6,11 +6,11 @@ import { EtcdMetaStore } from '../../loglets/etcd/etcd-metastore.ts'
 import { openEtcdStore } from '../../loglets/etcd/etcd-store.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Settings } from '../config/settings.ts'
-import type { Backend, WritePolicy } from './backend.ts'
+import type { Backend, StorePolicy } from './backend.ts'
 import { readAuth, readTls } from './credentials.ts'
 import { objectStoreBackend } from './object-store-backend.ts'
 
-export function etcdBackend(settings: Settings, policy: WritePolicy): Backend {
+export function etcdBackend(settings: Settings, policy: StorePolicy): Backend {
   const optionsOf = (address: BackendAddress): Parameters<typeof openEtcdStore>[0] => ({
     address,
     clock: nodeClock,

@@ -2,10 +2,10 @@
 
 import { type BlockStore, StoreError } from '../../loglets/block/block-store.ts'
 import { isDeletionMarker } from '../../loglets/block/removal.ts'
-import type { WritePolicy } from './backend.ts'
+import type { StorePolicy } from './backend.ts'
 
 /** Deletions check the metastore first. Other writes are rejected once the fence is known. */
-export function withFence<T extends BlockStore>(store: T, policy: WritePolicy): T {
+export function withFence<T extends BlockStore>(store: T, policy: StorePolicy): T {
   const authorize = async (isDeletion: boolean): Promise<void> => {
     const fence = policy.fence?.()
     try {

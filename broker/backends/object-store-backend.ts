@@ -7,7 +7,7 @@ import {
 } from '../../loglets/block/block-provider.ts'
 import { type BlockStore, StoreError } from '../../loglets/block/block-store.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
-import type { Backend, WritePolicy } from './backend.ts'
+import type { Backend, StorePolicy } from './backend.ts'
 import { BackendMonitor } from './backend-monitor.ts'
 import { withFence } from './fenced-store.ts'
 
@@ -18,7 +18,7 @@ export interface ObjectStoreBackendOptions<T>
     BlockProviderOptions<T>,
     'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads'
   > {
-  readonly policy: WritePolicy
+  readonly policy: StorePolicy
   /** The store's name in operator-facing messages. */
   readonly nameOf: (address: T) => string
   readonly open: (address: T) => ProbeableStore
@@ -48,7 +48,7 @@ export function objectStoreBackend<T>({
           monitors.set(name, monitor)
           return cached(
             address,
-            withWritePolicy(withFence(monitoredStore(open(address), monitor), policy), policy),
+            withStorePolicy(withFence(monitoredStore(open(address), monitor), policy), policy),
           )
         },
         probe: async address => {
@@ -69,7 +69,7 @@ export function objectStoreBackend<T>({
 }
 
 /** Blocks writes from a copied data directory. Even readers write: they store index pages and resume removals. */
-function withWritePolicy(store: ProbeableStore, { isReadOnly }: WritePolicy): ProbeableStore {
+function withStorePolicy(store: ProbeableStore, { isReadOnly }: StorePolicy): ProbeableStore {
   const write = <R>(work: () => Promise<R>): Promise<R> =>
     isReadOnly()
       ? Promise.reject(new StoreError('denied', 'refused', 'this data directory is a copy'))

@@ -13,7 +13,7 @@ import type { Finding } from '../host/health.ts'
 import { aboveWatermark } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
-import type { WriteFence, WritePolicy } from './backend.ts'
+import type { StorePolicy, WriteFence } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
 import { kafkaBackend } from './kafka.ts'
@@ -57,7 +57,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   checkCredentials(settings)
   const disk = directory === undefined ? undefined : aboveWatermark(nodeDisk(directory.path))
   let writeFence: WriteFence | undefined
-  const policy: WritePolicy = {
+  const policy: StorePolicy = {
     fence: () => writeFence,
     isReadOnly: () => settings.readOnly || directory?.origin.isCopy === true,
     writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,

@@ -23,7 +23,7 @@ import { openS3Store } from '../../loglets/s3/s3-store.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { AwsEnvironment } from './aws-environment.ts'
-import type { Backend, WritePolicy } from './backend.ts'
+import type { Backend, StorePolicy } from './backend.ts'
 import { objectStoreBackend, type ProbeableStore } from './object-store-backend.ts'
 
 export interface S3BackendOptions {
@@ -31,7 +31,7 @@ export interface S3BackendOptions {
   readonly disk: Disk | undefined
   readonly cacheBytesMax: number
   readonly logger: BrokerLogger
-  readonly policy: WritePolicy
+  readonly policy: StorePolicy
 }
 
 const cacheDir = 'cache'

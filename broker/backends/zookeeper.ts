@@ -16,7 +16,7 @@ import {
 import type { Settings } from '../config/settings.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import type { Backend, WritePolicy } from './backend.ts'
+import type { Backend, StorePolicy } from './backend.ts'
 import { BackendMonitor } from './backend-monitor.ts'
 import { readAuth, readTls } from './credentials.ts'
 
@@ -25,7 +25,7 @@ const metastoreNode = 'register'
 export function zookeeperBackend(
   settings: Settings,
   logger: BrokerLogger,
-  policy: WritePolicy,
+  policy: StorePolicy,
 ): Backend {
   const logThrottle = new LogThrottle(nodeClock)
   const sessions = new Map<ZooKeeperSession, BackendMonitor>()

@@ -8,7 +8,7 @@
 // It does not interpret operations. A closed connection neither receives nor sends, but counts toward the connection
 // limit until its socket is destroyed.
 
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'
@@ -22,7 +22,6 @@ import { isSliceOver } from '../load/request-scheduler.ts'
 import { describePrincipal, type Principal } from '../security/principal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
-import { fieldError } from '../service/validation.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
 import { helloReply } from './hello.ts'
@@ -288,7 +287,9 @@ export class Connection
   private request(frame: Frame, bytes: number, { pipeline }: Authenticated): void {
     const { id, op, acks } = frame
     if (typeof id !== 'number' || !Number.isSafeInteger(id) || id < 0) {
-      const error = fieldError('id', `field id must be a non-negative integer, got ${describe(id)}`)
+      const error = invalidRequest(`field id must be a non-negative integer, got ${describe(id)}`, {
+        field: 'id',
+      })
       this.send({ id: null, error: error.toWire() })
       return
     }
@@ -402,7 +403,9 @@ export class Connection
 function checkAcks(acks: unknown): void {
   if (acks === undefined || acks === null || acks === 'all') return
   if (acks === -1 || acks === 1 || acks === 0) return
-  throw fieldError('acks', `field acks must be "all", -1, 1 or 0, got ${describe(acks)}`)
+  throw invalidRequest(`field acks must be "all", -1, 1 or 0, got ${describe(acks)}`, {
+    field: 'acks',
+  })
 }
 
 function describe(value: unknown): string {

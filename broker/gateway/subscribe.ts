@@ -2,7 +2,7 @@
 
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
-import { LogloomError } from '../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { optArray, optBool, optUint, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
@@ -17,7 +17,6 @@ import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
 import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
-import { fieldError } from '../service/validation.ts'
 import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
 import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
@@ -112,9 +111,9 @@ export async function subscribeMany(
       : existingSet(caller.pushes, request.sub)
   const taken = request.partitions.find(({ slot }) => set.hasSlot(slot))
   if (taken !== undefined)
-    throw fieldError(
-      'partitions',
+    throw invalidRequest(
       `slot ${taken.slot} of subscription ${set.id} is in use: choose another number`,
+      { field: 'partitions' },
     )
   // Requests are not read while the send buffer is full, which then bounds their deliveries too.
   set.flush()
@@ -274,7 +273,7 @@ function existingSet(pushes: PushScheduler, sub: number): SubscriptionSet {
   const subscription = existing(pushes, sub)
   if (subscription instanceof SubscriptionSet) return subscription
   const message = `subscription ${sub} has no slots, because subscribeMany did not create it`
-  throw fieldError('sub', message)
+  throw invalidRequest(message, { field: 'sub' })
 }
 
 /** A one-way frame. An unknown subscription is not an error: it may just have ended. */

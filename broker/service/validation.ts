@@ -72,8 +72,3 @@ export function checkRange<K extends string>(
     actual: value,
   })
 }
-
-/** An INVALID_REQUEST error that names the request's field in its details. */
-export function fieldError(field: string, message: string): LogloomError {
-  return new LogloomError('INVALID_REQUEST', message, { field })
-}

@@ -1,11 +1,10 @@
 // Parses lists in frames, and fields that many operations share.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { OffsetSpec } from '../../engine/read/reader.ts'
 import type { FormatOptions, Requests } from '../../service/requests.ts'
-import { fieldError } from '../../service/validation.ts'
 import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 
 /**
@@ -92,9 +91,9 @@ export function offsetSpec(frame: Frame, key: string): OffsetSpec {
     if ('timestamp' in spec) return { timestamp: uint(spec, 'timestamp') }
     if ('last' in spec) return { last: uint(spec, 'last') }
   }
-  throw fieldError(
-    key,
+  throw invalidRequest(
     `field ${key} must be an offset, "beginning", "end", { timestamp } or { last }`,
+    { field: key },
   )
 }
 
@@ -102,9 +101,9 @@ export function offsetSpec(frame: Frame, key: string): OffsetSpec {
 export function formatOf(frame: Frame): FormatOptions {
   const format = optStr(frame, 'format')
   if (format !== undefined && format !== 'batches' && format !== 'records')
-    throw fieldError(
-      'format',
+    throw invalidRequest(
       `field format must be "batches" or "records", got ${JSON.stringify(format.slice(0, 40))}`,
+      { field: 'format' },
     )
   return { format, codecs: optArray(frame, 'codecs'), stored: optBool(frame, 'stored') }
 }

@@ -7,7 +7,7 @@
 //   ──── revoked ────┬─ jwtClockToleranceMs ─┬─ to a whole second ─┬──── accepted ────►  iat
 //                 request                                      response
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { checkPrincipal } from '../../security/principal-name.ts'
 import { checkSubject, isMinter, jwtMinter } from '../../security/subject.ts'
 import { subjectsLevel } from '../../state/feature-level.ts'
@@ -15,7 +15,6 @@ import type { Call, Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { rejectionError } from '../propose.ts'
 import type { Requests } from '../requests.ts'
-import { fieldError } from '../validation.ts'
 
 /** A revocation is kept this much longer than its tokens can live, in case a broker's clock is wrong. */
 const clockMarginMs = 3_600_000
@@ -75,10 +74,9 @@ function tokenLifetimeMs(
   if (jwtLifetimeMs === undefined) return isJwt ? undefined : mintedTokenLifetimeMsMax
   if (isJwt && jwtLifetimeMs >= 1 && jwtLifetimeMs <= jwtLifetimeMsMax) return jwtLifetimeMs
   const remedy = isJwt ? `use 1 to ${jwtLifetimeMsMax}, or omit it` : `it needs minter ${jwtMinter}`
-  throw fieldError(
-    'jwtLifetimeMs',
-    `revokeSubject: field jwtLifetimeMs is ${jwtLifetimeMs}: ${remedy}`,
-  )
+  throw invalidRequest(`revokeSubject: field jwtLifetimeMs is ${jwtLifetimeMs}: ${remedy}`, {
+    field: 'jwtLifetimeMs',
+  })
 }
 
 async function waitUntil(

@@ -1,7 +1,7 @@
 // Consumer group operations (protocol.md 10). They translate requests into log commands, and topic names into ids.
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { CommittedOffset } from '../../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../../wire/responses/responses.ts'
 import { packControl } from '../../state/entry/command-writer.ts'
@@ -21,13 +21,7 @@ import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
 import { existingTopic } from '../read/fetch.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from '../requests.ts'
 import { requireNoShareConsumers } from '../share/share-members.ts'
-import {
-  boundedRows,
-  checkGroupName,
-  checkMemberId,
-  checkTopicNames,
-  fieldError,
-} from '../validation.ts'
+import { boundedRows, checkGroupName, checkMemberId, checkTopicNames } from '../validation.ts'
 import { Membership } from './membership.ts'
 import { memberKey } from './memberships.ts'
 
@@ -50,12 +44,12 @@ export async function joinGroup(
   const topics = [...new Set(request.topics)].sort()
   if (pattern !== undefined) checkPattern(pattern)
   if (topics.length === 0 && pattern === undefined)
-    throw fieldError('topics', 'joinGroup: topics or pattern is required')
+    throw invalidRequest('joinGroup: topics or pattern is required', { field: 'topics' })
   const assignor = (request.assignor ?? 'sticky') as Assignor
   if (!assignors.includes(assignor))
-    throw fieldError(
-      'assignor',
+    throw invalidRequest(
       `joinGroup: assignor ${JSON.stringify(assignor.slice(0, 40))} is not one of ${assignors.join(', ')}`,
+      { field: 'assignor' },
     )
   const command = {
     type: 'joinGroup',

@@ -1,5 +1,6 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
+import { invalidRequest } from '../../../wire/errors.ts'
 import { withinQuota } from '../../load/read-quota.ts'
 import { actionsLevel } from '../../state/feature-level.ts'
 import { type Isolation, isolations } from '../../state/share/commands.ts'
@@ -11,13 +12,7 @@ import type { OpHandler, ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { readFormat } from '../read/items.ts'
 import type { ShareFetchRequest } from '../requests.ts'
-import {
-  checkGroupName,
-  checkMemberId,
-  checkRange,
-  checkTopicNames,
-  fieldError,
-} from '../validation.ts'
+import { checkGroupName, checkMemberId, checkRange, checkTopicNames } from '../validation.ts'
 import { deliver } from './share-delivery.ts'
 import { type Polled, pollShareGroup } from './share-poll.ts'
 
@@ -85,7 +80,9 @@ function isolationOf(
   if (request.isolation === undefined) return undefined
   const isolation = isolations.find(each => each === request.isolation)
   if (isolation === undefined) {
-    throw fieldError('isolation', `field isolation must be one of ${isolations.join(', ')}`)
+    throw invalidRequest(`field isolation must be one of ${isolations.join(', ')}`, {
+      field: 'isolation',
+    })
   }
   return broker.levels.has(actionsLevel) ? isolation : undefined
 }

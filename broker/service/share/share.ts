@@ -1,6 +1,6 @@
 // Share group operations other than fetching (protocol.md 11): open, acknowledge and leave.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { RejectedRange } from '../../../wire/responses/groups.ts'
 import { topicsPerMemberMax } from '../../state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
@@ -16,7 +16,7 @@ import {
   deliveryCountLimitMax,
   releaseDelayMsMax,
 } from '../../state/share-limits.ts'
-import { type TopicState } from '../../state/topics/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { proposeOrThrow, runOnLane } from '../propose.ts'
@@ -28,7 +28,6 @@ import {
   checkGroupName,
   checkMemberId,
   checkRange,
-  fieldError,
 } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
@@ -40,16 +39,17 @@ const wireAckTypes = new Map(Object.entries({ ...ackTypes, ...isolationAckTypes 
 export const openShareGroup: OpHandler<'openShareGroup'> = async (context, request) => {
   const group = checkGroupName(request.group)
   const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
-  if (names.length === 0) throw fieldError('topics', 'openShareGroup: field topics is empty')
+  if (names.length === 0)
+    throw invalidRequest('openShareGroup: field topics is empty', { field: 'topics' })
   checkCount(names.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
   // A topic may have been recreated on another broker, with a new id.
   await context.broker.fresh()
   const topics: number[] = []
   for (const topic of names) topics.push((await existingTopic(context, topic)).id)
   if (reset !== 'earliest' && reset !== 'latest')
-    throw fieldError(
-      'autoOffsetReset',
+    throw invalidRequest(
       `field autoOffsetReset must be "earliest" or "latest", got ${JSON.stringify(reset.slice(0, 40))}`,
+      { field: 'autoOffsetReset' },
     )
   const deliveryCountLimit = checkRange(
     request,
@@ -154,9 +154,9 @@ export async function shareAckOf(
     const { type: name } = row
     const type = wireAckTypes.get(name)
     if (type === undefined)
-      throw fieldError(
-        'type',
+      throw invalidRequest(
         `records: type ${JSON.stringify(name.slice(0, 40))} is not one of ${[...wireAckTypes.keys()].join(', ')}`,
+        { field: 'type' },
       )
     const ms = name === 'renew' ? lockMsOf(row) : checkRange(row, 'delayMs', 0, releaseDelayMsMax)
     acks.push([topic.id, partition, row.offset, runLength(row), type, ms])

@@ -5,7 +5,7 @@ import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { partitionForKey } from '../../../wire/batches/partitioner.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
@@ -26,7 +26,6 @@ import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
 import type { Creator } from '../topic-directory.ts'
 import { prepareOwned } from '../topic-hooks.ts'
-import { fieldError } from '../validation.ts'
 import { appendRecords, type WriteAction } from './append.ts'
 import { hasStaleTopic, offsetsOf } from './duplicates.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
@@ -84,7 +83,7 @@ export async function publish(
 ): Promise<ServiceResponse<'publish'>> {
   const { batches, commit, ack } = request
   if (batches?.length === 0 && commit === undefined && ack === undefined)
-    throw fieldError('batches', 'publish: field batches is empty')
+    throw invalidRequest('publish: field batches is empty', { field: 'batches' })
   return (await publishWith(context, request, caller, () => noAddition)).response
 }
 
@@ -194,7 +193,8 @@ async function prepareRecords(
   appliedAt = Number.POSITIVE_INFINITY,
 ): Promise<PreparedPublish> {
   const limit = context.settings.recordsPerPublishMax
-  if (records.length === 0) throw fieldError('records', 'publish: field records is empty')
+  if (records.length === 0)
+    throw invalidRequest('publish: field records is empty', { field: 'records' })
   if (records.length > limit)
     throw new LogloomError(
       'LIMIT_EXCEEDED',
