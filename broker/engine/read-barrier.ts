@@ -2,6 +2,7 @@
 // segment is unavailable, it has the log reconfigured.
 
 import type { Lsn } from '../../loglets/contract.ts'
+import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import { ForeignSealError } from '../../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { errorTable, LogloomError } from '../../wire/errors.ts'
@@ -28,6 +29,7 @@ export class ReadBarrier {
   private readonly host: BarrierHost
   private readonly tailTimeout: TailTimeout
   private readonly unavailableThrottle: LogThrottle
+  private readonly refreshThrottle: LogThrottle
   /** When the running tail check began. */
   private tailCheckAt: number | undefined
   private runningSync: Promise<void> | undefined
@@ -38,6 +40,7 @@ export class ReadBarrier {
     const onError = (error: Error, index: number): void => this.logUnavailable(index, error)
     this.host = host
     this.unavailableThrottle = new LogThrottle(clock)
+    this.refreshThrottle = new LogThrottle(clock)
     this.healer = new Healer({ log, clock, random, onError })
     this.tailTimeout = new TailTimeout({
       clock,
@@ -54,6 +57,7 @@ export class ReadBarrier {
   /** A read barrier: checks the log's tail and waits until it is applied. Concurrent callers share one check. */
   sync(): Promise<void> {
     // A check in flight may have started before a write that the caller has seen, so join the next one.
+    // The callers of the running check get its error.
     this.queuedSync ??= (this.runningSync ?? Promise.resolve())
       .catch(() => {})
       .then(() => {
@@ -90,11 +94,15 @@ export class ReadBarrier {
 
   /** Backs off and refreshes the chain, because another broker may have trimmed the unavailable segment. */
   async backOffAndRefresh(applied: number, error: Error): Promise<void> {
-    const { clock, log } = this.host.options
+    const { clock, log, logger } = this.host.options
     this.logUnavailable(log.chain.segments.findLast(s => s.start <= applied)?.index ?? 0, error)
     await clock.sleep(unavailableRetryMs, this.host.stopping.signal)
-    // If the metastore is down too, the applier's next retry calls this again.
-    await log.refresh().catch(() => {})
+    await log.refresh().catch((cause: Error) => {
+      // If the metastore is down too, the applier's next retry calls this again.
+      if (cause instanceof MetaStoreUnavailableError || this.host.stopping.signal.aborted) return
+      if (this.refreshThrottle.isDue)
+        logger?.warn({ error: cause.message }, 'cannot read the chain')
+    })
   }
 
   onLogAvailable(): void {

@@ -6,6 +6,7 @@ import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.t
 import type { ClusterMetaStore } from '../../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { ForwardingMetaStore } from '../../../loglets/metastore/forwarding-metastore.ts'
+import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
@@ -236,7 +237,12 @@ export class NodeMembership implements Membership {
   /** Logs once, and shows in `health`, that the nodes in `by` do not recognize this node. Empty clears the error. */
   async updateError(by: readonly NodeId[]): Promise<void> {
     // The others may have moved to a bucket, which a read finds out. If it fails, the error below stands.
-    if (by.length > 0) await this.log?.refresh().catch(() => {})
+    if (by.length > 0) {
+      await this.log?.refresh().catch((cause: Error) => {
+        if (cause instanceof MetaStoreUnavailableError) return
+        this.logger.warn({ error: cause.message }, 'cannot read the chain')
+      })
+    }
     if (this.movedTo !== undefined) return
     if (by.length === 0) {
       if (this.notMemberError !== undefined)
