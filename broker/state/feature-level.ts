@@ -62,6 +62,8 @@ export const actionsLevel = 22
 export const subjectsLevel = 23
 /** Release 0.11.0, for logs that run for a long time: UPGRADING.md lists what it adds. */
 export const longRunLevel = 24
+/** Release 0.12.0, with limits for share groups: UPGRADING.md lists what it adds. */
+export const shareLimitsLevel = 25
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -23,11 +23,12 @@ const commits = {
   'level 23': '4771a2c0629221589155531f44356e01cce107d0',
   '0.10.0': 'fb956dd2ef0a1770068812427a829a885d7e755a',
   '0.11.0': 'a89b2d8db7a26b7f98eaf7cbb735b7b08c477f4c',
+  '0.11.1': '0c1cd1357cfbdbc23b3737eee1051498686b8056',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.11.0'
+export const lastRelease = '0.11.1'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
@@ -55,7 +56,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.10.0', work)
+  return withRelease(lastRelease, work)
 }
 
 function build(commit: string, folder: string): void {

@@ -5,6 +5,8 @@ import type { Position, Schedule, Slot } from './rows.ts'
 
 /** The feature level that added this application. */
 export const jobsLevel = 22
+/** Jobs can be replaced, limited and cleared, and workers need not report their start. */
+export const jobControlsLevel = 25
 
 type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */

@@ -75,14 +75,4 @@ const from091: readonly AcceptedDifference[] = [
 
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
-  '0.11.0': [
-    {
-      reason:
-        'The host of an application, which is not a public interface (ADR 12), has no `streamTopics`.',
-      checks: [
-        ['exports: logloom Broker', 'machineOf is not assignable'],
-        ['exports: logloom Broker', 'open is not assignable'],
-      ],
-    },
-  ],
 }
