@@ -10,7 +10,7 @@ export class FakeSocket implements ServerSocket {
   onText: () => void = () => {}
   onProtocolError: () => void = () => {}
   onDrain: () => void = () => {}
-  readonly bufferedAmount = 0
+  bufferedAmount = 0
   readonly remoteAddress = '127.0.0.1'
   readonly remotePort = 1
   readonly partialBytes = 0
