@@ -37,6 +37,7 @@ export {
 export { applicationsLevel, longRunLevel } from './state/feature-level.ts'
 export { minterOwnerIn } from './state/producers/subject-owner.ts'
 export { topicRestoring } from './state/restore/restore-machine.ts'
+export type { DeliveryLimit } from './state/share/delivery-limit.ts'
 export { topicPartitionKey } from './state/share/share-group.ts'
 export type { SharePartition } from './state/share/share-partition.ts'
 export { lowerBound, SortedMap } from './state/sorted-map.ts'

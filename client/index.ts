@@ -13,6 +13,7 @@ export type {
   JobCounts,
   JobEntry,
   JobFailure,
+  JobLimit,
   JobQueueListing,
   JobRepeat,
   JobState,

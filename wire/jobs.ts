@@ -5,6 +5,23 @@ export const jobsConfigKey = 'logloom.jobs'
 /** While `true`, share groups acquire no records of the topic. */
 export const pausedConfigKey = 'logloom.jobs.paused'
 
+/** Limits all workers of a queue together. */
+export type JobLimit = {
+  /** How many attempts may start within `perMs`. */
+  readonly rate?: number
+  /** Default: 1000. */
+  readonly perMs?: number
+  /** How many jobs may run at a time. */
+  readonly concurrency?: number
+}
+
+/** The topic settings that store a {@link JobLimit}. */
+export const limitConfigKeys = {
+  rate: 'logloom.jobs.rate',
+  perMs: 'logloom.jobs.rate.ms',
+  concurrency: 'logloom.jobs.concurrency',
+} as const
+
 export const workersGroupName = (topic: string): string => `${topic}.workers`
 export const failedTopicName = (topic: string): string => `${topic}.failed`
 
@@ -43,6 +60,7 @@ export type JobCounts = { readonly [State in ListedState]: number }
 export type JobQueueListing = JobCounts & {
   readonly topic: string
   readonly paused: boolean
+  readonly limit?: JobLimit
 }
 
 /** When a job repeats: by a cron expression, or at a fixed interval. */

@@ -16,6 +16,7 @@ import { type MemberView, memberViewOf } from '../state/groups/member-view.ts'
 import type { Producer, Producers } from '../state/producers/producers.ts'
 import type { SecurityView } from '../state/security/security-registry.ts'
 import { addTo, removeFrom } from '../state/set-map.ts'
+import type { DeliveryLimit } from '../state/share/delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import { stateVersion } from '../state/state-hash.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -276,6 +277,11 @@ export class StateView {
   /** Whether share groups acquire no records of the topic. */
   isSharePaused(topicId: number): boolean {
     return this.machine.shares.isPaused(topicId)
+  }
+
+  /** The limit on the deliveries of each share group of the topic. */
+  shareLimit(topicId: number): DeliveryLimit | undefined {
+    return this.machine.shares.limitOf(topicId)
   }
 
   /** Calls `listener` when the share group may have new records available. Returns a function that unsubscribes. */

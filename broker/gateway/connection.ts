@@ -232,6 +232,10 @@ export class Connection
     if (error !== undefined) this.reject(error)
   }
 
+  beginLongPoll(): () => void {
+    return this.inbound.beginLongPoll()
+  }
+
   suspend(): void {
     this.inbound.suspend()
   }

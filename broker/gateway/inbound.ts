@@ -21,6 +21,8 @@ import { isJoinRequest } from './join-priority.ts'
 /** A client is muted for `shedMuteMs` if more than this many of its writes per second are shed due to overload. */
 const shedsPerSecondMax = 200
 const shedMuteMs = 200
+/** The long polls of this many idle queues do not count toward `requestsInFlightMax`. */
+const longPollsMax = 4096
 /** How often a throttle is re-evaluated, since the quota may have changed. */
 export const throttleCheckMs = 1000
 
@@ -39,6 +41,7 @@ export class InboundFlow {
   private readonly socket: ServerSocket
   private readonly handler: MessageHandler
   private requests = 0
+  private longPolls = 0
   private bytes = 0
   private paused = false
   /** True while authentication is pending. */
@@ -155,6 +158,21 @@ export class InboundFlow {
     this.bytes -= bytes
   }
 
+  /** See `Caller.beginLongPoll`. */
+  beginLongPoll(): () => void {
+    let count = 1
+    this.longPolls++
+    this.resumeIfPossible()
+    return () => {
+      this.longPolls -= count
+      count = 0
+    }
+  }
+
+  private get activeRequests(): number {
+    return this.requests - Math.min(this.longPolls, longPollsMax)
+  }
+
   /** Rejecting writes also costs CPU time, so a client that ignores the rejections is muted briefly. */
   readonly onWriteShed = (): void => {
     const now = this.context.broker.clock.now()
@@ -204,7 +222,7 @@ export class InboundFlow {
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
     const isOverQuota = account?.isFull === true
     if (
-      this.requests < requestsInFlightMax &&
+      this.activeRequests < requestsInFlightMax &&
       this.bytes < bytesInFlightMax &&
       this.mutedUntil === undefined &&
       !isOverQuota &&
@@ -228,7 +246,7 @@ export class InboundFlow {
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
     // Hysteresis: resume at half the limits, so that a busy socket is not paused and resumed on every response.
     if (
-      this.requests > requestsInFlightMax / 2 ||
+      this.activeRequests > requestsInFlightMax / 2 ||
       this.bytes > bytesInFlightMax / 2 ||
       this.mutedUntil !== undefined ||
       this.deferred !== undefined ||

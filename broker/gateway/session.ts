@@ -29,6 +29,7 @@ export interface SessionConnection {
   push(frame: Frame): void
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void
   pushShared(message: SharedMessage): void
+  beginLongPoll?(): () => void
   reject(error: LogloomError): void
 }
 
@@ -103,6 +104,10 @@ export class Session implements MemberCaller, Receiver {
 
   pushShared(message: SharedMessage): void {
     this.connection.pushShared(message)
+  }
+
+  beginLongPoll(): () => void {
+    return this.connection.beginLongPoll?.() ?? (() => {})
   }
 
   /** @throws LIMIT_EXCEEDED if the lane has too much in flight */

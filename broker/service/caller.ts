@@ -55,6 +55,8 @@ export interface Caller {
   onClosing(fn: () => void): () => void
   /** Calls `fn` when permissions may have changed. @returns a function that unsubscribes */
   onReauthorize(fn: () => void): () => void
+  /** Frees the slot of a waiting request that reserves memory for its response. @returns a function that retakes it */
+  beginLongPoll?(): () => void
   /** @throws LIMIT_EXCEEDED if the lane has too much in flight */
   enterLane(lane: string): LaneSlot
   /** Counts and logs an authorization failure, of a new request or of work in progress. */

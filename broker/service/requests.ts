@@ -170,10 +170,13 @@ export interface ShareFetchRequest extends MemberRef, Poll {
   readonly maxRecords?: number | undefined
   readonly recordLockDurationMs?: number | undefined
   readonly isolation?: string | undefined
+  readonly suspectLocksMin?: number | undefined
 }
 
 /** A contiguous range of records in a partition. */
 export interface RecordRun extends PartitionRef {
+  /** Tells the topic from a later one with its name. */
+  readonly topicId?: number | undefined
   readonly offset: number
   readonly count?: number | undefined
 }
@@ -251,7 +254,8 @@ export interface Requests {
   }
   readonly shareFetch: ShareFetchRequest
   readonly shareAcknowledge: AcknowledgeRequest
-  readonly leaveShareGroup: MemberRef & { readonly except?: readonly RecordRun[] | undefined }
+  readonly leaveShareGroup: MemberRef &
+    Pick<AcknowledgeRequest, 'producer'> & { readonly except?: readonly RecordRun[] | undefined }
   readonly listGroups: { readonly topic?: string | undefined }
   readonly describeGroup: GroupRef
   readonly resetOffsets: ResetOffsetsRequest

@@ -8,6 +8,8 @@ import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import type { ApplicationCommand, Conditions, ParsedCommand, PartitionOffset } from './commands.ts'
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
+import type { RecordSkipper } from './share/acquisition.ts'
+import type { DeliveryLimit } from './share/delivery-limit.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 import type { TimeCorrection, TimeCorrections } from './time/corrections.ts'
 import type { TopicState, TopicStatus } from './topics/topics.ts'
@@ -139,6 +141,10 @@ export interface TopicRules extends Pick<TopicHooks, 'checkChange' | 'deleted'> 
   trimLimit(topic: TopicState, partition: number): number
   /** Whether share groups acquire no records of the topic. */
   isPaused?(topic: TopicState): boolean
+  /** Limits the deliveries of each share group of the topic. */
+  deliveryLimit?(topic: TopicState): DeliveryLimit | undefined
+  /** Called before a group acquires records of the partition. Undefined if it skips none. */
+  recordSkipper?(topic: TopicState, partition: number, group: string): RecordSkipper | undefined
   /** Whether this share group of the topic never expires. */
   keepsGroup?(topic: TopicState, group: string): boolean
 }

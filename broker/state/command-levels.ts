@@ -20,13 +20,14 @@ import {
   ownersLevel,
   partitionsLevel,
   securityLevel,
+  shareLimitsLevel,
   sharesLevel,
   snapshotsLevel,
   subjectsLevel,
   tooOld,
 } from './feature-level.ts'
 import type { RestoredSecurityEntry, RestoredShareGroup } from './restore/commands.ts'
-import { ackTypes, isolationAckTypes, type ShareAck } from './share/commands.ts'
+import { ackTypes, deferAckType, isolationAckTypes, type ShareAck } from './share/commands.ts'
 import { recordLocksMax } from './share/share-partition.ts'
 
 type LevelTable = {
@@ -101,9 +102,10 @@ const levels: LevelTable = {
       ifSet(c.unfinishedMax, delaysLevel),
       ifSet(c.kafka, kafka4Level),
       ifSet(c.isolation, actionsLevel),
+      ifSet(c.now ?? c.suspectLocksMin, shareLimitsLevel),
     ),
-  acknowledgeRecords: c => max(ackLevel(c), groupLevel(c)),
-  releaseRecords: c => max(sharesLevel, groupLevel(c)),
+  acknowledgeRecords: c => max(ackLevel(c), groupLevel(c), ifSet(c.now, shareLimitsLevel)),
+  releaseRecords: c => max(sharesLevel, groupLevel(c), ifSet(c.producer, shareLimitsLevel)),
   sweepShareGroups: () => sharesLevel,
   deleteShareOffsets: () => kafka4Level,
 
@@ -234,6 +236,7 @@ function groupLevel(named: { readonly group: string } | undefined): number {
 function ackLevel(ack: ShareAck | undefined): number {
   if (ack === undefined) return firstFeatureLevel
   const highestType = ack.acks.reduce((found, [, , , , type]) => max(found, type), 0)
+  if (highestType >= deferAckType) return shareLimitsLevel
   if (highestType >= isolationAckTypes.start) return actionsLevel
   return highestType > ackTypes.renew ? kafka4Level : sharesLevel
 }

@@ -2,7 +2,14 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
-import { type JobEntry, type JobRepeat, jobLimits, type ListedState } from '../../wire/jobs.ts'
+import {
+  type JobEntry,
+  type JobLimit,
+  type JobRepeat,
+  jobLimits,
+  type ListedState,
+  limitConfigKeys,
+} from '../../wire/jobs.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -79,6 +86,13 @@ export const repeatOptions: KnownOptions = {
   isStrict: true,
 }
 
+const limitOptions: KnownOptions<JobLimit> = {
+  call: 'jobs.limit',
+  names: { rate: true, perMs: true, concurrency: true },
+  aliases: { max: 'rate', duration: 'perMs' },
+  isStrict: true,
+}
+
 export const workOptions: KnownOptions<WorkOptions> = {
   call: 'jobs.work',
   names: {
@@ -96,7 +110,10 @@ export const workOptions: KnownOptions<WorkOptions> = {
     timeoutms: 'maxProcessingMs',
     lockduration: 'recordLockDurationMs',
   },
-  unsupported: [[/^(limiter|ratelimit|autorun)$/i, lacking]],
+  unsupported: [
+    [/^(limiter|ratelimit)$/i, 'use jobs.limit'],
+    [/^autorun$/i, lacking],
+  ],
 }
 
 /** @throws INVALID_REQUEST */
@@ -121,6 +138,33 @@ export function addFields(options: AddJobOptions): Frame {
 export function repeatFields(repeat: JobRepeat): Frame {
   checkOptions(repeatOptions, repeat)
   return withoutUndefined(repeat)
+}
+
+/** The fields of `alterTopic` that replace a queue's limit. @throws INVALID_REQUEST */
+export function limitFields(limit: JobLimit): Frame {
+  if (
+    typeof limit !== 'object' ||
+    limit === null ||
+    (limit.perMs !== undefined && limit.rate === undefined)
+  ) {
+    throw invalidRequest(
+      'jobs.limit expects { rate, perMs }, { concurrency }, both, or {} for no limit',
+    )
+  }
+  checkOptions(limitOptions, limit)
+  const config: Record<string, string> = {}
+  for (const [name, key] of Object.entries(limitConfigKeys)) {
+    const value = limit[name as keyof JobLimit]
+    if (value === undefined) continue
+    if (!Number.isSafeInteger(value) || value < 1) {
+      throw invalidRequest(
+        `${name} must be a whole number from 1, not the ${typeName(value)} ${value}`,
+        { field: name },
+      )
+    }
+    config[key] = String(value)
+  }
+  return { config, unset: Object.values(limitConfigKeys).filter(key => !(key in config)) }
 }
 
 /** @throws INVALID_REQUEST */

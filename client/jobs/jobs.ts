@@ -6,6 +6,7 @@ import {
   type JobCounts,
   type JobDescription,
   type JobEntry,
+  type JobLimit,
   type JobQueueListing,
   type JobRepeat,
   type ListedState,
@@ -24,6 +25,7 @@ import {
   addFields,
   checkJobId,
   type FailedJobs,
+  limitFields,
   repeatFields,
   selectionFields,
   type WorkOptions,
@@ -179,7 +181,11 @@ export class Jobs<V = unknown, Input = V> {
       .call('describeJobs', { topic: this.name })
       .catch(ifMissing(undefined))
     const [queue] = (response?.['queues'] ?? []) as readonly JobQueueListing[]
-    const { topic: _, ...counts } = queue ?? { topic: this.name, ...noJobs, paused: false }
+    const {
+      topic: _,
+      limit: _limit,
+      ...counts
+    } = queue ?? { topic: this.name, ...noJobs, paused: false }
     return counts
   }
 
@@ -216,6 +222,15 @@ export class Jobs<V = unknown, Input = V> {
   async resume(): Promise<void> {
     const change = { config: {}, unset: [pausedConfigKey] }
     await this.#client.inOrder(this.name, () => this.#alter(change)).catch(ifMissing(undefined))
+  }
+
+  /**
+   * Limits all workers of the queue together, in all processes. It replaces the earlier limit, so `{}` removes that.
+   * @throws INVALID_REQUEST
+   */
+  async limit(limit: JobLimit): Promise<void> {
+    const change = limitFields(limit)
+    await this.#client.withOpen([this.name], () => this.#alter(change))
   }
 
   /** Closes the workers of this object gracefully, like {@link Queue.close}. Its other methods stay usable. */

@@ -114,6 +114,8 @@ export interface OffsetReset extends TopicPartition {
 
 /** One partition's records in a `shareFetch` response. */
 export interface Delivered extends TopicPartition {
+  /** Older brokers do not send it. */
+  readonly topicId?: number
   readonly acquired: readonly (readonly [first: number, count: number, deliveryCount: number])[]
   readonly items: readonly Frame[]
 }

@@ -225,6 +225,7 @@ class ActionBuilder {
           offset < run.offset + (run.count ?? 1) &&
           run.topic === topic &&
           run.type !== 'release' &&
+          run.type !== 'defer' &&
           run.type !== 'renew',
       )
     if (!isAcknowledged)

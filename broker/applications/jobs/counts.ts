@@ -7,6 +7,7 @@ import {
   pausedConfigKey,
   workersGroupName,
 } from '../../../wire/jobs.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import {
   type ApplicationBroker,
   type SharePartition,
@@ -15,6 +16,7 @@ import {
 } from '../../application-api.ts'
 import { isFailedTopic } from './open.ts'
 import { resolvedFrom } from './state/failed-jobs.ts'
+import { readLimit } from './state/limit.ts'
 import { jobState } from './state/machine.ts'
 
 /** The topics that `client.jobs` has created or worked on, or that have rows. */
@@ -67,5 +69,6 @@ export function describeQueue(broker: ApplicationBroker, topic: TopicState): Job
     running,
     failed: Math.max(0, failed ?? 0),
     paused: topic.config[pausedConfigKey] === 'true',
+    ...withoutUndefined({ limit: readLimit(topic) }),
   }
 }

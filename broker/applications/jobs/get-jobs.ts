@@ -101,13 +101,10 @@ function describe(lifecycle: Lifecycle, topicId: number, row: JobRow): JobDescri
   }
 }
 
-function stateOf(
-  lifecycle: Lifecycle,
-  topicId: number,
-  { state, position, isStarted }: JobRow,
-): JobState {
+function stateOf(lifecycle: Lifecycle, topicId: number, row: JobRow): JobState {
+  const { state, position } = row
   if (state !== 'queued') return state
   const record = position === undefined ? 'gone' : lifecycle.recordState(topicId, position)
   if (record === 'gone') return 'dropped'
-  return record === 'locked' && isStarted ? 'running' : 'waiting'
+  return record === 'locked' && lifecycle.mayHaveStarted(row) ? 'running' : 'waiting'
 }

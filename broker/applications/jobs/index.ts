@@ -26,7 +26,8 @@ import { openJobsOperation } from './open.ts'
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
 import { Scheduler } from './scheduler.ts'
-import { jobsLevel } from './state/commands.ts'
+import { jobControlsLevel, jobsLevel } from './state/commands.ts'
+import { limitSettings } from './state/limit.ts'
 import { jobState } from './state/machine.ts'
 
 export const jobs: Application = {
@@ -57,6 +58,7 @@ export const jobs: Application = {
           values: ['true', 'false'],
           doc: 'Workers and share consumers get no records of the topic.',
         },
+        ...limitSettings,
       },
       rules: rulesOf(context.broker),
       restorePage: (_restore, page) => restorePage(context, page),
@@ -107,11 +109,14 @@ function rulesOf(broker: ApplicationBroker): ServiceRules {
       }
     },
     checkChange(command, topic) {
-      const key = [jobsConfigKey, pausedConfigKey].find(
-        each => 'config' in command && each in command.config,
-      )
       // An older broker would store the setting, but not enforce it.
-      if (key !== undefined) broker.levels.require(`the topic setting ${key}`, jobsLevel)
+      for (const key of 'config' in command ? Object.keys(command.config) : []) {
+        if (!key.startsWith(jobsConfigKey)) continue
+        broker.levels.require(
+          `the topic setting ${key}`,
+          key in limitSettings ? jobControlsLevel : jobsLevel,
+        )
+      }
       const rejection = broker.machineOf(jobState).topicRules.checkChange?.(command, topic)
       // It is not in the log, so it has not used up the producer's sequence number.
       if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false })

@@ -35,9 +35,14 @@ export const shareGroupParsers = {
     maxBytes: optUint(frame, 'maxBytes'),
     maxWaitMs: optUint(frame, 'maxWaitMs'),
     isolation: optStr(frame, 'isolation'),
+    suspectLocksMin: optUint(frame, 'suspectLocksMin'),
     ...formatOf(frame),
   }),
-  leaveShareGroup: frame => ({ ...memberOf(frame), except: optRows(frame, 'except', runOf) }),
+  leaveShareGroup: frame => ({
+    ...memberOf(frame),
+    except: optRows(frame, 'except', runOf),
+    producer: producerOf(frame),
+  }),
   shareAcknowledge: acknowledge,
 } satisfies Partial<Parsers>
 
@@ -48,6 +53,7 @@ export function acknowledge(frame: Frame): AcknowledgeRequest {
     memberId: str(frame, 'memberId'),
     records: rows(frame, 'records', row => ({
       topic: str(row, 'topic'),
+      topicId: optUint(row, 'topicId'),
       partition: uint(row, 'partition'),
       offset: uint(row, 'offset'),
       count: optUint(row, 'count'),
@@ -62,6 +68,7 @@ export function acknowledge(frame: Frame): AcknowledgeRequest {
 function runOf(row: Frame): RecordRun {
   return {
     topic: str(row, 'topic'),
+    topicId: optUint(row, 'topicId'),
     partition: uint(row, 'partition'),
     offset: uint(row, 'offset'),
     count: optUint(row, 'count'),

@@ -5,7 +5,7 @@
 // total state is bounded where records are acquired.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { type AckRun, ackTypes, type ShareAck } from '../../state/share/commands.ts'
+import { type AckRun, ackTypes, deferAckType, type ShareAck } from '../../state/share/commands.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import { delayedRecordsMax } from '../../state/share/share-partition.ts'
 import type { ServiceContext } from '../context.ts'
@@ -16,7 +16,8 @@ export function applyDelayLimit(
   { group: name, memberId, acks }: ShareAck,
 ): { readonly accepted: readonly AckRun[]; readonly tooMany: readonly AckRun[] } {
   const group = broker.shareGroup(name)
-  const isDelayed = ([, , , , type, ms]: AckRun): boolean => type === ackTypes.release && ms > 0
+  const isDelayed = ([, , , , type, ms]: AckRun): boolean =>
+    (type === ackTypes.release || type === deferAckType) && ms > 0
   if (group === undefined || !acks.some(isDelayed)) return { accepted: acks, tooMany: [] }
   const accepted: AckRun[] = []
   const tooMany: AckRun[] = []

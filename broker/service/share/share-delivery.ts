@@ -72,7 +72,7 @@ export async function deliver(
       if (topic === undefined) return
       const { acquired, items } = await itemsOf(context, reply, runs)
       if (acquired.length === 0) return
-      rows[i] = { topic: topic.name, partition, acquired, items }
+      rows[i] = { topic: topic.name, topicId, partition, acquired, items }
       const acquiredRecords = acquired.reduce((sum, [, count]) => sum + count, 0)
       context.stats.fetched(topic.name, acquiredRecords, 0)
     })

@@ -2,8 +2,9 @@
 
 import { invalidRequest } from '../../../wire/errors.ts'
 import { withinQuota } from '../../load/read-quota.ts'
-import { actionsLevel } from '../../state/feature-level.ts'
+import { actionsLevel, shareLimitsLevel } from '../../state/feature-level.ts'
 import { type Isolation, isolations } from '../../state/share/commands.ts'
+import { expiredLocksMax } from '../../state/share/delivery.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../../state/share-limits.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
@@ -26,7 +27,7 @@ const pendingFetches = new WeakMap<Caller, Map<string, AbortController>>()
 
 /** Acquires records and locks them for the member. It long-polls like `fetch`. */
 export const shareFetch: OpHandler<'shareFetch'> = async (context, request, caller, call) => {
-  const { settings } = context
+  const { broker, settings } = context
   const name = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
   const { topics } = request
@@ -41,6 +42,9 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
   const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const format = readFormat(request, caller.kafkaCodecs)
   const isolation = isolationOf(context, request)
+  const suspectLocksMin = checkRange(request, 'suspectLocksMin', 1, expiredLocksMax)
+  // Read before the acquisition, so that it holds for the records of the response.
+  const hasLevel = isolation !== undefined && broker.levels.has(shareLimitsLevel)
   const abort = registerFetch(caller, memberKey(name, memberId))
   const lease = {
     group: name,
@@ -49,6 +53,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
     maxBytes,
     lockMs,
     ...(isolation && { isolation }),
+    ...(hasLevel && { suspectLocksMin }),
   }
   try {
     const polled = await pollShareGroup(context, caller, call, {
@@ -62,6 +67,8 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       waitedMs,
       ...(skipped.length > 0 && { skipped }),
       ...(isolation && polled && isolationFields(context, name, polled)),
+      ...(hasLevel && { level: shareLimitsLevel }),
+      ...(acquired.some(([topicId]) => broker.shareLimit(topicId)) && { limited: true }),
       records: await deliver(context, { group: name, memberId }, acquired, format, call),
     }
     // The wire field `unread` lists the requested topics that the group does not subscribe to.

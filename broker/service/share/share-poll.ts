@@ -5,8 +5,10 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { visibleEnd } from '../../engine/read/read-plan.ts'
+import { shareLimitsLevel } from '../../state/feature-level.ts'
 import type { AcquiredRun, AcquireRecordsResult } from '../../state/share/acquire-records.ts'
-import type { Isolation, KafkaAcquireOptions } from '../../state/share/commands.ts'
+import type { Isolation, KafkaAcquireOptions, ProposerTime } from '../../state/share/commands.ts'
+import { findAllowance } from '../../state/share/delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from '../../state/share/share-group.ts'
 import {
   partitionsPerKafkaShareFetchMax,
@@ -35,6 +37,7 @@ export interface Lease {
   readonly lockMs: number
   readonly kafka?: KafkaAcquireOptions
   readonly isolation?: Isolation
+  readonly suspectLocksMin?: number
 }
 
 export interface PollOptions {
@@ -78,7 +81,8 @@ export async function pollShareGroup(
     caller.access?.require('group', name, 'read')
     const group = existingShareGroup(context, name)
     keepAlive(context, group, memberId)
-    const topicIds = new Set([...topicIdsOf(group)].filter(id => !broker.isSharePaused(id)))
+    const allowed = allowedTopics(context, group, topicIdsOf(group))
+    const { topicIds } = allowed
     const activity = activityOf(context, group, waitMs)
     const active = (): Iterable<PartitionState> => activity.partitions(topicIds, includes)
     const available = availability(context, group, lease)
@@ -89,7 +93,10 @@ export async function pollShareGroup(
     if (found[0] !== undefined) activity.rotate(found[0])
     // In-flight acquisitions may take everything that is available.
     const hasUnclaimed = (): boolean =>
-      found.reduce((sum, state) => sum + available(state), 0) > demand.pending(name)
+      Math.min(
+        allowed.records,
+        found.reduce((sum, state) => sum + available(state), 0),
+      ) > demand.pending(name)
     if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
       const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
       if (reservation !== undefined) await reservation
@@ -116,6 +123,7 @@ export async function pollShareGroup(
     if (now >= deadline || caller.isClosing || signal.aborted) return undefined
     const waitMsMax = Math.min(
       deadline - now,
+      allowed.waitMs,
       msUntilNextExpiry(context, group, active()),
       Math.max(emptyPauseMs, msUntilKeepalive(context, group)),
     )
@@ -125,10 +133,35 @@ export async function pollShareGroup(
       signal.addEventListener('abort', wake)
       const stopAbort = (): void => signal.removeEventListener('abort', wake)
       const stopAppend = activity.onAppend(topicIds, wake)
-      return [stopAppend, broker.onShareGroup(name, wake), demand.onEnd(name, wake), stopAbort]
+      const stops = [
+        stopAppend,
+        broker.onShareGroup(name, wake),
+        demand.onEnd(name, wake),
+        stopAbort,
+      ]
+      return caller.beginLongPoll ? [...stops, caller.beginLongPoll()] : stops
     })
     call.parkedMs += context.broker.clock.now() - now
   }
+}
+
+/** The topics that are neither paused nor at their limit, their allowed records, and when a rate allows more. */
+function allowedTopics({ broker }: ServiceContext, group: ShareGroup, ids: Iterable<number>) {
+  const allowed = { topicIds: new Set<number>(), records: 0, waitMs: Infinity }
+  for (const id of ids) {
+    if (broker.isSharePaused(id)) continue
+    const [limit, now] = [broker.shareLimit(id), broker.clockGuard.expiryTime]
+    const { records = Infinity, nextAt = Infinity } =
+      (limit && findAllowance(group, id, limit, now)) ?? {}
+    if (records > 0) allowed.topicIds.add(id)
+    allowed.records += records
+    allowed.waitMs = Math.min(allowed.waitMs, nextAt - now)
+  }
+  return allowed
+}
+
+export function proposerTimeField({ broker }: ServiceContext): ProposerTime {
+  return broker.levels.has(shareLimitsLevel) ? { now: broker.clockGuard.expiryTime } : {}
 }
 
 async function acquire(
@@ -145,7 +178,13 @@ async function acquire(
   const { unfinishedMax } = broker
   const limit = unfinishedMax === undefined ? {} : { unfinishedMax }
   const decision = await broker
-    .propose({ type: 'acquireRecords', ...lease, partitions, ...limit })
+    .propose({
+      type: 'acquireRecords',
+      ...lease,
+      partitions,
+      ...limit,
+      ...proposerTimeField(context),
+    })
     .finally(end)
   const { result = {} } = acceptedOrThrow(decision)
   const { taken: acquired, ...rest } = result as AcquireRecordsResult
@@ -180,7 +219,7 @@ type Availability = (state: PartitionState) => number
 function availability(
   { broker }: ServiceContext,
   group: ShareGroup,
-  { kafka, isolation }: Lease,
+  { kafka, isolation, suspectLocksMin }: Lease,
 ): Availability {
   const { unfinishedMax } = broker
   return state => {
@@ -189,7 +228,7 @@ function availability(
     const end = visibleEnd(state, kafka?.uncommitted === true)
     if (share === undefined) return end - state.start
     return kafka === undefined
-      ? share.available(broker.now, end, unfinishedMax, isolation)
+      ? share.available(broker.now, end, unfinishedMax, isolation, suspectLocksMin)
       : share.availableToKafka(broker.now, end, kafka.locksMax, group)
   }
 }

@@ -7,6 +7,7 @@ import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
 import {
   type AckRun,
   ackTypes,
+  deferAckType,
   isolationAckTypes,
   type OffsetRun,
   type ShareAck,
@@ -19,7 +20,7 @@ import {
 import type { TopicState } from '../../state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
-import { proposeOrThrow, runOnLane } from '../propose.ts'
+import { noPreparation, proposeOrThrow, runOnLane } from '../propose.ts'
 import { existingTopic } from '../read/fetch.ts'
 import type { AcknowledgeRequest, RecordRun } from '../requests.ts'
 import {
@@ -32,8 +33,11 @@ import {
 import { resultOf } from '../write/duplicates.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
 import { abortFetch, lockMsOf } from './share-fetch.ts'
+import { proposerTimeField } from './share-poll.ts'
 
-const wireAckTypes = new Map(Object.entries({ ...ackTypes, ...isolationAckTypes }))
+const wireAckTypes = new Map(
+  Object.entries({ ...ackTypes, ...isolationAckTypes, defer: deferAckType }),
+)
 
 /** Creates the group if necessary, and adds these topics to it. */
 export const openShareGroup: OpHandler<'openShareGroup'> = async (context, request) => {
@@ -79,6 +83,7 @@ export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, r
       type: 'acknowledgeRecords',
       ...producer,
       ...ack,
+      ...proposerTimeField(context),
       acks: accepted,
     })
     const { refused = [] } = resultOf<{ refused?: readonly OffsetRun[] }>(decision, {
@@ -117,17 +122,16 @@ export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, req
   abortFetch(caller, memberKey(group, memberId))
   const except: OffsetRun[] = []
   for (const run of boundedRows(request.except ?? [], 'except')) {
-    const topic = context.broker.topicByName(run.topic)
-    if (topic !== undefined) except.push([topic.id, run.partition, run.offset, runLength(run)])
+    const topicId = run.topicId ?? context.broker.topicByName(run.topic)?.id
+    if (topicId !== undefined) except.push([topicId, run.partition, run.offset, runLength(run)])
   }
   checkAckCount(except)
-  const { result = {} } = await proposeOrThrow(context, {
-    type: 'releaseRecords',
-    group,
-    memberId,
-    except,
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const command = { type: 'releaseRecords', group, memberId, except, ...producer } as const
+    return resultOf<{ released: number }>(await proposeOrThrow(context, command), {
+      required: ['released'],
+    })
   })
-  return { released: result['released'] as number }
 }
 
 /**
@@ -143,7 +147,7 @@ export async function shareAckOf(
   for (const row of boundedRows(request.records, 'records')) {
     let topic: TopicState
     try {
-      topic = await existingTopic(context, row.topic)
+      topic = await findTopic(context, row)
     } catch (error) {
       if (!(error instanceof LogloomError) || error.code !== 'UNKNOWN_TOPIC') throw error
       if (missing === undefined) throw error
@@ -163,6 +167,23 @@ export async function shareAckOf(
   }
   checkAckCount(acks)
   return { group: checkGroupName(request.group), memberId: checkMemberId(request.memberId), acks }
+}
+
+/** @throws UNKNOWN_TOPIC, also if the name belongs to a newer topic */
+async function findTopic(
+  context: ServiceContext,
+  { topic: name, topicId }: RecordRun,
+): Promise<TopicState> {
+  const { broker } = context
+  if (topicId !== undefined && broker.topicByName(name)?.id !== topicId) await broker.fresh()
+  const topic = await existingTopic(context, name)
+  if (topicId === undefined || topic.id === topicId) return topic
+  throw new LogloomError(
+    'UNKNOWN_TOPIC',
+    `topic ${name} was deleted and created again after this record was delivered`,
+    { topic: name, topicId, autoCreate: false },
+    { retriable: false, hint: 'the record no longer exists, and needs no acknowledgment' },
+  )
 }
 
 /** The number of records in a run; default 1. */

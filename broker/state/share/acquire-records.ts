@@ -3,8 +3,9 @@
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { lastStableOffset } from '../topics/topics.ts'
-import type { PartitionLog } from './acquisition.ts'
+import { type PartitionLog, type RecordSkipper, skippedRecordsMax } from './acquisition.ts'
 import type { OffsetRun, ShareCommand } from './commands.ts'
+import { countDeliveries, type DeliveryLimit, findAllowance } from './delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from './share-group.ts'
 import { type ExpiredRange, SharePartition } from './share-partition.ts'
 import type { ShareRegistry } from './share-registry.ts'
@@ -27,6 +28,10 @@ export interface AcquireContext {
   readonly hash: StateHash
   /** Log time, ms. */
   readonly time: number
+  /** The proposer's time if it is known, or else `time`. */
+  readonly now: number
+  readonly limitOf: (topicId: number) => DeliveryLimit | undefined
+  readonly skipperOf: (topicId: number, partition: number) => RecordSkipper | undefined
   /** True from `actionsLevel` on. */
   readonly countsExpired: boolean
 }
@@ -48,7 +53,9 @@ export function acquireRecords(
       ? takeSuspect(context, group, command, sources())
       : undefined
   const result = suspect ?? { taken: takeRecords(context, group, command, sources()) }
-  for (const [, , first, count] of result.taken) {
+  for (const [topicId, , first, count] of result.taken) {
+    const limit = context.limitOf(topicId)
+    if (limit !== undefined) countDeliveries(group, topicId, limit, context.now, count)
     context.hash.number(first)
     context.hash.number(count)
   }
@@ -56,14 +63,16 @@ export function acquireRecords(
 }
 
 function takeSuspect(
-  { registry, time }: AcquireContext,
+  context: AcquireContext,
   group: ShareGroup,
-  { memberId, lockMs, maxRecords, maxBytes, unfinishedMax, isolation }: AcquireCommand,
+  command: AcquireCommand,
   sources: Iterable<Source>,
 ): AcquireRecordsResult | undefined {
-  if (maxRecords <= 0) return undefined
-  const request = { memberId, time, lockMs, maxRecords, maxBytes, unfinishedMax, isolation }
+  const { registry, now: time } = context
+  if (command.maxRecords <= 0) return undefined
+  const request = { unfinishedMax: undefined, ...command, time }
   for (const { partition, log } of sources) {
+    if (allowedRecords(context, group, partition.topicId) === 0) continue
     const suspect = partition.acquireSuspect(request, group, log)
     registry.partitionChanged(group, partition)
     if (suspect === undefined) continue
@@ -77,12 +86,15 @@ function takeSuspect(
 }
 
 function takeRecords(
-  { registry, time }: AcquireContext,
+  context: AcquireContext,
   group: ShareGroup,
   command: AcquireCommand,
   sources: Iterable<Source>,
 ): readonly AcquiredRun[] {
-  const { memberId, lockMs, unfinishedMax, kafka, isolation } = command
+  const { registry, now: time } = context
+  const { memberId, lockMs, unfinishedMax, kafka, isolation, suspectLocksMin } = command
+  const allowances = new Map<number, number>()
+  let skipsLeft = skippedRecordsMax
   const taken: AcquiredRun[] = []
   let { maxRecords, maxBytes } = command
   if (maxRecords <= 0) return taken
@@ -90,27 +102,41 @@ function takeRecords(
     // Only the very first batch may exceed the requested size.
     if (taken.length > 0 && maxBytes <= 0) break
     const hasOthers = kafka !== undefined && taken.length > 0
+    const { topicId } = partition
+    const allowed = allowances.get(topicId) ?? allowedRecords(context, group, topicId)
     const request = {
       memberId,
       time,
       lockMs,
-      maxRecords,
+      maxRecords: Math.min(maxRecords, allowed),
       maxBytes,
       hasOthers,
       unfinishedMax,
-      kafka,
+      kafka: kafka && allowed < Infinity ? { ...kafka, wholeBatches: false } : kafka,
       isolation,
+      suspectLocksMin,
     }
-    const { runs, records, bytes, isIsolated } = partition.acquire(request, group, log)
+    const { runs, records, bytes, skipped, isIsolated } = partition.acquire(request, group, log)
     registry.partitionChanged(group, partition)
     for (const [first, count, deliveryCount] of runs) {
-      taken.push([partition.topicId, partition.partition, first, count, deliveryCount])
+      taken.push([topicId, partition.partition, first, count, deliveryCount])
     }
     maxRecords -= records
     maxBytes -= bytes
-    if (isIsolated || maxRecords <= 0) break
+    skipsLeft -= skipped
+    allowances.set(topicId, allowed - records)
+    if (isIsolated || maxRecords <= 0 || skipsLeft <= 0) break
   }
   return taken
+}
+
+function allowedRecords(
+  { limitOf, now }: AcquireContext,
+  group: ShareGroup,
+  topicId: number,
+): number {
+  const limit = limitOf(topicId)
+  return limit === undefined ? Infinity : findAllowance(group, topicId, limit, now).records
 }
 
 /** Yields each partition after it has ended expired locks and dropped trimmed records, which it adds to `expired`. */
@@ -120,7 +146,7 @@ function* refreshedSources(
   { partitions, kafka }: AcquireCommand,
   expired: ExpiredRun[],
 ): Generator<Source> {
-  const { registry, topics, hash, time, countsExpired } = context
+  const { registry, topics, hash, time, now, countsExpired, skipperOf } = context
   const uncommitted = kafka?.uncommitted === true
   for (const [topicId, number] of partitions) {
     const state = topics.partition(topicId, number)
@@ -130,7 +156,7 @@ function* refreshedSources(
     // A partition that was added to the topic later is read from the beginning.
     const partition = known ?? registry.add(group, new SharePartition(topicId, number, state.start))
     if (!countsExpired) partition.trim(state.start)
-    const hasExpired = partition.expire(time, group)
+    const hasExpired = partition.expire(time, group, now)
     const range = countsExpired ? partition.expireBelow(state.start) : undefined
     if (range !== undefined) {
       expired.push([topicId, number, ...range])
@@ -141,6 +167,7 @@ function* refreshedSources(
       next: uncommitted ? state.next : lastStableOffset(state),
       batchesFrom: offset =>
         uncommitted ? topics.entriesFrom(state, offset) : topics.stableEntriesFrom(state, offset),
+      skip: skipperOf(topicId, number),
     }
     yield { partition, log }
   }

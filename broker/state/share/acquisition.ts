@@ -15,18 +15,25 @@ export interface BatchSpan {
 /** A run of adjacent records with the same delivery count. */
 export type Acquired = readonly [first: number, count: number, deliveryCount: number]
 
+/** Returns true if the group must finish the record without delivering it, which then happens at once. */
+export type RecordSkipper = (offset: number) => boolean
+
+/** Per command, so that apply takes bounded time. */
+export const skippedRecordsMax = 250
+
 /** The parts of the partition that matter for delivery. */
 export interface PartitionLog {
   /** The offset up to which records may be delivered. */
   readonly next: number
   /** The batches that end after an offset, in order. */
   readonly batchesFrom: (offset: number) => Iterable<BatchSpan>
+  readonly skip?: RecordSkipper | undefined
 }
 
 /** A member's request for records. */
 export interface AcquireRequest {
   readonly memberId: string
-  /** Log time, ms. */
+  /** When the locks start, ms. */
   readonly time: number
   readonly lockMs: number
   readonly maxRecords: number
@@ -38,6 +45,7 @@ export interface AcquireRequest {
   readonly unfinishedMax: number | undefined
   readonly kafka?: KafkaAcquireOptions | undefined
   readonly isolation?: Isolation | undefined
+  readonly suspectLocksMin?: number | undefined
 }
 
 /** The records that a member acquired. */
@@ -45,6 +53,7 @@ export interface AcquireResult {
   readonly runs: readonly Acquired[]
   readonly records: number
   readonly bytes: number
+  readonly skipped: number
   /** Whether this is a record that must be delivered alone. */
   readonly isIsolated: boolean
 }
@@ -54,6 +63,7 @@ export class Acquisition implements AcquireResult {
   records = 0
   redelivered = 0
   bytes = 0
+  skipped = 0
   isIsolated = false
   readonly until: number
   readonly request: AcquireRequest
@@ -68,7 +78,11 @@ export class Acquisition implements AcquireResult {
   }
 
   get isFull(): boolean {
-    return this.isIsolated || this.records >= this.request.maxRecords
+    return (
+      this.isIsolated ||
+      this.records >= this.request.maxRecords ||
+      this.skipped >= skippedRecordsMax
+    )
   }
 
   get isEmpty(): boolean {
@@ -80,6 +94,12 @@ export class Acquisition implements AcquireResult {
     if (!this.isEmpty && this.bytes + length > this.request.maxBytes) return false
     this.bytes += length
     return true
+  }
+
+  trySkip({ skip }: PartitionLog, offset: number): boolean {
+    const isSkipped = skip?.(offset) === true
+    if (isSkipped) this.skipped++
+    return isSkipped
   }
 
   deliver(offset: number, delivery: Delivery): void {

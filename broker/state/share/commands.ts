@@ -18,6 +18,9 @@ export const internalAckTypes = { undo: 5, deadLetter: 6 } as const
  */
 export const isolationAckTypes = { start: 7, startAlone: 8, deadLettered: 9 } as const
 
+/** From `shareLimitsLevel` on: like `release`, but the delivery does not count. */
+export const deferAckType = 10
+
 /** A member that asks for isolation reports stages, and gets either one suspect or only other records. */
 export const isolations = ['takeSuspect', 'skipSuspects'] as const
 export type Isolation = (typeof isolations)[number]
@@ -55,6 +58,15 @@ export interface ShareAck {
   readonly acks: readonly AckRun[]
 }
 
+/**
+ * From `shareLimitsLevel` on. A cluster's log time lags by a heartbeat, which would shorten locks and delays, and let
+ * a rate limit advance only in steps.
+ */
+export interface ProposerTime {
+  /** The clock of the broker that proposed the command, ms. */
+  readonly now?: number
+}
+
 export type ShareCommand =
   /** Creates the group, or adds topics to it. The other settings replace the earlier ones. */
   | {
@@ -75,7 +87,7 @@ export type ShareCommand =
       readonly keepsRules?: true
     }
   /** Locks records for a member, taking from these partitions in order. */
-  | {
+  | (ProposerTime & {
       readonly type: 'acquireRecords'
       readonly group: string
       readonly memberId: string
@@ -92,14 +104,19 @@ export type ShareCommand =
       readonly kafka?: KafkaAcquireOptions
       /** Requires `actionsLevel`. */
       readonly isolation?: Isolation
-    }
-  | ({ readonly type: 'acknowledgeRecords'; readonly producer?: ProducerIdentity } & ShareAck)
+      /** The expired locks that make a record a suspect. Default: 1. Requires `shareLimitsLevel`. */
+      readonly suspectLocksMin?: number
+    })
+  | ({ readonly type: 'acknowledgeRecords'; readonly producer?: ProducerIdentity } & ShareAck &
+      ProposerTime)
   /** Releases all the member's records except these, without counting the delivery. */
   | {
       readonly type: 'releaseRecords'
       readonly group: string
       readonly memberId: string
       readonly except: readonly OffsetRun[]
+      /** Requires `shareLimitsLevel`. */
+      readonly producer?: ProducerIdentity
     }
   /** Removes topics from the group. Rejected while any record is locked. */
   | {

@@ -1,6 +1,7 @@
 // The state of a share group: its topics, rules and partitions.
 
 import type { DeliveryRules } from './delivery.ts'
+import type { RateWindow } from './delivery-limit.ts'
 import type { SharePartition } from './share-partition.ts'
 
 export interface ShareGroup extends DeliveryRules {
@@ -13,6 +14,8 @@ export interface ShareGroup extends DeliveryRules {
   keepsDead: boolean
   /** Log time of the last request, ms. */
   usedAt: number
+  /** By topic id, for the topics that have had a rate limit. */
+  rateWindows?: Map<number, RateWindow>
   /** Increases with each offset reset. Not part of the replicated state. */
   resets: number
 }

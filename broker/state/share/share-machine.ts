@@ -7,19 +7,23 @@ import type { TopicRules } from '../application.ts'
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
 import { actionsLevel } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
+import { clockLeadMsMax } from '../time/corrections.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { lastStableOffset, type TopicState } from '../topics/topics.ts'
-import { acquireRecords } from './acquire-records.ts'
+import { type AcquireContext, acquireRecords } from './acquire-records.ts'
 import {
   type AckRun,
   ackTypes,
+  deferAckType,
   internalAckTypes,
   isolationAckTypes,
   type OffsetRun,
+  type ProposerTime,
   type ShareAck,
   type ShareCommand,
 } from './commands.ts'
 import { stages } from './delivery.ts'
+import type { DeliveryLimit } from './delivery-limit.ts'
 import { holdersIn, type ShareGroup, topicPartitionKey } from './share-group.ts'
 import { SharePartition } from './share-partition.ts'
 import { ShareRegistry } from './share-registry.ts'
@@ -57,6 +61,9 @@ export class ShareMachine {
     return topic !== undefined && this.rules().some(rules => rules.isPaused?.(topic))
   }
 
+  readonly limitOf = (topicId: number): DeliveryLimit | undefined =>
+    this.findRule(topicId, (rules, topic) => rules.deliveryLimit?.(topic))
+
   /** Whether an application keeps the group from expiring. */
   isPermanent({ name, topics }: ShareGroup): boolean {
     return [...topics]
@@ -75,7 +82,7 @@ export class ShareMachine {
     if (command.type === 'acquireRecords') return this.acquire(group, command, time)
     if (command.type === 'deleteShareOffsets') return this.dropTopics(group, command.topics, time)
     if (command.type === 'releaseRecords') return this.releaseAll(group, command)
-    return this.acknowledge(group, command, time)
+    return this.acknowledge(group, command, proposerTime(command, time))
   }
 
   /** Rejects an acknowledgment that is part of a publish, unless it can be applied in full. Has no side effects. */
@@ -205,10 +212,33 @@ export class ShareMachine {
     command: ShareCommand & { type: 'acquireRecords' },
     time: number,
   ): Outcome {
-    const { registry, topics, hash } = this
+    const { registry, topics, hash, limitOf } = this
     const partitions = command.partitions.filter(([topicId]) => !this.isPaused(topicId))
-    const context = { registry, topics, hash, time, countsExpired: this.level() >= actionsLevel }
+    const context: AcquireContext = {
+      registry,
+      topics,
+      hash,
+      time,
+      now: proposerTime(command, time),
+      limitOf,
+      skipperOf: (topicId, partition) =>
+        this.findRule(topicId, (rules, topic) =>
+          rules.recordSkipper?.(topic, partition, group.name),
+        ),
+      countsExpired: this.level() >= actionsLevel,
+    }
     return { ok: true, result: acquireRecords(context, group, { ...command, partitions }) }
+  }
+
+  private findRule<T>(
+    topicId: number,
+    read: (rules: TopicRules, topic: TopicState) => T | undefined,
+  ): T | undefined {
+    const topic = this.topics.byId.get(topicId)
+    return (
+      topic &&
+      this.rules().reduce<T | undefined>((found, rules) => found ?? read(rules, topic), undefined)
+    )
   }
 
   private acknowledge(group: ShareGroup, { memberId, acks }: ShareAck, time: number): Outcome {
@@ -249,6 +279,7 @@ export class ShareMachine {
       return
     }
     if (type === ackTypes.release) partition.release(offset, ms, time, group)
+    else if (type === deferAckType) partition.defer(offset, ms, time, group)
     else if (type === internalAckTypes.undo) partition.undo(offset)
     else if (type === internalAckTypes.deadLetter) partition.deadLetter(offset, time, group)
     else if (type === isolationAckTypes.deadLettered) partition.finish(offset, 'deadLettered')
@@ -338,6 +369,11 @@ export class ShareMachine {
     group.usedAt = time
     this.registry.changed(group)
   }
+}
+
+/** Bounded, because log time may have been corrected since the proposal. */
+function proposerTime({ now }: ProposerTime, time: number): number {
+  return Math.min(Math.max(now ?? time, time), time + clockLeadMsMax)
 }
 
 function* offsetsOf(run: OffsetRun | AckRun): Generator<number> {

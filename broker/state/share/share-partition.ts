@@ -61,7 +61,7 @@ export class SharePartition {
   private locks: Map<number, Delivery> | undefined
   /** Offsets that are ready for redelivery, in order. */
   private ready: readonly number[] = noOffsets
-  /** The suspects among `ready`, allocated on first use. */
+  /** The offsets among `ready` that have an expired lock, allocated on first use. */
   private suspects: Set<number> | undefined
   /** Allocated on first use. */
   private delays: Delays | undefined
@@ -145,10 +145,11 @@ export class SharePartition {
     next: number,
     unfinishedMax: number | undefined,
     isolation?: Isolation,
+    suspectLocksMin?: number,
   ): number {
     const isDue = this.due <= time
     const locks = unfinishedMax === undefined ? Infinity : recordLocksMax - this.locked.size
-    const skipped = isolation === 'skipSuspects' ? (this.suspects?.size ?? 0) : 0
+    const skipped = isolation === 'skipSuspects' ? this.readySuspects(suspectLocksMin).length : 0
     const redeliveries = Math.max(0, Math.min(above(this.ready, next - 1) - skipped, locks))
     const undelivered = Math.min(next - this.end, this.capacity(unfinishedMax))
     return redeliveries + Number(isDue) + Math.max(0, undelivered)
@@ -168,6 +169,17 @@ export class SharePartition {
     const { size } = this.records
     if (unfinishedMax === undefined) return recordLocksMax - size
     return Math.min(locksMax - this.locked.size, unfinishedMax - size)
+  }
+
+  private readySuspects(locksMin: number | undefined): readonly number[] {
+    return [...(this.suspects ?? noOffsets)].filter(offset => this.isSuspect(offset, locksMin))
+  }
+
+  private isSuspect(offset: number, locksMin = 1): boolean {
+    return (
+      this.suspects?.has(offset) === true &&
+      (this.records.get(offset) as Delivery).expiredLocks >= locksMin
+    )
   }
 
   /** Whether an unlocked record is kept only for the dead-letter topic. */
@@ -210,14 +222,14 @@ export class SharePartition {
     this.clearChanges()
   }
 
-  /** Ends locks and delays that expired by `time`. @returns whether there were any */
-  expire(time: number, rules: DeliveryRules): boolean {
-    if (this.due > time) return false
+  /** Ends the locks that expired by `time`, and the delays that did by `now`. @returns whether there were any */
+  expire(time: number, rules: DeliveryRules, now = time): boolean {
+    if (this.lockDue > time && this.firstDelay > now) return false
     if (this.lockDue <= time) this.expireLocks(time, rules)
     const expired: number[] = []
     while (
       this.delays !== undefined &&
-      this.firstDelay <= time &&
+      this.firstDelay <= now &&
       expired.length < delaysPerCallMax
     ) {
       const until = this.firstDelay
@@ -307,12 +319,16 @@ export class SharePartition {
   /** Locks the oldest suspect for a member. @returns undefined if there is none, or no lock is free */
   acquireSuspect(request: AcquireRequest, rules: DeliveryRules, log: PartitionLog) {
     let offset = log.next
-    for (const each of this.suspects ?? []) offset = Math.min(offset, each)
+    for (const each of this.readySuspects(request.suspectLocksMin)) offset = Math.min(offset, each)
     if (offset === log.next || this.locked.size >= recordLocksMax) return undefined
     const delivery = this.readyRecord(offset)
     const index = above(this.ready, offset) - 1
     assert(this.ready[index] === offset, 'a suspect is ready for redelivery', offset)
     this.mutableReady().splice(index, 1)
+    if (log.skip?.(offset) === true) {
+      this.remove(offset)
+      return undefined
+    }
     this.deliver(new Acquisition(request, rules), offset, delivery)
     this.delivered++
     if (delivery.count > 1) this.redelivered++
@@ -332,7 +348,7 @@ export class SharePartition {
 
   /** @returns whether no record is left that the member could redeliver */
   private acquireReady(acquisition: Acquisition, rules: DeliveryRules, log: PartitionLog): boolean {
-    const { isolation, kafka, unfinishedMax } = acquisition.request
+    const { isolation, kafka, suspectLocksMin, unfinishedMax } = acquisition.request
     // The formerly delayed records alone may exceed the lock limit.
     const locksMax = unfinishedMax === undefined ? Infinity : (kafka?.locksMax ?? recordLocksMax)
     const skipped: number[] = []
@@ -342,7 +358,12 @@ export class SharePartition {
       if (acquisition.isFull || this.locked.size >= locksMax) break
       // A member that reads uncommitted records has released it, and its transaction is still open.
       if (offset >= log.next) break
-      const isSuspect = this.suspects?.has(offset) === true
+      if (acquisition.trySkip(log, offset)) {
+        this.remove(offset)
+        passed++
+        continue
+      }
+      const isSuspect = this.isSuspect(offset, suspectLocksMin)
       if (kafka === undefined ? isSuspect && isolation !== undefined : this.isDead(offset, rules)) {
         skipped.push(offset)
         passed++
@@ -376,7 +397,7 @@ export class SharePartition {
     const { kafka, unfinishedMax } = acquisition.request
     const isAtCapacity = (): boolean => this.capacity(unfinishedMax, kafka?.locksMax) <= 0
     const isFull = (): boolean => acquisition.isFull || isAtCapacity()
-    const mustSplitBatch = kafka?.wholeBatches === true ? isAtCapacity : isFull
+    const mustSplitBatch = kafka?.wholeBatches === true && !log.skip ? isAtCapacity : isFull
     if (isFull()) return
     for (const batch of log.batchesFrom(this.end)) {
       const batchEnd = batch.base + batch.span
@@ -388,10 +409,11 @@ export class SharePartition {
       if (isFull() || !acquisition.tryAddBatch(batch)) return
       for (let offset = Math.max(this.end, batch.base); offset < batchEnd; offset++) {
         if (mustSplitBatch()) return
+        this.end = offset + 1
+        if (acquisition.trySkip(log, offset)) continue
         const delivery = unlockedDelivery(0)
         this.add(offset, delivery)
         this.deliver(acquisition, offset, delivery)
-        this.end = offset + 1
       }
     }
     this.end = Math.max(this.end, log.next)
@@ -459,6 +481,17 @@ export class SharePartition {
     // The member has survived the record.
     delivery.expiredLocks = 0
     this.unlock(offset, delivery, delayMs, time, rules)
+  }
+
+  /** Like {@link release}, without counting the delivery. */
+  defer(
+    offset: number,
+    delayMs: number,
+    time: number,
+    { deliveryCountLimit }: DeliveryRules,
+  ): void {
+    this.lockedRecord(offset).count--
+    this.release(offset, delayMs, time, { deliveryCountLimit, keepsDead: true })
   }
 
   /** Sets the stage of a locked record, if it was acquired with isolation. */

@@ -17,6 +17,7 @@ import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { ShareCounters } from './commands.ts'
 import type { Delivery, Stage } from './delivery.ts'
+import type { RateWindow } from './delivery-limit.ts'
 import { type ShareGroup, topicPartitionKey } from './share-group.ts'
 import { offsetsPerPage, recordLocksMax, SharePartition } from './share-partition.ts'
 
@@ -54,6 +55,7 @@ export class ShareRegistry {
         usedAt: row.u as number,
         resets: 0,
       }
+      if (row.w !== undefined) group.rateWindows = new Map(row.w as [number, RateWindow][])
       byId.set(group.id, group)
       this.byName.set(group.name, group)
       for (const topicId of row.t as number[]) this.subscribe(group, topicId)
@@ -120,6 +122,7 @@ export class ShareRegistry {
   /** Unsubscribes the group from a deleted topic. */
   dropTopic(group: ShareGroup, topicId: number): void {
     group.topics.delete(topicId)
+    group.rateWindows?.delete(topicId)
     removeFrom(this.byTopic, topicId, group)
     const wasLastTopic = group.topics.size === 0
     const isStored = this.dirtyPartitions.size === 0 && this.paged.size === 0
@@ -169,9 +172,11 @@ export class ShareRegistry {
   *takeChanges(ops: StoreOp[]): Steps {
     for (const deletion of this.deletions) ops.push(deletion)
     this.deletions = []
-    for (const { id, name, topics, deliveryCountLimit, keepsDead, usedAt } of this.dirtyGroups) {
+    for (const group of this.dirtyGroups) {
+      const { id, name, topics, deliveryCountLimit, keepsDead, usedAt, rateWindows } = group
       const row = { id, name, t: [...topics], l: deliveryCountLimit, k: keepsDead, u: usedAt }
-      ops.push({ type: 'put', key: shareGroupKey(id), value: packFrame(row) })
+      const value = packFrame(rateWindows === undefined ? row : { ...row, w: [...rateWindows] })
+      ops.push({ type: 'put', key: shareGroupKey(id), value })
       yield
     }
     this.dirtyGroups.clear()

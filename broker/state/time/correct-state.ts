@@ -4,6 +4,7 @@
 import { jwtMinter } from '../../security/subject.ts'
 import type { RestoreMachine } from '../restore/restore-machine.ts'
 import type { SecurityMachine } from '../security/security-machine.ts'
+import { shiftRateWindows } from '../share/delivery-limit.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TransactionMachine } from '../transactions/transaction-machine.ts'
 import { correctedTime, isStep, type TimeCorrection } from './corrections.ts'
@@ -38,6 +39,7 @@ export function correctState(state: TimedState, correction: TimeCorrection): voi
   }
   for (const group of shares.registry.inOrder()) {
     group.usedAt = correct(group.usedAt)
+    shiftRateWindows(group, stepMs)
     shares.registry.changed(group)
     for (const partition of group.partitions.values()) {
       partition.shiftDeadlines(stepMs)

@@ -5,7 +5,7 @@
 //                    ▼           ▼ └── retry
 //                 cancelled ◄────┴───► failed ──► discarded
 //
-// A record cannot be taken out of its topic, so a cancellation stays until a worker has acknowledged that record.
+// A record cannot be taken out of its topic, so a cancellation stays until the workers' group has passed that record.
 
 import { failedTopicName, workersGroupName } from '../../../../wire/jobs.ts'
 import {
@@ -14,7 +14,7 @@ import {
   type PartitionOffset,
   topicPartitionKey,
 } from '../../../application-api.ts'
-import type { DueJob, JobAction, ResolvedJob } from './commands.ts'
+import { type DueJob, type JobAction, jobControlsLevel, type ResolvedJob } from './commands.ts'
 import { nextUnresolved, resolve } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
 import {
@@ -52,6 +52,18 @@ export class Lifecycle {
   isCancelled(topicId: number, position: Position): boolean {
     if (this.store.counters(topicId).cancelled === 0) return false
     return this.store.get(topicId, cancellationKey(position)) !== undefined
+  }
+
+  /** Call this when a record leaves the queue. @returns whether it was cancelled */
+  takeCancellation(topicId: number, position: Position): boolean {
+    if (!this.isCancelled(topicId, position)) return false
+    this.store.set(topicId, cancellationKey(position), undefined)
+    return true
+  }
+
+  /** Whether a locked job may be in a handler. From `jobControlsLevel` on, workers need not say so first. */
+  mayHaveStarted({ isStarted }: JobRow): boolean {
+    return isStarted === true || this.host.level() >= jobControlsLevel
   }
 
   /** Where a record of the topic is, for the workers' group. */
@@ -223,7 +235,7 @@ export class Lifecycle {
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     else if (row?.position !== undefined) {
       const state = this.recordState(topicId, row.position)
-      if (state === 'gone' || (state === 'locked' && row.isStarted)) return false
+      if (state === 'gone' || (state === 'locked' && this.mayHaveStarted(row))) return false
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false
@@ -243,8 +255,7 @@ export class Lifecycle {
   private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
     const { topicId, position, error } = action
     const letter = action.type === 'fail' ? publish.offsets[action.deadLetter] : undefined
-    if (this.isCancelled(topicId, position)) {
-      this.store.set(topicId, cancellationKey(position), undefined)
+    if (this.takeCancellation(topicId, position)) {
       // It has failed before its start, for example on decoding. A retry would run it.
       if (letter?.partition === 0) resolve(this.store, letter.topicId, letter.offset)
     }

@@ -27,10 +27,11 @@ import {
   unknownTopic,
   unpackTrusted,
 } from '../../../application-api.ts'
-import { type JobCommand, type JobPublishCommand, jobsLevel } from './commands.ts'
+import { type JobCommand, type JobPublishCommand, jobControlsLevel, jobsLevel } from './commands.ts'
 import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'
 import { Lifecycle } from './lifecycle.ts'
+import { deliveryLimit } from './limit.ts'
 import { dueKey, type ResolvedRange, sections } from './rows.ts'
 import { snapshotOf } from './snapshot.ts'
 import { checkJobTopicChange, oldestUnfinished } from './topic-rules.ts'
@@ -67,6 +68,17 @@ export class JobMachine implements ApplicationMachine {
             this.topicRules.trimLimit(each, partition),
           ),
     isPaused: ({ config }) => config[pausedConfigKey] === 'true' && this.host.level() >= jobsLevel,
+    deliveryLimit: topic =>
+      this.host.level() < jobControlsLevel ? undefined : deliveryLimit(topic),
+    recordSkipper: ({ id, name }, partition, group) => {
+      const hasCancelled = this.store.counters(id).cancelled > 0 && group === workersGroupName(name)
+      if (!hasCancelled || this.host.level() < jobControlsLevel) return undefined
+      return offset => {
+        const isCancelled = this.lifecycle.takeCancellation(id, { partition, offset })
+        this.store.flush()
+        return isCancelled
+      }
+    },
     // Finished jobs would run again if the group of their workers expired.
     keepsGroup: ({ name }, group) =>
       this.host.level() >= jobsLevel &&
