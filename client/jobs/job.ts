@@ -5,6 +5,8 @@ import { jobLimits, repeatHeader } from '../../wire/jobs.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import { errorMessage } from '../consumer/dead-letter.ts'
+import { ignorable } from '../queue/ack-batcher.ts'
+import { DeliveredRecord, type RecordOrigin } from '../queue/delivered-record.ts'
 import type { QueueRecord } from '../queue/queue-record.ts'
 import type { JobAction, JobClient } from './job-client.ts'
 import { isLonger, jobIdOf, lastHeader } from './job-headers.ts'
@@ -47,12 +49,30 @@ export class Job<V> {
       throw invalidRequest(`progress has more than ${limit} bytes of JSON (jobProgressBytesMax)`, {
         field: 'progress',
       })
-    if (this.id !== undefined)
-      await this.#client.commit({ ...actionOf('progress', this.id, this.#record), ...fields })
+    const { held } = originOf(this.#record)
+    // After a lost lock, the row may belong to another attempt, or to the job of a newer topic.
+    if (this.id === undefined || held.isAborted) return
+    held.pendingWrite = this.#client.commit({
+      ...actionOf('progress', this.id, this.#record),
+      ...fields,
+    })
+    await held.pendingWrite
   }
 
   /** Fails the job without further attempts. */
-  readonly reject = (error?: unknown): Promise<void> => this.#record.reject(error)
+  readonly reject = (error?: unknown): Promise<void> => {
+    const { member, held } = originOf(this.#record)
+    return ignorable(member.settler.reject(held, error ?? 'rejected', true))
+  }
+
+  /**
+   * Ends this attempt without counting it. The job runs again after `ms` (at most one day), so return from the handler.
+   * @throws INVALID_REQUEST; UNSUPPORTED_VERSION while a broker is older than 0.12.0
+   */
+  readonly retryLater = (ms: number): Promise<void> => {
+    const { member, held } = originOf(this.#record)
+    return member.settler.defer(held, ms)
+  }
 
   /** Lets the attempt run for `ms` from now (at most one hour), even beyond `maxProcessingMs`. */
   readonly extend = (ms: number): Promise<void> => this.#record.extend(ms)
@@ -63,6 +83,10 @@ export class Job<V> {
       ? (job as Job<unknown>).#record
       : undefined
   }
+}
+
+export function originOf(record: QueueRecord<unknown, unknown>): RecordOrigin {
+  return DeliveredRecord.originOf(record) as RecordOrigin
 }
 
 export function actionOf(

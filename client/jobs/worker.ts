@@ -1,7 +1,7 @@
 // Runs a handler for the jobs of a topic: a queue that starts at the first job and has a dead-letter topic.
 //
-// A job without an id costs nothing more than a queue record. One with an id is started in the broker first, which is
-// how a cancellation takes effect, and its row changes in the same entry as its acknowledgment.
+// A job without an id costs nothing more than a queue record. The row of one with an id changes in the same entry as
+// its acknowledgment. Below feature level 25 it is also started in the broker first, which reveals a cancellation.
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { onAbort } from '../../wire/index.ts'
@@ -10,9 +10,9 @@ import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Topic } from '../base/topic.ts'
 import { type DeadLetters, errorMessage, messageLengthMax } from '../consumer/dead-letter.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
-import { type Queue, queueOrigins } from '../queue/queue.ts'
+import type { Queue } from '../queue/queue.ts'
 import type { QueueRecord } from '../queue/queue-record.ts'
-import { actionOf, completion, Job } from './job.ts'
+import { actionOf, completion, Job, originOf } from './job.ts'
 import type { JobClient } from './job-client.ts'
 import { jobIdOf } from './job-headers.ts'
 import type { WorkOptions } from './job-options.ts'
@@ -75,22 +75,20 @@ async function runWithRow(
   id: string,
   handle: () => unknown,
 ): Promise<void> {
-  const isCancelled = !(await client.commit(actionOf('start', id, record)))
-  record.signal.throwIfAborted()
-  const result = isCancelled ? undefined : await handle()
-  const origin = queueOrigins.get(record)
+  const { member, held } = originOf(record)
+  const mayRun =
+    held.fetched.hasLevel25 ||
+    (await member.beforeAttempt(held, client.commit(actionOf('start', id, record))))
+  const result = mayRun === true ? await handle() : undefined
   // The handler may have finished the job in a transaction, rejected it, or timed out.
-  if (origin === undefined || origin.held.isSettled) return
-  await origin.queue.acknowledgeWith([origin.held], ack =>
-    client.commit(completion(id, record, result), ack),
-  )
+  if (!held.isSettled) held.completion = completion(id, record, result)
 }
 
 /** Writes dead letters to a topic that exists, and marks their rows as failed in the same entry. */
 function failedJobs(client: JobClient, attempts: number): Pick<DeadLetters, 'send'> {
   return {
     async send(to, record, given, ack) {
-      await openThroughOutages(client, record.topic, () => false)
+      await client.reopen(record.topic, true)
       // A job that has crashed its last attempt is delivered once more, only to be moved.
       const failure = {
         ...given,

@@ -7,59 +7,27 @@
 // is in flight, acknowledgments wait for its response, but at most 2 ms. They wait the full 2 ms where that saves
 // requests at little cost: on a slow link, under a quota, and if nobody awaits them and more will follow.
 
-import { type Frame, LogloomError, nextLoopIteration, wireLimits } from '../../wire/index.ts'
-import type { RejectedRange } from '../../wire/responses/groups.ts'
-import { withoutUndefined } from '../../wire/without-undefined.ts'
+import { type Frame, type LogloomError, nextLoopIteration, wireLimits } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
-import { asLogloomError } from '../base/failures.ts'
-import type { PartitionOffset } from '../base/positions.ts'
-import { rejectedRangesOf } from '../connection/validate-response.ts'
-import type { CommandLane } from '../producer/command-lane.ts'
-import type { Tracing } from '../tracing/tracing.ts'
+import { type AckTarget, type OffsetAck, type PendingAck, sendAcks } from './ack-requests.ts'
 import { slowRoundTripMs } from './fetch-window.ts'
-import type { HeldRecord } from './held-record.ts'
-
-export type AckKind =
-  | 'accept'
-  | 'release'
-  | 'reject'
-  | 'renew'
-  | 'gap'
-  | 'start'
-  | 'startAlone'
-  | 'deadLettered'
-
-/** An acknowledgment of one offset. */
-export interface OffsetAck extends PartitionOffset {
-  readonly type: AckKind
-  /** The redelivery delay of a release, or the lock duration of a renewal, in ms. */
-  readonly ms: number
-}
 
 /** Receives the result of an acknowledgment: undefined once the broker has applied it. It must not throw. */
 export type AckCallback = (error: LogloomError | undefined) => void
 
-interface Pending extends OffsetAck {
+interface Pending extends PendingAck {
   readonly onResult: AckCallback
 }
-
-/** The types that settle a record. */
-const outcomes: readonly AckKind[] = ['accept', 'release', 'reject']
 
 const defaultLingerMs = 2
 /** Maximum acknowledgments per request, before adjacent ones are merged. */
 const acksPerRequest = 1000
 
-export interface AckBatcherOptions {
+export interface AckBatcherOptions extends AckTarget {
   readonly clock: ClientClock
-  readonly lane: CommandLane
-  readonly group: string
-  readonly memberId: string
   /** Undefined unless the application has set it. */
   readonly lingerMs: number | undefined
   readonly wasThrottled: () => boolean
-  readonly timeoutMs: number
-  readonly tracing: Tracing | undefined
 }
 
 export class AckBatcher {
@@ -71,7 +39,11 @@ export class AckBatcher {
   /** True if a pending acknowledgment should not linger. */
   #isUrgent = false
   #lastRoundTripMs: number | undefined
-  readonly #sending = new Set<Promise<void>>()
+  /** When the first lock of the pending outcomes may expire, and the same for each request in flight. */
+  #pendingLockMs = Infinity
+  readonly #sending = new Map<Promise<void>, number>()
+  /** When the last request ended that has outlasted one of its locks. */
+  #lastLateMs = -Infinity
 
   constructor(options: AckBatcherOptions) {
     this.#options = options
@@ -89,13 +61,10 @@ export class AckBatcher {
   }
 
   /** Like {@link add}, without the cost of a promise. Unless `isUrgent`, it also lingers while idle. */
-  enqueue(
-    { topic, partition, offset, type, ms }: OffsetAck,
-    isUrgent: boolean,
-    onResult: AckCallback,
-  ): void {
+  enqueue(ack: OffsetAck, isUrgent: boolean, onResult: AckCallback): void {
     this.#isUrgent ||= isUrgent
-    this.#pending.push({ topic, partition, offset, type, ms, onResult })
+    this.#pending.push({ ack, error: undefined, onResult })
+    this.#pendingLockMs = Math.min(this.#pendingLockMs, ack.lockedUntilMs ?? Infinity)
     if (this.#pending.length >= acksPerRequest) this.#send()
     else if (this.#canSkipLinger()) this.#scheduleSend()
     else this.#cancelLinger ??= this.#startLinger()
@@ -109,7 +78,24 @@ export class AckBatcher {
   /** Sends the pending acknowledgments, and resolves when all requests have completed. */
   async flush(): Promise<void> {
     this.#send()
-    await Promise.all(this.#sending)
+    await Promise.all(this.#sending.keys())
+  }
+
+  /** Sends another command after the requests so far. It takes effect once, however often it is resent. */
+  run(op: string, fields: Frame, signal: AbortSignal): Promise<Frame> {
+    const { lane, timeoutMs } = this.#options
+    return lane.run(op, fields, { timeoutMs, signal })
+  }
+
+  /**
+   * Whether an outcome may have reached the broker after both `sinceMs` and the end of its lock. It would settle a new
+   * delivery of the same record to this member.
+   */
+  hasLateOutcome(sinceMs: number, nowMs: number): boolean {
+    return (
+      this.#lastLateMs > sinceMs ||
+      Math.min(this.#pendingLockMs, ...this.#sending.values()) <= nowMs
+    )
   }
 
   #canSkipLinger(): boolean {
@@ -148,105 +134,22 @@ export class AckBatcher {
     this.#cancelLinger = undefined
     const pending = this.#pending
     if (pending.length === 0) return
+    const lockMs = this.#pendingLockMs
     this.#pending = []
+    this.#pendingLockMs = Infinity
     const { clock } = this.#options
     const sentMs = clock.nowMs()
-    const sent = this.#request(pending).then(errorOf => {
-      this.#lastRoundTripMs = clock.nowMs() - sentMs
+    const sent = sendAcks(this.#options, pending).then(() => {
+      const nowMs = clock.nowMs()
+      this.#lastRoundTripMs = nowMs - sentMs
+      if (lockMs <= nowMs) this.#lastLateMs = nowMs
       this.#sending.delete(sent)
-      for (const ack of pending) ack.onResult(errorOf(ack))
+      for (const { onResult, error } of pending) onResult(error)
       this.#sendIfPossible()
       if (this.#canSkipLinger()) this.#scheduleSend()
     })
-    this.#sending.add(sent)
+    this.#sending.set(sent, lockMs)
   }
-
-  /** Never rejects. @returns a function that gives the error of an acknowledgment, if it failed */
-  async #request(
-    pending: readonly OffsetAck[],
-  ): Promise<(ack: OffsetAck) => LogloomError | undefined> {
-    const { lane, group, memberId, timeoutMs, tracing } = this.#options
-    try {
-      const fields = { group, memberId, records: rangesOf(pending) }
-      const run = (): Promise<Frame> => lane.run('shareAcknowledge', fields, { timeoutMs })
-      const settled = tracing && pending.filter(({ type }) => outcomes.includes(type))
-      const isTraced = tracing !== undefined && settled !== undefined && settled.length > 0
-      const response = await (isTraced ? tracing.settle('settle', group, settled, run) : run())
-      const rejected = new Map<string, RejectedRange>()
-      for (const row of rejectedRangesOf(response, pending.length))
-        for (let i = 0; i < row.count; i++)
-          rejected.set(`${row.topic}/${row.partition}/${row.offset + i}`, row)
-      if (rejected.size === 0) return () => undefined
-      return ack => {
-        const row = rejected.get(`${ack.topic}/${ack.partition}/${ack.offset}`)
-        return row && (delayLimitError(row) ?? notHeld(ack, group))
-      }
-    } catch (error) {
-      return () => asLogloomError(error)
-    }
-  }
-}
-
-/** The error for a delayed release that exceeds the limit on delayed records. The member still holds the record. */
-function delayLimitError({
-  code,
-  message,
-  limit,
-  topic,
-  partition,
-}: RejectedRange): LogloomError | undefined {
-  if (code !== 'LIMIT_EXCEEDED') return undefined
-  const reason = message ?? `too many records of ${topic}[${partition}] are delayed`
-  return new LogloomError(code, reason, withoutUndefined({ topic, partition, limit }))
-}
-
-export function notHeld(
-  { topic, partition, offset }: PartitionOffset,
-  group: string,
-): LogloomError {
-  return new LogloomError(
-    'INVALID_RECORD_STATE',
-    `${topic}[${partition}] ${offset} is no longer held by this member of share group ${group}`,
-    { group, topic, partition, offset },
-  )
-}
-
-/** Merges adjacent offsets with the same acknowledgment into the ranges of the `records` field. */
-export function rangesOf(acks: readonly OffsetAck[]): readonly Frame[] {
-  const inOrder = [...acks].sort(
-    (a, b) => compare(a.topic, b.topic) || a.partition - b.partition || a.offset - b.offset,
-  )
-  const ranges: { ack: OffsetAck; count: number }[] = []
-  for (const ack of inOrder) {
-    const last = ranges.at(-1)
-    const isNext =
-      last?.ack.topic === ack.topic &&
-      last.ack.partition === ack.partition &&
-      last.ack.offset + last.count === ack.offset &&
-      last.ack.type === ack.type &&
-      last.ack.ms === ack.ms
-    if (isNext) last.count++
-    else ranges.push({ ack, count: 1 })
-  }
-  return ranges.map(({ ack: { topic, partition, offset, type, ms }, count }) => ({
-    topic,
-    partition,
-    offset,
-    type,
-    ...(count === 1 ? {} : { count }),
-    ...(type === 'release' && ms > 0 ? { delayMs: ms } : {}),
-    ...(type === 'renew' ? { recordLockDurationMs: ms } : {}),
-  }))
-}
-
-export function ackOf({ raw }: HeldRecord, type: AckKind, ms = 0): OffsetAck {
-  const { topic, partition, offset } = raw
-  return { topic, partition, offset, type, ms }
-}
-
-function compare(a: string, b: string): number {
-  if (a === b) return 0
-  return a < b ? -1 : 1
 }
 
 /** Prevents an unhandled rejection. `result` still rejects, and the record's signal or redelivery shows the failure. */

@@ -7,15 +7,23 @@ import type { Offset } from '../base/positions.ts'
 import { headerText } from '../reader/decoder.ts'
 import { ignorable } from './ack-batcher.ts'
 import type { HeldRecord } from './held-record.ts'
+import type { QueueMember } from './queue-member.ts'
 import type { QueueRecord } from './queue-record.ts'
 
 /** The queue that delivered a record, and its functions behind the record's methods. */
 export interface RecordOwner {
   readonly queue: unknown
+  member(): QueueMember
   ack(held: HeldRecord): Promise<void>
   nack(held: HeldRecord, delayMs: number | undefined): Promise<void>
   reject(held: HeldRecord, error: unknown): Promise<void>
   extend(held: HeldRecord, ms: number): Promise<void>
+}
+
+export interface RecordOrigin {
+  readonly queue: unknown
+  readonly member: QueueMember
+  readonly held: HeldRecord
 }
 
 /** Not a private field, which the getter could not read through a proxy of the record. */
@@ -69,10 +77,8 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
   }
 
   /** Undefined if `record` is not from a queue. */
-  static originOf(
-    record: unknown,
-  ): { readonly queue: unknown; readonly held: HeldRecord } | undefined {
+  static originOf(record: unknown): RecordOrigin | undefined {
     if (typeof record !== 'object' || record === null || !(#held in record)) return undefined
-    return { queue: record.#owner.queue, held: record.#held }
+    return { queue: record.#owner.queue, member: record.#owner.member(), held: record.#held }
   }
 }

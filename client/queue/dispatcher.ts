@@ -4,7 +4,7 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import { Notifier } from '../base/notifier.ts'
-import { ackOf } from './ack-batcher.ts'
+import { ackOf } from './ack-requests.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords, HeldRecordsOptions } from './held-records.ts'
 import { Prefetch } from './prefetch.ts'
@@ -30,7 +30,7 @@ export class Dispatcher {
   #buffer: HeldRecord[] = []
   #occupied = 0
   #failure: LogloomError | undefined
-  /** The suspect that may start while all other records are blocked. */
+  /** The suspect that a crash counts against. It may start while all other records are blocked. */
   #alone: HeldRecord | undefined
 
   constructor(options: DispatcherOptions) {
@@ -64,9 +64,12 @@ export class Dispatcher {
   /** Runs the record alone; see isolation.ts. */
   pushSuspect(held: HeldRecord, expiredLocks: number): void {
     held.needsStartReport = false
+    const removed = new AbortController()
+    held.onRemoved = () => removed.abort()
     this.#options.isolation.add({
       expiredLocks,
-      signal: this.#options.signal,
+      isLastAttempt: held.deliveryCount >= this.#options.settings.deliveryCountLimit,
+      removed: removed.signal,
       startAlone: () => this.#startAlone(held),
       startShared: () => this.#pushFirst(held),
       endAlone: () => this.#endAlone(held),
@@ -79,7 +82,7 @@ export class Dispatcher {
    * @throws the error that stopped the queue
    */
   poll(): HeldRecord | undefined {
-    const { clock, isolation, records, settings, signal } = this.#options
+    const { clock, isolation, records, signal } = this.#options
     for (;;) {
       // Deliver the records before a loss first. Otherwise no restart would ever reach them.
       const isDeferred = this.#failure?.code === 'LOG_LOST' && this.#buffer.length > 0
@@ -90,12 +93,7 @@ export class Dispatcher {
       this.#buffer.shift()
       if (held.isSettled) continue
       const nowMs = clock.nowMs()
-      if (held.lockedUntilMs <= nowMs) {
-        records.lose(held)
-        continue
-      }
-      held.deliveredMs = nowMs
-      held.deadlineMs = nowMs + settings.maxProcessingMs
+      if (!this.beginAttempt(held, nowMs)) continue
       records.activate(held)
       isolation.enter()
       this.#running.add(held)
@@ -104,6 +102,18 @@ export class Dispatcher {
       this.releaseStale(nowMs)
       return held
     }
+  }
+
+  /** @returns false if the lock may have expired, in which case the record is released */
+  beginAttempt(held: HeldRecord, nowMs = this.#options.clock.nowMs()): boolean {
+    const { records, settings } = this.#options
+    if (held.lockedUntilMs <= nowMs) {
+      records.abandon(held)
+      return false
+    }
+    held.deliveredMs = nowMs
+    held.deadlineMs = nowMs + settings.maxProcessingMs
+    return true
   }
 
   /** Call this when the record's handler has ended. */
@@ -129,11 +139,14 @@ export class Dispatcher {
 
   /** Releases the buffered records if the handlers have become too slow for them. */
   releaseStale(nowMs: number): void {
-    const oldest = this.#buffer[0]
+    // Records that have a slot would only be fetched again.
+    const freeSlots = this.#options.isolation.isBlocked ? 0 : this.slots - this.#occupied
+    const kept = Math.max(freeSlots, Number(this.#buffer[0] === this.#alone))
+    const oldest = this.#buffer[kept]
     if (oldest === undefined || nowMs - oldest.bufferedMs <= this.prefetch.waitMsMax) return
     if (this.#options.settings.maxRecords !== undefined || this.#failure !== undefined) return
     this.prefetch.reset()
-    for (const held of this.#buffer.splice(0)) this.#options.records.abandon(held)
+    for (const held of this.#buffer.splice(kept)) this.#options.records.abandon(held)
   }
 
   /** Stops the queue. The first error is kept. */

@@ -13,7 +13,7 @@ import type { QueueErrorInfo, QueueSettings } from './queue-options.ts'
 const warningIntervalMs = 10_000
 
 type Outcome = QueueErrorInfo['outcome']
-type WarningKind = Outcome | 'expired' | 'onError' | 'settled'
+type WarningKind = Outcome | 'expired' | 'onError' | 'settled' | 'lost' | 'unavailable'
 
 interface RateLimit {
   readonly cancelTimer: () => void
@@ -63,6 +63,22 @@ export class FailureReporter {
       const job = id === undefined ? '' : ` (job ${JSON.stringify(id)})`
       return `${topic}[${partition}] ${offset}${job} failed on ${attempt} and ${result}: ${describe(error)}`
     })
+  }
+
+  /** For an attempt whose outcome cannot be stored, because this member no longer holds the record. */
+  reportLost(held: HeldRecord, error: unknown): void {
+    const { onError, recordLockDurationMs } = this.#settings
+    if (onError !== undefined) {
+      this.report(held, error, 'retry')
+      return
+    }
+    const { topic, partition, offset } = held.raw
+    this.warn(
+      'lost',
+      () =>
+        `${topic}[${partition}] ${offset} lost its lock before it was acknowledged, and may run twice. If a handler ` +
+        `blocks the event loop, use a worker thread or raise recordLockDurationMs (${recordLockDurationMs})`,
+    )
   }
 
   /** For an error that has no outcome, because the handler had already settled the record. */

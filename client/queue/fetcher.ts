@@ -1,6 +1,6 @@
 // A member's fetch loop. It has one request in flight, and retries through outages.
 //
-// A busy process leaves suspects to idle members, because it would have to wait for its handlers first. It still asks
+// A busy process leaves suspects to idle members, because it may have to wait for its handlers first. It still asks
 // for one every second, without waiting, in case no member is idle.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
@@ -10,12 +10,13 @@ import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { Connection } from '../connection/connection.ts'
 import { deliveredOf } from '../connection/validate-response.ts'
-import { type AckBatcher, ackOf, rangesOf } from './ack-batcher.ts'
+import type { AckBatcher } from './ack-batcher.ts'
+import { ackOf, rangesOf } from './ack-requests.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import { FetchWindow } from './fetch-window.ts'
 import { GroupTopics } from './group-topics.ts'
 import type { HeldRecords } from './held-records.ts'
-import type { Isolation } from './isolation.ts'
+import { type Isolation, suspectLocksMin } from './isolation.ts'
 import { concurrencyMax, type QueueSettings, recordsPerFetchMax } from './queue-options.ts'
 import type { Receiver } from './receiver.ts'
 
@@ -44,6 +45,8 @@ export class Fetcher {
   readonly #woken = new Notifier()
   #isWaiting = false
   #nextSuspectPollMs = 0
+  #lastSuspectMs = -Infinity
+  #hasLevel25 = false
 
   constructor(options: FetcherOptions) {
     this.#options = options
@@ -118,7 +121,7 @@ export class Fetcher {
   #hasWork(): boolean {
     const { dispatcher, isolation, records, settings, signal } = this.#options
     if (records.needsRelease || signal.aborted) return true
-    if (!isolation.allowsFetch) return false
+    if (isolation.isBlocked) return false
     const capacity = this.#capacity()
     if (capacity < 1) return false
     if (settings.maxRecords !== undefined) return capacity >= Math.floor(settings.maxRecords / 2)
@@ -138,13 +141,17 @@ export class Fetcher {
 
   /** Runs between fetches, so that it cannot release the records of a response that is in flight. */
   async #release(): Promise<void> {
-    const { connection, records, signal } = this.#options
+    const { acks, connection, records, signal } = this.#options
     records.needsRelease = false
-    await connection.call('leaveShareGroup', await this.releaseRequest(), { signal })
+    const request = await this.releaseRequest()
+    // On the lane, an attempt that arrives after its retry cannot release the records of a later fetch.
+    if (this.#hasLevel25) await acks.run('leaveShareGroup', request, signal)
+    else await connection.call('leaveShareGroup', request, { signal })
   }
 
   async #fetch(): Promise<void> {
-    const { acks, connection, dispatcher, memberId, receiver, settings, signal } = this.#options
+    const { acks, connection, dispatcher, memberId, receiver, records, settings, signal } =
+      this.#options
     const { group, maxBytes, recordLockDurationMs } = settings
     const { clock, requestTimeoutMs: timeoutMs } = connection
     const link = await connection.waitForLink({ signal })
@@ -160,11 +167,13 @@ export class Fetcher {
       maxBytes,
       recordLockDurationMs,
       ...polling,
+      suspectLocksMin,
       ...(receiver.needsConversion ? { stored: false } : {}),
     }
     const response = await link.request('shareFetch', fields, { timeoutMs })
     // The close releases these records.
     if (signal.aborted) return
+    this.#hasLevel25 = response['level'] !== undefined
     this.#topics.unread(response['unread'])
     const rows = deliveredOf(response, maxRecords)
     const lockedMs = sentMs + Number(response['waitedMs'])
@@ -175,6 +184,7 @@ export class Fetcher {
       const roundTripMs = nowMs - lockedMs
       acks.estimateRoundTrip(roundTripMs)
       dispatcher.prefetch.onResponse(roundTripMs)
+      dispatcher.prefetch.isOff = response['limited'] === true
     }
     this.#window.onResponse({
       nowMs,
@@ -185,16 +195,26 @@ export class Fetcher {
     if (polling.isolation === 'takeSuspect') {
       this.#nextSuspectPollMs = response['suspect'] === undefined ? nowMs + suspectPollMs : nowMs
     }
-    await receiver.receive(response, rows, lockedMs + recordLockDurationMs)
+    if (response['suspect'] !== undefined) this.#lastSuspectMs = nowMs
+    const mayBeSettled = count > 0 && acks.hasLateOutcome(sentMs, nowMs)
+    records.needsRelease ||= mayBeSettled
+    await receiver.receive(response, mayBeSettled ? [] : rows, lockedMs + recordLockDurationMs)
   }
 
   #pollingFields(nowMs: number) {
     const { dispatcher, isolation } = this.#options
     const { buffered, prefetch } = dispatcher
-    if (!isolation.isBusy && buffered === 0) return { isolation: 'takeSuspect', maxWaitMs: pollMs }
-    if (nowMs >= this.#nextSuspectPollMs) return { isolation: 'takeSuspect', maxWaitMs: 0 }
-    // A waiting fetch would delay the release of buffered records.
-    const maxWaitMs = buffered > 0 ? Math.min(pollMs, prefetch.waitMsMax) : pollMs
+    if (!isolation.hasSuspect) {
+      if (!isolation.isBusy && buffered === 0)
+        return { isolation: 'takeSuspect', maxWaitMs: pollMs }
+      if (nowMs >= this.#nextSuspectPollMs) return { isolation: 'takeSuspect', maxWaitMs: 0 }
+    }
+    // A waiting fetch would delay the release of buffered records, and the next suspect of a series.
+    const maxWaitMs = Math.min(
+      pollMs,
+      buffered > 0 ? prefetch.waitMsMax : pollMs,
+      Math.ceil((nowMs - this.#lastSuspectMs) / 2) + 1,
+    )
     return { isolation: 'skipSuspects', maxWaitMs }
   }
 }

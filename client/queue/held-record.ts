@@ -1,7 +1,17 @@
 // A record that this member has acquired. It holds the record until it acknowledges it or the lock expires.
 
-import type { LogloomError } from '../../wire/index.ts'
+import type { Frame, LogloomError } from '../../wire/index.ts'
 import type { RawRecord } from '../consumer/dead-letter.ts'
+
+/** What a response says about the records of one partition. */
+export interface Fetched {
+  readonly topicId: number | undefined
+  readonly lockedUntilMs: number
+  /** True if the broker tracks whether a record has started, and knows the acknowledgment types for that. */
+  readonly hasIsolation: boolean
+  /** True from feature level 25 on: the broker knows `defer`, skips cancelled jobs, and cancels no locked one. */
+  readonly hasLevel25: boolean
+}
 
 export class HeldRecord {
   readonly raw: RawRecord
@@ -9,8 +19,12 @@ export class HeldRecord {
   readonly deliveryCount: number
   /** The earliest time at which the lock can expire, in monotonic ms. */
   lockedUntilMs: number
-  /** True if the broker tracks whether the record has started, and knows the acknowledgment types for that. */
-  readonly hasIsolation: boolean
+  readonly fetched: Fetched
+  /** The action that completes a job with an id. */
+  completion: Frame | undefined
+  /** A write that must end before the record is accepted. */
+  pendingWrite: Promise<unknown> | undefined
+  onRemoved: (() => void) | undefined
   needsStartReport: boolean
   /** When the record entered the buffer, in ms. */
   bufferedMs: number
@@ -30,15 +44,15 @@ export class HeldRecord {
     raw: RawRecord,
     timestamp: number,
     deliveryCount: number,
-    lease: { readonly lockedUntilMs: number; readonly hasIsolation: boolean },
+    fetched: Fetched,
     nowMs: number,
   ) {
     this.raw = raw
     this.timestamp = timestamp
     this.deliveryCount = deliveryCount
-    this.lockedUntilMs = lease.lockedUntilMs
-    this.hasIsolation = lease.hasIsolation
-    this.needsStartReport = lease.hasIsolation
+    this.lockedUntilMs = fetched.lockedUntilMs
+    this.fetched = fetched
+    this.needsStartReport = fetched.hasIsolation
     this.bufferedMs = nowMs
   }
 

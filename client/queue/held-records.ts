@@ -2,8 +2,10 @@
 
 import type { LogloomError } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
-import type { RawRecord } from '../consumer/dead-letter.ts'
-import { type AckBatcher, ackOf, notHeld } from './ack-batcher.ts'
+import type { PartitionOffset } from '../base/positions.ts'
+import type { AckBatcher } from './ack-batcher.ts'
+import { ackOf, isLost, notHeld } from './ack-requests.ts'
+import type { FailureReporter } from './failure-reporter.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { Isolation } from './isolation.ts'
 import type { QueueSettings } from './queue-options.ts'
@@ -16,6 +18,7 @@ export interface HeldRecordsOptions {
   readonly settings: QueueSettings
   readonly acks: AckBatcher
   readonly isolation: Isolation
+  readonly reporter: FailureReporter
   readonly onRemoved: () => void
 }
 
@@ -52,13 +55,18 @@ export class HeldRecords {
     this.#records.delete(held)
     if (held.isActive) this.#options.isolation.leave()
     held.isActive = false
+    held.onRemoved?.()
     this.#options.onRemoved()
   }
 
-  /** Call this when another member may have acquired the record. */
+  /** Call this when another member may have acquired the record. Without `error`, the loss is reported. */
   lose(held: HeldRecord, error?: LogloomError): void {
     this.remove(held)
-    if (!held.isSettled) held.lose(error ?? notHeld(held.raw, this.#options.settings.group))
+    if (held.isSettled) return
+    const { reporter, settings } = this.#options
+    const reason = error ?? notHeld(held.raw, settings.group)
+    held.lose(reason)
+    if (error === undefined && held.deliveredMs !== undefined) reporter.reportLost(held, reason)
   }
 
   /** Removes a record, and has it released before the next fetch without counting the delivery. */
@@ -69,11 +77,11 @@ export class HeldRecords {
   }
 
   /** A redelivery means that this member had lost the record without noticing. */
-  loseAt({ topic, partition, offset }: RawRecord): void {
+  loseAt({ topic, partition, offset }: PartitionOffset, count: number): void {
     for (const held of this.#records) {
       const { raw } = held
-      if (raw.offset === offset && raw.partition === partition && raw.topic === topic)
-        this.lose(held)
+      const isInRange = raw.offset >= offset && raw.offset < offset + count
+      if (isInRange && raw.partition === partition && raw.topic === topic) this.lose(held)
     }
   }
 
@@ -90,12 +98,13 @@ export class HeldRecords {
     }
   }
 
+  /** Also those of records whose dead letter or transaction is still being written. */
   renewLocks(): void {
     const { acks, clock, settings } = this.#options
     const lockMs = settings.recordLockDurationMs
     const nowMs = clock.nowMs()
     for (const held of this.#records) {
-      if (held.isSettled || held.lockedUntilMs - nowMs > (lockMs * 3) / 4) continue
+      if (held.lockedUntilMs - nowMs > (lockMs * 3) / 4) continue
       acks.enqueue(ackOf(held, 'renew', lockMs), true, error => {
         if (error === undefined) held.lockedUntilMs = Math.max(held.lockedUntilMs, nowMs + lockMs)
         else this.#loseIfNotHeld(held, error)
@@ -105,6 +114,6 @@ export class HeldRecords {
 
   /** Other errors leave the record locked, and the next renewal finds out whether it still is. */
   #loseIfNotHeld(held: HeldRecord, error: LogloomError | undefined): void {
-    if (error?.code === 'INVALID_RECORD_STATE') this.lose(held)
+    if (error !== undefined && isLost(error, held.raw)) this.lose(held)
   }
 }

@@ -10,6 +10,8 @@ const waitHorizons = 5
 const recordsPerSample = 32
 
 export class Prefetch {
+  /** True while the queue has a limit, which counts a prefetched record as running. */
+  isOff = false
   readonly #concurrency: number
   #samples = 0
   /** Moving averages. */
@@ -22,6 +24,7 @@ export class Prefetch {
 
   /** The number of records to buffer. */
   get records(): number {
+    if (this.isOff) return 0
     const startedSoon = Math.floor((this.#concurrency * this.#horizonMs) / this.#handlerMs)
     return Math.min(startedSoon, this.#samples * recordsPerSample)
   }

@@ -5,13 +5,14 @@
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { CloseDeadline } from '../base/close-deadline.ts'
-import { asLogloomError, closedError } from '../base/failures.ts'
+import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { AckBatcher } from './ack-batcher.ts'
+import { isLost } from './ack-requests.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { FailureReporter } from './failure-reporter.ts'
 import { Fetcher } from './fetcher.ts'
@@ -69,10 +70,14 @@ export class QueueMember {
     const isolation = Isolation.shared(clock)
     const reporter = new FailureReporter(clock, settings)
     const wake = (): void => this.#fetcher.wake()
-    const records = new HeldRecords({ clock, settings, acks, isolation, onRemoved: wake })
+    const records = new HeldRecords({ clock, settings, acks, isolation, reporter, onRemoved: wake })
     const parts = { ...options, clock, memberId, signal, acks, isolation, reporter, records }
     const dispatcher = new Dispatcher({ ...parts, onSlotFreed: wake })
-    const settler = new Settler({ ...parts, onFailure: error => dispatcher.fail(error) })
+    const settler = new Settler({
+      ...parts,
+      isClosed: () => this.#hasLeft || connection.closedBy !== undefined,
+      onFailure: error => dispatcher.fail(error),
+    })
     const receiver = new Receiver({
       ...parts,
       dispatcher,
@@ -107,6 +112,23 @@ export class QueueMember {
   /** Warns about a handler that threw after it had settled its record, unless its signal had aborted. */
   reportLateError(held: HeldRecord, error: unknown): void {
     if (!held.isAborted) this.#reporter.reportSettled(held, error)
+  }
+
+  /**
+   * Awaits a request that precedes the handler. Its time and its failure are not part of the attempt.
+   * @returns undefined if the handler must not be called
+   */
+  async beforeAttempt<R>(held: HeldRecord, request: Promise<R>): Promise<R | undefined> {
+    held.deliveredMs = undefined
+    held.deadlineMs = Number.POSITIVE_INFINITY
+    try {
+      const result = await request
+      if (!held.isSettled && this.dispatcher.beginAttempt(held)) return result
+    } catch (error) {
+      this.records.abandon(held)
+      if (!isTransient(error) && !isLost(error, held.raw)) this.fail(error)
+    }
+    return undefined
   }
 
   /** Releases the records that have not started, waits for `work` until the deadline, and leaves the group. */
@@ -168,7 +190,7 @@ export class QueueMember {
       if (held.isSettled || held.deadlineMs > nowMs) continue
       const error = this.#timeoutError(held)
       // Settle it first, so that the handler cannot do so when its signal aborts.
-      this.settler.fail(held, error).catch(this.fail)
+      this.settler.failInBackground(held, error)
       held.abort(error)
     }
     for (const held of dispatcher.running) {

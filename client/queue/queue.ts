@@ -8,6 +8,7 @@
 // limit is dead-lettered atomically with its acknowledgment, or archived. Order is not guaranteed, although older
 // records are delivered first.
 
+import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkRun } from '../base/check-options.ts'
@@ -19,7 +20,7 @@ import type { Connection } from '../connection/connection.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import { LoopBody } from '../consumer/loop-body.ts'
 import { type Decoder, decoderOf, undecodable } from '../reader/decoder.ts'
-import { DeliveredRecord, type RecordOwner } from './delivered-record.ts'
+import { DeliveredRecord, type RecordOrigin, type RecordOwner } from './delivered-record.ts'
 import type { HeldRecord } from './held-record.ts'
 import { QueueMember } from './queue-member.ts'
 import {
@@ -53,6 +54,7 @@ export class Queue<V = string, K = string> {
   #hasHandler = false
   readonly #owner: RecordOwner = {
     queue: this,
+    member: () => this.#member as QueueMember,
     ack: held => this.#settler.ack(held),
     nack: (held, delayMs) => this.#settler.nack(held, delayMs),
     reject: (held, error) => this.#settler.reject(held, error ?? 'rejected'),
@@ -257,6 +259,7 @@ export class Queue<V = string, K = string> {
 
 /** The next record, or undefined once the queue is closing. @throws the error that stopped the queue */
 async function take(member: QueueMember): Promise<HeldRecord | undefined> {
+  await yieldIfNeeded()
   for (;;) {
     const held = member.dispatcher.poll()
     if (held !== undefined || member.isClosing) return held
@@ -268,6 +271,6 @@ async function take(member: QueueMember): Promise<HeldRecord | undefined> {
 export const queueOrigins = {
   get: (record: object) =>
     DeliveredRecord.originOf(record) as
-      | { readonly queue: Queue<never, never>; readonly held: HeldRecord }
+      | (RecordOrigin & { readonly queue: Queue<never, never> })
       | undefined,
 }

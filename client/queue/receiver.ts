@@ -10,8 +10,9 @@ import type { ReadGap } from '../reader/read-options.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { FailureReporter } from './failure-reporter.ts'
-import { HeldRecord } from './held-record.ts'
+import { type Fetched, HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
+import { suspectLocksMin } from './isolation.ts'
 import type { QueueSettings } from './queue-options.ts'
 import { recordsIn } from './queue-record.ts'
 import type { Settler } from './settler.ts'
@@ -28,9 +29,7 @@ export interface ReceiverOptions {
 }
 
 /** What a response says about all its records. */
-interface FetchedLocks {
-  readonly lockedUntilMs: number
-  readonly hasIsolation: boolean
+interface FetchedLocks extends Omit<Fetched, 'topicId'> {
   readonly suspect: Suspect | undefined
 }
 
@@ -45,11 +44,12 @@ export class Receiver {
     this.#options = options
   }
 
-  /** @throws LOG_LOST, BAD_FRAME, or the error from decoding a batch or writing a dead letter */
+  /** @throws LOG_LOST, BAD_FRAME, or the error from decoding a batch */
   async receive(response: Frame, rows: readonly Delivered[], lockedUntilMs: number): Promise<void> {
     const locks = {
       lockedUntilMs,
       hasIsolation: response['isolation'] === true,
+      hasLevel25: response['level'] !== undefined,
       suspect: suspectOf(response),
     }
     for (const expired of expiredOf(response)) this.#reportExpired(expired)
@@ -68,8 +68,10 @@ export class Receiver {
   /** @returns false if the broker has to convert the batches */
   async #receiveRow(row: Delivered, locks: FetchedLocks): Promise<boolean> {
     const { acks, clock, dispatcher, onReceived, records, settings, settler } = this.#options
-    const { topic, partition } = row
+    const { topic, topicId, partition } = row
+    const fetched = { ...locks, topicId }
     const { suspect } = locks
+    const expiredLocks = suspect?.expiredLocks ?? 0
     const found = await recordsIn(row)
     if (found === undefined) return false
     const lost = new Set<ReadGap>()
@@ -77,6 +79,7 @@ export class Receiver {
       if (item['gap'] === 'lost') lost.add(gapOf(topic, partition, item))
     const nowMs = clock.nowMs()
     for (const [first, count, deliveries] of row.acquired) {
+      records.loseAt({ topic, partition, offset: first }, count)
       const isDead = this.#isDead(deliveries, suspect)
       // Deliveries after the first one beyond the limit were only for writing the dead letter.
       const deliveryCount = isDead
@@ -87,16 +90,15 @@ export class Receiver {
         if (record === undefined) {
           this.#skipUpTo(offset, lost)
           // If this fails, the offset is acquired and acknowledged again.
-          void acks.add({ topic, partition, offset, type: 'gap', ms: 0 })
+          void acks.add({ topic, topicId, partition, offset, type: 'gap', ms: 0 })
           continue
         }
-        if (deliveryCount > 1 || suspect !== undefined) records.loseAt(record.raw)
-        const held = new HeldRecord(record.raw, record.timestamp, deliveryCount, locks, nowMs)
+        const held = new HeldRecord(record.raw, record.timestamp, deliveryCount, fetched, nowMs)
         records.add(held)
         onReceived()
-        if (isDead) await settler.fail(held, this.#deadReason(held, suspect), true)
-        else if (suspect === undefined) dispatcher.push(held)
-        else dispatcher.pushSuspect(held, suspect.expiredLocks)
+        if (isDead) settler.failInBackground(held, this.#deadReason(held, suspect), true)
+        else if (expiredLocks < suspectLocksMin) dispatcher.push(held)
+        else dispatcher.pushSuspect(held, expiredLocks)
       }
     }
     return true

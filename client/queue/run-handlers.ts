@@ -1,5 +1,6 @@
 // The loop behind `queue.run`: it calls the handler for each record, and settles the record with the result.
 
+import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { callHandler, LogloomError } from '../../wire/index.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueMember } from './queue-member.ts'
@@ -24,14 +25,18 @@ export async function runHandlers<V, K>(
   while (!member.isClosing) {
     const held = dispatcher.poll()
     if (held === undefined) await dispatcher.changed.wait()
-    else work(member, held, options).catch(member.fail)
+    else {
+      work(member, held, options).catch(member.fail)
+      const wait = yieldIfNeeded()
+      if (wait !== undefined) await wait
+    }
   }
   await dispatcher.whenIdle()
   await settler.flush()
   if (dispatcher.failure !== undefined) throw dispatcher.failure
 }
 
-/** Handles records until none can start. While their handlers succeed, it awaits nothing else. */
+/** Handles records until none can start. It yields between time slices, because handlers may be synchronous. */
 async function work<V, K>(
   member: QueueMember,
   first: HeldRecord,
@@ -51,9 +56,11 @@ async function work<V, K>(
       // A closing client rejects some of the handler's calls, which is not the record's fault.
       else if (member.isClosing && isClosedError(error)) records.abandon(held)
       // Retrying does not help if a record cannot be decoded.
-      else await settler.fail(held, error, !isDecoded && hasDeadLetter).catch(member.fail)
+      else settler.failInBackground(held, error, !isDecoded && hasDeadLetter)
     }
     dispatcher.finish(held)
+    const wait = yieldIfNeeded()
+    if (wait !== undefined) await wait
   }
 }
 

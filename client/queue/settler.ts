@@ -1,14 +1,16 @@
 // Settles a member's records: it acknowledges, releases, dead-letters or drops them, and reports each failure.
 //
 // A dead letter is written atomically with its acknowledgment. If that fails, the member still holds the record.
+// Outcomes that the application does not await outlast an outage, so only a permanent error stops the queue.
 
 import { type Backoff, backoffMs } from '../../wire/async/backoff.ts'
-import type { Frame, LogloomError } from '../../wire/index.ts'
-import type { ClientClock } from '../base/clock.ts'
-import { asLogloomError } from '../base/failures.ts'
+import { type Frame, LogloomError } from '../../wire/index.ts'
+import { type ClientClock, sleep } from '../base/clock.ts'
+import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
-import { type AckBatcher, type AckKind, ackOf, notHeld, rangesOf } from './ack-batcher.ts'
+import type { AckBatcher } from './ack-batcher.ts'
+import { type AckKind, ackOf, isLost, notHeld, rangesOf } from './ack-requests.ts'
 import type { FailureReporter } from './failure-reporter.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
@@ -23,13 +25,19 @@ export interface SettlerOptions {
   readonly records: HeldRecords
   readonly deadLetters: Pick<DeadLetters, 'send'>
   readonly reporter: FailureReporter
+  /** True once nothing can be sent any more. */
+  readonly isClosed: () => boolean
   /** Receives the errors of acknowledgments that nobody awaits. */
   readonly onFailure: (error: LogloomError) => void
 }
 
+/** The acknowledgment of a longer attempt does not linger, because the next handler may block the event loop. */
+const longAttemptMs = 100
+const retryDelayMs = 100
+
 export class Settler {
   readonly #options: SettlerOptions
-  /** In-flight appends that acknowledge records. */
+  /** Work in progress that settles records. */
   readonly #sending = new Set<Promise<unknown>>()
 
   constructor(options: SettlerOptions) {
@@ -42,14 +50,9 @@ export class Settler {
 
   /** Acknowledges a record without waiting, which would limit a handler to one record per round trip. */
   ackInBackground(held: HeldRecord): void {
-    const { acks, records, onFailure } = this.#options
     held.isSettled = true
-    records.remove(held)
-    acks.enqueue(ackOf(held, 'accept'), records.size === 0, error => {
-      if (error === undefined) return
-      held.abort(error)
-      if (!isLost(error)) onFailure(error)
-    })
+    if (held.pendingWrite === undefined) this.#accept(held)
+    else this.#acceptAfter(held, held.pendingWrite)
   }
 
   /** Validates the delay here, because an invalid one would fail the other acknowledgments in the same request. */
@@ -60,29 +63,53 @@ export class Settler {
       : this.#acknowledge(held, 'release', delayMs)
   }
 
+  /** Releases the record without counting the attempt. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
+  async defer(held: HeldRecord, requested: number): Promise<void> {
+    const ms = durationOf('ms', requested, 0, releaseDelayMsMax)
+    if (!held.fetched.hasLevel25) {
+      const hint = 'upgrade all brokers to 0.12.0 or newer'
+      throw new LogloomError(
+        'UNSUPPORTED_VERSION',
+        'retryLater needs feature level 25',
+        {},
+        { hint },
+      )
+    }
+    if (held.isSettled) return
+    // If it fails, the record is redelivered when its lock expires.
+    await this.#acknowledge(held, 'defer', ms).catch((error: unknown) =>
+      this.#options.reporter.report(held, error, 'retry'),
+    )
+  }
+
   /** Dead-letters the record, or drops it if there is no dead-letter topic. */
-  async reject(held: HeldRecord, error: unknown): Promise<void> {
+  async reject(held: HeldRecord, error: unknown, isRetried = false): Promise<void> {
     const { deadLetters, reporter, settings } = this.#options
     const { deadLetter, group } = settings
     const { raw, deliveryCount } = held
     if (deadLetter === undefined) await this.#acknowledge(held, 'reject', 0)
     else {
-      const send = (ack: Frame) =>
+      const write = (ack: Frame) =>
         deadLetters.send(deadLetter, raw, { group, deliveryCount, error }, ack)
-      await this.acknowledgeWith([held], send, held.hasIsolation ? 'deadLettered' : 'accept')
+      const send = isRetried ? (ack: Frame) => this.#retryTransient(() => write(ack)) : write
+      await this.acknowledgeWith(
+        [held],
+        send,
+        held.fetched.hasIsolation ? 'deadLettered' : 'accept',
+      )
     }
     reporter.report(held, error, deadLetter === undefined ? 'dropped' : 'deadLetter')
   }
 
   /**
    * Ends a failed attempt: releases the record with backoff, or rejects it after its last attempt or if `isFinal`.
-   * @throws the error from the acknowledgment or the dead letter, unless another member has acquired the record
+   * @throws the error from the acknowledgment or the dead letter, if it is permanent
    */
   async fail(held: HeldRecord, error: unknown, isFinal = false): Promise<void> {
     const { backoff, records, reporter } = this.#options
     const isLast = isFinal || this.#isLastAttempt(held)
     try {
-      if (isLast) return await this.reject(held, error)
+      if (isLast) return await this.reject(held, error, true)
       await this.#acknowledge(
         held,
         'release',
@@ -93,12 +120,20 @@ export class Settler {
       reporter.report(held, error, 'retry')
       if (!isLast && asLogloomError(cause).code === 'LIMIT_EXCEEDED') {
         // Too many records are delayed, so this one is redelivered when its lock expires.
-        records.lose(held)
+        records.lose(held, asLogloomError(cause))
         return
       }
       if (!held.isSettled) records.abandon(held)
-      if (!isLost(cause)) throw cause
+      if (!isLost(cause, held.raw) && !this.#reportIfTransient(cause)) throw cause
     }
+  }
+
+  /** Like {@link fail}, without keeping a handler's slot for a round trip. */
+  failInBackground(held: HeldRecord, error: unknown, isFinal = false): void {
+    const { onFailure } = this.#options
+    void this.#track(
+      this.fail(held, error, isFinal).catch((cause: unknown) => onFailure(asLogloomError(cause))),
+    )
   }
 
   async extend(held: HeldRecord, requested: number): Promise<void> {
@@ -120,16 +155,64 @@ export class Settler {
     for (const held of records)
       if (held.isSettled) throw notHeld(held.raw, this.#options.settings.group)
     for (const held of records) held.isSettled = true
-    const sent = this.#sendWith(records, send, type)
-    this.#sending.add(sent)
-    const forget = (): boolean => this.#sending.delete(sent)
-    sent.then(forget, forget)
-    return sent
+    return this.#track(this.#sendWith(records, send, type))
   }
 
   /** Resolves when all acknowledgments so far have completed. Their errors go to those who sent them. */
   async flush(): Promise<void> {
-    await Promise.allSettled([this.#options.acks.flush(), ...this.#sending])
+    do {
+      await Promise.allSettled([this.#options.acks.flush(), ...this.#sending])
+      await this.#options.acks.flush()
+    } while (this.#sending.size > 0)
+  }
+
+  #track<R>(work: Promise<R>): Promise<R> {
+    this.#sending.add(work)
+    const forget = (): boolean => this.#sending.delete(work)
+    work.then(forget, forget)
+    return work
+  }
+
+  #accept(held: HeldRecord): void {
+    const { acks, clock, onFailure, records, reporter } = this.#options
+    records.remove(held)
+    const isUrgent = records.size === 0 || clock.nowMs() - (held.deliveredMs ?? 0) >= longAttemptMs
+    acks.enqueue(ackOf(held, 'accept'), isUrgent, error => {
+      if (error === undefined) return
+      if (this.#reportIfTransient(error)) {
+        this.#acceptAfter(held, sleep(clock, retryDelayMs))
+        return
+      }
+      held.abort(error)
+      if (isLost(error, held.raw)) reporter.reportLost(held, error)
+      else onFailure(error)
+    })
+  }
+
+  #acceptAfter(held: HeldRecord, wait: Promise<unknown>): void {
+    const accept = (): void => this.#accept(held)
+    void this.#track(wait.then(accept, accept))
+  }
+
+  /** Giving up would run the handler again after its last attempt. */
+  async #retryTransient(send: () => Promise<void>): Promise<void> {
+    for (; ; await sleep(this.#options.clock, retryDelayMs)) {
+      try {
+        return await send()
+      } catch (error) {
+        if (!this.#reportIfTransient(error)) throw error
+      }
+    }
+  }
+
+  #reportIfTransient(error: unknown): boolean {
+    const { isClosed, reporter } = this.#options
+    if (isClosed() || !isTransient(error) || isMissingTopic(error)) return false
+    reporter.warn(
+      'unavailable',
+      () => `cannot store the outcome of a record yet: ${asLogloomError(error).message}`,
+    )
+    return true
   }
 
   #isLastAttempt({ deliveryCount }: HeldRecord): boolean {
@@ -166,14 +249,15 @@ export class Settler {
         // The release was rejected, so this member still holds the record and can settle it another way.
         held.isSettled = false
         records.add(held)
-      } else held.abort(failure)
+      } else {
+        held.abort(failure)
+        // The broker may still have it locked.
+        if (isTransient(failure) && ms === 0) records.abandon(held)
+      }
       throw error
     }
   }
 }
-
-/** Whether the error means that another member has acquired the record. */
-const isLost = (error: unknown): boolean => asLogloomError(error).code === 'INVALID_RECORD_STATE'
 
 /** Validates a duration and rounds it to whole ms. @throws INVALID_REQUEST if it is missing or out of range */
 const durationOf = (name: string, ms: number, min: number, max: number): number =>

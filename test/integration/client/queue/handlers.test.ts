@@ -41,8 +41,8 @@ function deferred() {
   return { promise, resolve }
 }
 
-/** Makes suspects of the next records, as a worker does that crashes after it has prefetched them. */
-async function crashWith(count: number): Promise<void> {
+/** Makes suspects of the next records, as workers do that crash after they have prefetched them. */
+async function crashWith(count: number, crashes = 3): Promise<void> {
   const state = broker().broker
   const rules = { deliveryCountLimit: 5, keepsDead: false, keepsRules: true } as const
   await state.propose({
@@ -57,14 +57,18 @@ async function crashWith(count: number): Promise<void> {
     maxBytes: 1 << 20,
     lockMs: 1,
     isolation: 'skipSuspects',
+    suspectLocksMin: crashes,
   } as const
-  await state.propose({
-    type: 'acquireRecords',
-    group: 'g',
-    memberId: 'gone',
-    partitions: [[1, 0]],
-    ...lease,
-  })
+  for (let i = 0; i < crashes; i++) {
+    await until(() => share()?.held === 0 || (share()?.due ?? 0) < state.now)
+    await state.propose({
+      type: 'acquireRecords',
+      group: 'g',
+      memberId: 'gone',
+      partitions: [[1, 0]],
+      ...lease,
+    })
+  }
 }
 
 describe('a worker', () => {
@@ -174,7 +178,40 @@ describe('a close', () => {
   })
 })
 
+it('retries the records of one crash concurrently', async () => {
+  await produce(repeat('job', 4))
+  await crashWith(4, 1)
+  const { promise, resolve } = deferred()
+  let started = 0
+  const queue = (await client()).queue(options())
+  const running = queue.run(() => (++started === 4 ? resolve() : promise), { concurrency: 4 })
+  await until(() => started > 0)
+  expect(share()?.held).toBe(4)
+  await promise
+  await queue.close()
+  await running
+})
+
 describe('a suspect', () => {
+  it('of two crashes runs beside other records, but beside no other suspect', async () => {
+    await produce(repeat('suspect', 2))
+    await crashWith(2, 2)
+    const { promise, resolve } = deferred()
+    let suspects = 0
+    const queue = (await client()).queue(options())
+    const running = queue.run(({ value }) => value === 'suspect' && (suspects++, promise), {
+      concurrency: 4,
+    })
+    await until(() => suspects > 0)
+    await produce(repeat('other', 20))
+    await until(() => share()?.acknowledged === 20)
+    expect(suspects).toBe(1)
+    resolve()
+    await until(() => share()?.acknowledged === 22)
+    await queue.close()
+    await running
+  })
+
   it('waits for the handlers of all queues in the process, and then runs alone', async () => {
     await produce(repeat('suspect', 3))
     await produce(repeat('other', 200), 'u')
@@ -251,7 +288,7 @@ describe('a suspect', () => {
       [{ message: expect.stringContaining('crashed') }, { offset: 0, outcome: 'dropped' }],
     ])
     await until(() => share()?.acknowledged === 1)
-    expect([crashes, share()?.archived]).toEqual([2, 1])
+    expect([crashes, share()?.archived]).toEqual([3, 1])
   })
 })
 
