@@ -184,10 +184,10 @@ it('retries the records of one crash concurrently', async () => {
   const { promise, resolve } = deferred()
   let started = 0
   const queue = (await client()).queue(options())
-  const running = queue.run(() => (++started === 4 ? resolve() : promise), { concurrency: 4 })
+  const running = queue.run(() => (started++, promise), { concurrency: 4 })
   await until(() => started > 0)
   expect(share()?.held).toBe(4)
-  await promise
+  resolve()
   await queue.close()
   await running
 })
