@@ -124,7 +124,13 @@ export type { ConsumerOptions } from './consumer/consumer-options.ts'
 export type { GroupBatch, GroupRecord, OffsetToCommit } from './consumer/group-record.ts'
 export type { GiveUp, Handler, RunOptions } from './consumer/runner.ts'
 export type { Job } from './jobs/job.ts'
-export type { AddJobOptions, FailedJobs, ListJobsOptions, WorkOptions } from './jobs/job-options.ts'
+export type {
+  AddJobOptions,
+  FailedJobs,
+  FinishedJobs,
+  ListJobsOptions,
+  WorkOptions,
+} from './jobs/job-options.ts'
 export type { JobStatus, Jobs, ListedJob } from './jobs/jobs.ts'
 export type { JobHandler } from './jobs/worker.ts'
 export type { Producer } from './producer/producer.ts'

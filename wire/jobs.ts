@@ -64,9 +64,13 @@ export type JobQueueListing = JobCounts & {
 }
 
 /** When a job repeats: by a cron expression, or at a fixed interval. */
-export type JobRepeat =
+export type JobRepeat = (
   | { readonly cron: string; readonly timeZone?: string }
   | { readonly everyMs: number }
+) & {
+  /** With false, a run is skipped while the previous one is waiting or running. Default: true. */
+  readonly overlap?: boolean
+}
 
 export type JobFailure = {
   readonly message: string

@@ -274,6 +274,11 @@ export class StateView {
     return share.records.size + this.lagRecords(topicId, partition, share.end)
   }
 
+  /** The topic for whose share group this name is reserved, unless a consumer group already has it. */
+  reservedGroupTopic(name: string): TopicState | undefined {
+    return this.group(name) === undefined ? this.machine.shares.reservedFor(name) : undefined
+  }
+
   /** Whether share groups acquire no records of the topic. */
   isSharePaused(topicId: number): boolean {
     return this.machine.shares.isPaused(topicId)

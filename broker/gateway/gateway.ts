@@ -30,6 +30,7 @@ import { BatchConverter } from '../service/read/batch-converter.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
+import { reservedTopic } from '../service/topic-hooks.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import {
   type Application,
@@ -149,7 +150,12 @@ export class Gateway {
       timers: this.timers,
       stats: options.stats,
       authenticator: options.authenticator,
-      topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
+      topics: new TopicDirectory(
+        broker,
+        settings,
+        name => this.load.accounts.quotaOf(name),
+        name => reservedTopic(this.context.applications, name),
+      ),
       createTopic: (request, caller) => createTopic(this.context, request, caller),
       reads: new SharedReads(broker, converter),
       pushLoop: new PushLoop(this.clock),

@@ -17,7 +17,14 @@ import type { ApplicationHooks } from './topic-hooks.ts'
 type LogMember = 'propose' | 'fresh' | 'applied' | 'levels' | 'isOldest' | 'isReadOnly'
 type TimeMember = 'clock' | 'random' | 'clockGuard' | 'now'
 type TopicMember = 'topics' | 'topicById' | 'topicByName' | 'managedTopic' | 'managedTopics'
-type StateMember = 'machineOf' | 'shareGroup' | 'read' | 'entriesFrom' | 'lagRecords' | 'onAppend'
+type StateMember =
+  | 'machineOf'
+  | 'group'
+  | 'shareGroup'
+  | 'read'
+  | 'entriesFrom'
+  | 'lagRecords'
+  | 'onAppend'
 
 export type ApplicationBroker = Pick<BrokerCore, LogMember | TimeMember | TopicMember | StateMember>
 

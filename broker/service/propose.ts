@@ -17,11 +17,16 @@ export function acceptedOrThrow(decision: ProposalResult): ProposalResult & { ok
 }
 
 /** The client error for a rejected command. `decided` means that its sequence number was consumed. */
-export function rejectionError(decision: Rejection): LogloomError {
-  return new LogloomError(decision.code, decision.message, {
-    ...decision.details,
-    decided: decision.decided,
-  })
+export function rejectionError(decision: Rejection, hint?: string): LogloomError {
+  return new LogloomError(
+    decision.code,
+    decision.message,
+    {
+      ...decision.details,
+      decided: decision.decided,
+    },
+    hint === undefined ? {} : { hint },
+  )
 }
 
 /** @throws the state machine's error if it rejects the command */

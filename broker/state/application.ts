@@ -10,6 +10,7 @@ import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
 import type { RecordSkipper } from './share/acquisition.ts'
 import type { DeliveryLimit } from './share/delivery-limit.ts'
+import type { ShareMachine } from './share/share-machine.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 import type { TimeCorrection, TimeCorrections } from './time/corrections.ts'
 import type { TopicState, TopicStatus } from './topics/topics.ts'
@@ -46,6 +47,8 @@ export interface ApplicationHost {
   readonly managedTopics: ManagedTopics
   /** The share groups, which it must not change. */
   readonly shares: Pick<ShareRegistry, 'byName' | 'onTopic'>
+  /** Moves a share group past unlocked records. A later rejection of the command does not undo this. */
+  readonly skipRecords: ShareMachine['skip']
   /** The log's finalized feature level. */
   level(): number
   /** Whether a snapshot is running at this log time. It may read the topics that existed at its start. */
@@ -147,6 +150,8 @@ export interface TopicRules extends Pick<TopicHooks, 'checkChange' | 'deleted'> 
   recordSkipper?(topic: TopicState, partition: number, group: string): RecordSkipper | undefined
   /** Whether this share group of the topic never expires. */
   keepsGroup?(topic: TopicState, group: string): boolean
+  /** The topic for whose share group this name is reserved. That group starts at the topic's first record. */
+  reservesGroup?(group: string): TopicState | undefined
 }
 
 const topicChanges = [

@@ -28,7 +28,7 @@ import type { SummarizedBatch } from './entry/batch-summary.ts'
 import { EntryFormatError, firstApplicationCode } from './entry/command-format.ts'
 import { applicationsLevel } from './feature-level.ts'
 import { StoredRows } from './rows/rows.ts'
-import type { ShareRegistry } from './share/share-registry.ts'
+import type { ShareMachine } from './share/share-machine.ts'
 import type { StateHash } from './state-hash.ts'
 import type { PendingCommit } from './steps.ts'
 import type { StateStore } from './store/store.ts'
@@ -45,7 +45,7 @@ export interface ApplicationsDependencies {
   readonly touched: TouchedPartitions
   readonly isHeld: (time: number) => boolean
   readonly store: StateStore
-  readonly shares: ShareRegistry
+  readonly shares: ShareMachine
   readonly level: () => number
 }
 
@@ -110,7 +110,8 @@ export class Applications {
       internalTopics: internalTopicsIn(this.deps.topics, this.deps.hash),
       managedTopics: managedTopicsIn(this.deps.topics, this.deps.hash, this.deps.touched),
       isHeld: this.deps.isHeld,
-      shares: this.deps.shares,
+      shares: this.deps.shares.registry,
+      skipRecords: (...range) => this.deps.shares.skip(...range),
       level: this.deps.level,
       machine: other => this.machineOf(other),
     })

@@ -28,6 +28,7 @@ import {
   integrityLevel,
   longRunLevel,
 } from './feature-level.ts'
+import { isShareGroupName } from './group-kind.ts'
 import { notCoordinator } from './groups/classic-machine.ts'
 import type { Coordinated, GroupCommand } from './groups/commands.ts'
 import { GroupConfigs } from './groups/group-configs.ts'
@@ -137,7 +138,7 @@ export class StateMachine {
     const applications = new Applications(registered, {
       store,
       topics,
-      shares: shares.registry,
+      shares,
       hash,
       touched,
       isHeld: time => this.restores.holds.isActive(time),
@@ -576,7 +577,7 @@ export class StateMachine {
 
   /** Routes a group command by the kind of group that has this name. */
   private applyGroupCommand(command: GroupCommand, context: ApplyContext): Outcome {
-    if (command.type === 'sweepGroups' || !this.shares.has(command.group))
+    if (command.type === 'sweepGroups' || !isShareGroupName(this, command.group))
       return this.groups.apply(command, context)
     if (command.type === 'resetOffsets')
       return this.shares.reset(command.group, command.offsets, this.time.now)

@@ -91,14 +91,14 @@ export class JobClient {
     actions: readonly JobAction[],
     send: (actions: readonly JobAction[]) => Promise<R>,
   ): Promise<R> {
-    const topics = actions.flatMap(({ type, topic }) => (type === 'add' ? [topic] : []))
+    const topics = actions.flatMap(action => ('value' in action ? [action.topic] : []))
     const span =
       topics.length === 0 ? undefined : this.options.connection.tracing?.sendAtomic(topics)
     const headers = (
       span?.headersOf(undefined) as readonly (readonly [string, string])[] | undefined
     )?.map(([name, value]) => [name, new TextEncoder().encode(value)])
     const traced = headers
-      ? actions.map(action => (action.type === 'add' ? { ...action, headers } : action))
+      ? actions.map(action => ('value' in action ? { ...action, headers } : action))
       : actions
     const written = this.withOpen(topics, () => send(traced))
     span?.end(written.then(() => []))
@@ -160,7 +160,15 @@ export class JobClient {
 }
 
 export function explainOldBroker(cause: unknown): never {
-  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
-  const hint = 'upgrade the broker to 0.10.0 or newer'
-  throw new LogloomError('UNKNOWN_OP', 'this broker does not support jobs', {}, { cause, hint })
+  if (!(cause instanceof LogloomError)) throw cause
+  const isUnknownAction = cause.code === 'INVALID_REQUEST' && cause.details['field'] === 'type'
+  if (cause.code !== 'UNKNOWN_OP' && !isUnknownAction) throw cause
+  const hint =
+    'upgrade the broker to 0.10.0 or newer; to 0.12.0 for ifExists, overlap, clear and removeFinished'
+  throw new LogloomError(
+    'UNKNOWN_OP',
+    'this broker does not support jobs, or this feature of them',
+    {},
+    { cause, hint },
+  )
 }

@@ -1,6 +1,6 @@
 // The options of jobs, and their conversion to the actions of `commitJobs` (protocol.md 17.2).
 
-import { invalidRequest } from '../../wire/errors.ts'
+import { invalidField, invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import {
   type JobEntry,
@@ -19,6 +19,11 @@ import type { QueueErrorInfo } from '../queue/queue-options.ts'
 export interface AddJobOptions {
   /** Adds the job only if no job has this id, and gives it a state, progress and a result. At most 256 bytes. */
   readonly id?: string
+  /**
+   * What happens if a job has this id. `replace` with `delayMs` debounces. A running job finishes its attempt before the
+   * new one starts. Default: `ignore`.
+   */
+  readonly ifExists?: 'ignore' | 'replace'
   /** Runs the job no earlier than this many ms from now, by the broker's clock. */
   readonly delayMs?: number
   /** Runs the job no earlier than this date or Unix time in ms. */
@@ -60,12 +65,15 @@ export interface ListJobsOptions {
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */
 export type FailedJobs = { readonly id?: string; readonly offset?: number } | 'all'
 
+/** The ids of finished jobs: this one, those that finished at least so long ago, or all. */
+export type FinishedJobs = { readonly id: string } | { readonly olderThanMs: number } | 'all'
+
 const lacking = 'see "Coming from BullMQ" in docs/guides/jobs.md for what is not supported'
 
 // An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {
   call: 'jobs.add',
-  names: { id: true, delayMs: true, at: true, keepMs: true },
+  names: { id: true, ifExists: true, delayMs: true, at: true, keepMs: true },
   aliases: { jobid: 'id', delay: 'delayMs', runat: 'at' },
   unsupported: [
     [
@@ -74,14 +82,15 @@ export const addOptions: KnownOptions<AddJobOptions> = {
     ],
     [/^(repeat|cron|every(ms)?)$/i, 'use jobs.repeat'],
     [/^removeOn(Complete|Fail)$/i, 'use keepMs, and jobs.discard for failed jobs'],
-    [/^(priority|lifo|parent|deduplication|debounce)$/i, lacking],
+    [/^(deduplication|debounce)$/i, "use id with ifExists: 'replace'"],
+    [/^(priority|lifo|parent)$/i, lacking],
   ],
   isStrict: true,
 }
 
 export const repeatOptions: KnownOptions = {
   call: 'jobs.repeat',
-  names: { cron: true, timeZone: true, everyMs: true },
+  names: { cron: true, timeZone: true, everyMs: true, overlap: true },
   aliases: { pattern: 'cron', tz: 'timeZone', every: 'everyMs' },
   isStrict: true,
 }
@@ -116,28 +125,48 @@ export const workOptions: KnownOptions<WorkOptions> = {
   ],
 }
 
+/** An older broker would ignore a new field, so a new option selects another type of action. */
+type ActionFields = Frame & { readonly type: string }
+
 /** @throws INVALID_REQUEST */
-export function addFields(options: AddJobOptions): Frame {
+export function addFields(options: AddJobOptions): ActionFields {
   checkOptions(addOptions, options)
-  const { id, at } = options
+  const { id, at, ifExists = 'ignore' } = options
+  if (ifExists !== 'ignore' && (ifExists !== 'replace' || id === undefined)) {
+    throw invalidField('ifExists', `${ifExists}: use 'ignore', or 'replace' with an id`)
+  }
   const duration = (name: 'delayMs' | 'keepMs'): number | undefined => {
     const ms = options[name]
     // Rounding down could make a job early.
     const given = typeof ms === 'number' ? Math.ceil(ms) : ms
     return given === undefined ? given : numberOption(name, given, 0, 0, jobLimits.jobDelayMsMax)
   }
-  return withoutUndefined({
+  const fields = withoutUndefined({
     id: id === undefined ? id : checkJobId(id),
     delayMs: duration('delayMs'),
     at: at === undefined ? at : timeOf(at),
     keepMs: duration('keepMs'),
   })
+  return { ...fields, type: ifExists === 'replace' ? ifExists : 'add' }
 }
 
 /** The broker validates the values. @throws INVALID_REQUEST */
-export function repeatFields(repeat: JobRepeat): Frame {
+export function repeatFields(repeat: JobRepeat): ActionFields {
   checkOptions(repeatOptions, repeat)
-  return withoutUndefined(repeat)
+  const { overlap = true, ...times } = repeat
+  if (typeof overlap !== 'boolean')
+    throw invalidField('overlap', `use a boolean, not ${typeName(overlap)}`)
+  return { ...withoutUndefined(times), type: overlap ? 'repeat' : 'repeatExclusive' }
+}
+
+/** @throws INVALID_REQUEST */
+export function finishedFields(jobs: FinishedJobs): Frame {
+  if (jobs === 'all') return { all: true }
+  const { id, olderThanMs } = Object(jobs) as { id?: string; olderThanMs?: number }
+  if ((id === undefined) === (olderThanMs === undefined)) {
+    throw invalidRequest("select finished jobs with { id }, { olderThanMs } or 'all'")
+  }
+  return id === undefined ? { olderThanMs } : { jobId: checkJobId(id) }
 }
 
 /** The fields of `alterTopic` that replace a queue's limit. @throws INVALID_REQUEST */

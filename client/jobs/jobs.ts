@@ -25,6 +25,8 @@ import {
   addFields,
   checkJobId,
   type FailedJobs,
+  type FinishedJobs,
+  finishedFields,
   limitFields,
   repeatFields,
   selectionFields,
@@ -76,7 +78,7 @@ export class Jobs<V = unknown, Input = V> {
 
   /**
    * Adds a job, and resolves once it is durable. The first call creates the topic if it is missing.
-   * @returns false if a job with this id exists, in which case nothing has changed
+   * @returns false if a job with this id exists, or with `ifExists: 'replace'` if it repeats; nothing has changed then
    * @throws INVALID_REQUEST, LIMIT_EXCEEDED; otherwise like {@link Producer.send}
    */
   async add(value: Input, options?: AddJobOptions): Promise<boolean> {
@@ -100,7 +102,7 @@ export class Jobs<V = unknown, Input = V> {
   async repeat(id: string, value: Input, when: JobRepeat): Promise<void> {
     this.#client.options.committer.assertOpen()
     const fields = { ...repeatFields(when), id: checkJobId(id), value: this.#encode(value) }
-    if (await this.#client.withOpen([this.name], () => this.#commit('repeat', fields))) return
+    if (await this.#client.withOpen([this.name], () => this.#commit(fields.type, fields))) return
     throw new LogloomError(
       'CONFLICT',
       `${this.name} has an unfinished job with the id ${id}, which does not repeat`,
@@ -212,6 +214,19 @@ export class Jobs<V = unknown, Input = V> {
     return this.#resolve('discardJobs', jobs)
   }
 
+  /**
+   * Removes the waiting and scheduled jobs, and frees their ids. Running, repeating and failed jobs stay.
+   * @returns how many
+   */
+  clear(): Promise<number> {
+    return this.#remove('clearJobs', {})
+  }
+
+  /** Removes the ids and results of finished jobs before their `keepMs`. Discard failed jobs first. @returns how many */
+  async removeFinished(jobs: FinishedJobs = 'all'): Promise<number> {
+    return this.#remove('removeFinishedJobs', finishedFields(jobs))
+  }
+
   /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */
   async pause(): Promise<void> {
     await this.#client.withOpen([this.name], () =>
@@ -243,7 +258,7 @@ export class Jobs<V = unknown, Input = V> {
   }
 
   #addAction(value: Input, options: AddJobOptions): JobAction {
-    return { ...addFields(options), type: 'add', topic: this.name, value: this.#encode(value) }
+    return { ...addFields(options), topic: this.name, value: this.#encode(value) }
   }
 
   #commit(type: string, fields: object): Promise<boolean> {
@@ -291,6 +306,17 @@ export class Jobs<V = unknown, Input = V> {
       total += Number(count)
       if (from === undefined) return total
       fields = { from, to }
+    }
+  }
+
+  async #remove(op: string, selection: object): Promise<number> {
+    for (let fields = selection; ; ) {
+      const response = await this.#client
+        .call(op, { topic: this.name, ...fields })
+        .catch(ifMissing(undefined))
+      const { count = 0, cursor } = response ?? {}
+      if (cursor === undefined) return Number(count)
+      fields = { ...selection, cursor }
     }
   }
 

@@ -11,6 +11,8 @@ import {
   commandOf,
   existingTopic,
   type PartitionBatch,
+  type Rejection,
+  rejectionError,
   rows,
   sequenceReused,
   type TopicState,
@@ -23,8 +25,9 @@ import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
 import { requireJobTopic } from './open.ts'
 import { firstRun } from './repeat.ts'
-import { checkJobLimit, parseAction, type RequestedAction, recordBytes } from './requests.ts'
-import { type JobAction, jobsLevel } from './state/commands.ts'
+import { checkJobLimit, parseAction, type RequestedAction } from './requests.ts'
+import { checkByteLimit, estimateGrowth } from './state/byte-limit.ts'
+import { type JobAction, type JobResult, jobControlsLevel, jobsLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'
@@ -35,8 +38,9 @@ interface JobCommitRequest extends TransactionRequest {
 
 type Of<T extends RequestedAction['type']> = Extract<RequestedAction, { readonly type: T }>
 
-/** Covers the keys, field names and overhead of a job's rows. */
-const jobOverheadBytes = 200
+const byteLimitHint =
+  'remove finished ids with jobs.removeFinished or `logloom job remove-finished`, cancel or clear jobs, ' +
+  'add them with a lower keepMs, or raise jobsBytesMax on all brokers'
 
 export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitRequest> => ({
   operation: 'commitJobs',
@@ -48,7 +52,14 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
   authorize(access, { jobs }) {
     for (const action of jobs) requirePermission(access, action)
   },
-  check: ({ broker }) => broker.levels.require('jobs', jobsLevel),
+  check({ broker: { levels } }, { jobs }) {
+    levels.require('jobs', jobsLevel)
+    for (const job of jobs) {
+      if (job.type === 'replace') levels.require("ifExists: 'replace'", jobControlsLevel)
+      if (job.type === 'repeat' && job.repeat.overlap === false)
+        levels.require('overlap: false', jobControlsLevel)
+    }
+  },
   prepare: async (context, request, caller) => ({
     batches: [],
     action: await prepare(context, request, caller),
@@ -58,7 +69,7 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
       for (const action of request.jobs) {
         if (action.type === 'repeat') timeZones.check(action.repeat, context.broker.clockGuard.time)
       }
-      return { jobs }
+      return { jobs: jobs.map(Boolean) }
     },
   }),
 })
@@ -93,16 +104,35 @@ async function prepare(
   const actions = await mapSliced(request.jobs, job =>
     builder.build(job, topics.get(job.topic) as TopicState),
   )
-  const isBulk = request.jobs.some(({ type }) => type === 'add' || type === 'repeat')
+  const { broker, settings } = context
+  const machine = broker.machineOf(jobState)
+  // Apply knows the effect of concurrent requests, and gives a retry the decision of its first attempt.
+  const limit = broker.levels.has(jobControlsLevel)
+    ? { bytesMax: settings.jobsBytesMax }
+    : undefined
+  const rejection = limit ? undefined : checkByteLimit(machine, actions, settings.jobsBytesMax)
+  if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false }, byteLimitHint)
+  // An application that repeats a job at each start must be able to start, and to drain a full log.
+  const isBulk =
+    request.jobs.some(({ type }) => type === 'add' || type === 'replace') ||
+    (request.jobs.some(({ type }) => type === 'repeat') && estimateGrowth(machine, actions) > 0)
   const options = { rows: rowsPerJob * actions.length, isBulk }
-  const command = commandOf(jobState, { type: 'changeJobs', actions }, options)
+  const command = commandOf(jobState, { type: 'changeJobs', actions, ...limit }, options)
   const { batches } = builder
   const appended = ({ jobs }: Frame): readonly PartitionBatch[] => {
-    const results = (jobs as readonly boolean[]).filter((_, i) => actions[i]?.type === 'append')
-    return batches.filter((_, i) => results[i])
+    const results = (jobs as readonly JobResult[]).filter((_, i) =>
+      hasBatch(actions[i] as JobAction),
+    )
+    return batches.filter((_, i) => results[i] === true)
   }
-  return { command, batches, appended }
+  return { command, batches, appended, hintFor }
 }
+
+const hasBatch = (action: JobAction): boolean =>
+  action.type === 'append' || (action.type === 'replace' && action.isDue)
+
+const hintFor = ({ details }: Rejection): string | undefined =>
+  details['setting'] === 'jobsBytesMax' ? byteLimitHint : undefined
 
 /** Turns the actions of one request into those of its command. */
 class ActionBuilder {
@@ -111,7 +141,7 @@ class ActionBuilder {
   private readonly request: JobCommitRequest
   private readonly caller: Caller
   private readonly now: number
-  /** The limit is a broker setting, so it is tested here: concurrent requests can exceed it by their size. */
+  /** The space for results. Concurrent requests can exceed it by their size. */
   private freeBytes: number
   /** The index of the batch that the last `fail` has used. */
   private deadLetter = -1
@@ -127,7 +157,7 @@ class ActionBuilder {
 
   build(job: RequestedAction, topic: TopicState): JobAction {
     const topicId = topic.id
-    if (job.type === 'add') return this.add(job, topic)
+    if (job.type === 'add' || job.type === 'replace') return this.add(job, topic)
     if (job.type === 'repeat') return this.repeat(job, topic)
     if (job.type === 'cancel') return { type: 'cancel', topicId, id: job.id }
     const held = { topicId, id: job.id, position: job.position }
@@ -139,7 +169,7 @@ class ActionBuilder {
   }
 
   private add(
-    { id, value, headers, delayMs = 0, at, keepMs }: Of<'add'>,
+    { type, id, value, headers, delayMs = 0, at, keepMs }: Of<'add' | 'replace'>,
     topic: TopicState,
   ): JobAction {
     const schedule = id === undefined ? { value, headers } : { value, headers, id }
@@ -148,20 +178,24 @@ class ActionBuilder {
     const startsAt = delayMs > 0 ? Math.max(this.now, broker.clockGuard.expiryTime) : this.now
     const dueAt = at ?? startsAt + delayMs
     const batch = this.batchOf(schedule, topic)
-    if (dueAt > this.now) {
-      this.reserve(recordBytes(schedule), id)
+    const topicId = topic.id
+    const isDue = dueAt <= this.now
+    const stored = isDue || at !== undefined ? schedule : withDelay(broker, schedule, delayMs)
+    if (isDue) this.batches.push(batch)
+    if (type === 'replace' && id !== undefined) {
       return {
-        type: 'schedule',
-        topicId: topic.id,
-        dueAt,
+        type,
+        topicId,
+        dueAt: Math.max(dueAt, this.now),
+        isDue,
         keepMs,
-        schedule: at === undefined ? withDelay(broker, schedule, delayMs) : schedule,
+        schedule: { ...stored, id },
       }
     }
-    this.batches.push(batch)
-    if (id === undefined) return { type: 'append', topicId: topic.id, keepMs }
-    this.reserve(0, id)
-    return { type: 'append', topicId: topic.id, id, keepMs }
+    if (!isDue) return { type: 'schedule', topicId, dueAt, keepMs, schedule: stored }
+    return id === undefined
+      ? { type: 'append', topicId, keepMs }
+      : { type: 'append', topicId, id, keepMs }
   }
 
   private repeat(
@@ -173,7 +207,6 @@ class ActionBuilder {
     const schedule = { value, headers, id, repeat, owner: { name, mechanism, superUser, address } }
     const dueAt = firstRun(repeat, this.now)
     this.batchOf(schedule, topic)
-    this.reserve(recordBytes(schedule), id)
     return { type: 'repeat', topicId: topic.id, dueAt, keepMs, schedule }
   }
 
@@ -189,24 +222,13 @@ class ActionBuilder {
     return batch
   }
 
-  /** @throws LIMIT_EXCEEDED */
-  private reserve(bytes: number, id = ''): void {
-    this.freeBytes -= jobOverheadBytes + 2 * id.length + bytes
-    if (this.freeBytes >= 0) return
-    const { jobsBytesMax: limit } = this.context.settings
-    throw new LogloomError(
-      'LIMIT_EXCEEDED',
-      `scheduled jobs and jobs with an id may take ${limit} bytes in total (jobsBytesMax)`,
-      { limit },
-      { hint: 'cancel jobs, add them with a lower keepMs, or raise jobsBytesMax on all brokers' },
-    )
-  }
-
   /** A job that has run must be able to finish, so a result that does not fit is replaced by an error. */
   private outcomeOf({ result, error }: Of<'complete'>): { result?: string; error?: string } {
     if (result === undefined) return error === undefined ? {} : { error }
-    this.freeBytes -= result.length
-    if (this.freeBytes >= 0) return { result }
+    if (result.length <= this.freeBytes) {
+      this.freeBytes -= result.length
+      return { result }
+    }
     return {
       error: `the jobs have reached their limit of ${this.context.settings.jobsBytesMax} bytes (jobsBytesMax)`,
     }

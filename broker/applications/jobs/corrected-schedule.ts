@@ -31,6 +31,7 @@ export function correctedDueAt(
   dueAt: number,
 ): number {
   const { repeat, startAt } = schedule
+  if (schedule.isBlocked) return Math.min(dueAt, broker.now)
   if (repeat === undefined) return delayedUntil(broker, schedule, dueAt)
   const nextAt = nextRun(repeat, broker.now, startAt) ?? dueAt
   // Another broker's clock may be slightly ahead, and have delivered the run that is next here.

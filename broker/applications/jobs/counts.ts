@@ -1,5 +1,6 @@
 // Finds the job queues, and counts their jobs from the share group and the counters, without reading records.
 
+import { rangeOfPrefix } from '../../../wire/bytes/key-range.ts'
 import {
   failedTopicName,
   type JobQueueListing,
@@ -13,11 +14,15 @@ import {
   type SharePartition,
   type TopicState,
   topicPartitionKey,
+  unpackTrusted,
 } from '../../application-api.ts'
 import { isFailedTopic } from './open.ts'
 import { resolvedFrom } from './state/failed-jobs.ts'
 import { readLimit } from './state/limit.ts'
 import { jobState } from './state/machine.ts'
+import { type Cancellation, sectionKey, sections } from './state/rows.ts'
+
+const scannedCancellationsMax = 500
 
 /** The topics that `client.jobs` has created or worked on, or that have rows. */
 export function* jobTopics(broker: ApplicationBroker): Generator<TopicState> {
@@ -47,9 +52,21 @@ export function workersPartition(
   return broker.shareGroup(workersGroupName(name))?.partitions.get(topicPartitionKey(id, partition))
 }
 
+/** A job that was replaced while it ran may be in backoff by now. Such records have the lowest offsets. */
+function cancelledWaiting(broker: ApplicationBroker, topicId: number): number {
+  const { store, lifecycle } = broker.machineOf(jobState)
+  const { cancelled, cancelledRunning = 0 } = store.counters(topicId)
+  if (cancelledRunning === 0) return cancelled
+  const released = store
+    .scan(topicId, rangeOfPrefix(sectionKey(sections.cancelled)), scannedCancellationsMax)
+    .map(([, value]) => unpackTrusted(value) as Cancellation)
+    .filter(row => row.wasRunning && lifecycle.recordState(topicId, row) === 'waiting')
+  return cancelled - cancelledRunning + released.length
+}
+
 export function describeQueue(broker: ApplicationBroker, topic: TopicState): JobQueueListing {
   const { store } = broker.machineOf(jobState)
-  const { scheduled, cancelled } = store.counters(topic.id)
+  const { scheduled } = store.counters(topic.id)
   let [unfinished, running] = [0, 0]
   for (const { partition, start } of topic.partitions) {
     const share = workersPartition(broker, topic, partition)
@@ -65,7 +82,7 @@ export function describeQueue(broker: ApplicationBroker, topic: TopicState): Job
   return {
     topic: topic.name,
     scheduled,
-    waiting: Math.max(0, unfinished - running - cancelled),
+    waiting: Math.max(0, unfinished - running - cancelledWaiting(broker, topic.id)),
     running,
     failed: Math.max(0, failed ?? 0),
     paused: topic.config[pausedConfigKey] === 'true',

@@ -12,7 +12,7 @@ import {
 } from '../../../wire/jobs.ts'
 import {
   type Application,
-  type ApplicationBroker,
+  type ApplicationContext,
   afterCorrection,
   rejectionError,
   type ServiceRules,
@@ -22,7 +22,8 @@ import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'
 import { describeJobsOperation, listJobsOperation } from './list.ts'
 import { jobMetrics } from './metrics.ts'
-import { openJobsOperation } from './open.ts'
+import { checkReservedTopic, openJobsOperation, reservedTopic } from './open.ts'
+import { clearJobsOperation, removeFinishedOperation } from './remove.ts'
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
 import { Scheduler } from './scheduler.ts'
@@ -42,6 +43,8 @@ export const jobs: Application = {
         listJobs: listJobsOperation,
         retryJobs: resolveOperation(true),
         discardJobs: resolveOperation(false),
+        clearJobs: clearJobsOperation,
+        removeFinishedJobs: removeFinishedOperation,
       },
       transaction: jobsPart(scheduler.timeZones),
       topicSettings: {
@@ -60,7 +63,7 @@ export const jobs: Application = {
         },
         ...limitSettings,
       },
-      rules: rulesOf(context.broker),
+      rules: rulesOf(context),
       restorePage: (_restore, page) => restorePage(context, page),
       tasks: [
         {
@@ -89,8 +92,10 @@ export const jobs: Application = {
   },
 }
 
-function rulesOf(broker: ApplicationBroker): ServiceRules {
+function rulesOf(context: ApplicationContext): ServiceRules {
+  const { broker } = context
   return {
+    reservedTopic: name => reservedTopic(context, name),
     forEndUser(topic, access) {
       const role = topic.config[jobsConfigKey]
       const reservedHeaders = [jobIdHeader, repeatHeader]
@@ -117,6 +122,7 @@ function rulesOf(broker: ApplicationBroker): ServiceRules {
           key in limitSettings ? jobControlsLevel : jobsLevel,
         )
       }
+      if (command.type === 'createTopic') checkReservedTopic(context, command.topic, command.config)
       const rejection = broker.machineOf(jobState).topicRules.checkChange?.(command, topic)
       // It is not in the log, so it has not used up the producer's sequence number.
       if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false })

@@ -194,7 +194,10 @@ async function listQueued(
     if (next(from) === Infinity) continue
     const page = await readJobs(broker, { topicId, partition, next, recordBytesMax }, from, limit)
     const jobs = page.records
-      .filter(({ offset }) => !lifecycle.isCancelled(topicId, { partition, offset }))
+      .filter(
+        ({ offset }) =>
+          state === 'running' || !lifecycle.isCancelled(topicId, { partition, offset }),
+      )
       .map(record => ({
         ...entryOf(record, partition),
         attempts: attempts.get(record.offset) ?? 0,

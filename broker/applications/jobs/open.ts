@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { failedTopicName, jobsConfigKey } from '../../../wire/jobs.ts'
+import { failedTopicName, jobsConfigKey, workersGroupName } from '../../../wire/jobs.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
 import {
   type ApplicationContext,
@@ -49,7 +49,10 @@ async function openJobs(
   broker.levels.require('jobs', jobsLevel)
   const topic = await findOrCreate(context, caller, name, { [jobsConfigKey]: 'true' })
   requireJobTopic(topic)
-  if (worker) await openFailed(context, caller, topic)
+  if (worker) {
+    checkWorkersGroup(context, name)
+    await openFailed(context, caller, topic)
+  }
   const keepsUnfinished = topic.config[jobsConfigKey] === 'true'
   return {
     topicId: topic.id,
@@ -65,13 +68,7 @@ async function openFailed(
   source: TopicState,
 ): Promise<void> {
   const name = failedTopicName(source.name)
-  const { batchBytesMax, topicBatchBytesMax } = context.settings
-  const bytes = numberOf(source, 'max.message.bytes', batchBytesMax) + failureHeadersBytes
-  const config = {
-    [jobsConfigKey]: 'failed',
-    'max.message.bytes': Math.min(bytes, topicBatchBytesMax),
-  }
-  const failed = await findOrCreate(context, caller, name, config, 1)
+  const failed = await findOrCreate(context, caller, name, failedTopicConfig(context, source), 1)
   if (isFailedTopic(failed)) return
   throw new LogloomError(
     'INVALID_CONFIG',
@@ -80,6 +77,54 @@ async function openFailed(
     {
       hint: `delete it, or if it has one partition: logloom topic alter ${name} --config ${jobsConfigKey}=failed`,
     },
+  )
+}
+
+function failedTopicConfig(
+  { settings }: ApplicationContext,
+  source: TopicState,
+): TopicState['config'] {
+  const bytes = numberOf(source, 'max.message.bytes', settings.batchBytesMax) + failureHeadersBytes
+  return {
+    [jobsConfigKey]: 'failed',
+    'max.message.bytes': `${Math.min(bytes, settings.topicBatchBytesMax)}`,
+  }
+}
+
+/** A queue's missing topic of failed jobs gets these settings from any client, or else no worker could start. */
+export function reservedTopic(context: ApplicationContext, name: string) {
+  const { broker } = context
+  const suffix = failedTopicName('')
+  if (!name.endsWith(suffix) || broker.topicByName(name) !== undefined) return undefined
+  const source = broker.topicByName(name.slice(0, -suffix.length))
+  if (source?.config[jobsConfigKey] !== 'true' || !broker.levels.has(jobsLevel)) return undefined
+  return { partitions: 1, config: failedTopicConfig(context, source) }
+}
+
+/** @throws INVALID_CONFIG if a new topic has a reserved name, and another role */
+export function checkReservedTopic(
+  context: ApplicationContext,
+  topic: string,
+  config: TopicState['config'],
+): void {
+  if (config[jobsConfigKey] === 'failed' || reservedTopic(context, topic) === undefined) return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `the name ${topic} is reserved for the failed jobs of a queue`,
+    { topic, key: jobsConfigKey },
+    { hint: 'use another name' },
+  )
+}
+
+/** A consumer group can have had the name before the queue existed. @throws INCONSISTENT_GROUP_PROTOCOL */
+function checkWorkersGroup({ broker }: ApplicationContext, topic: string): void {
+  const group = workersGroupName(topic)
+  if (broker.group(group) === undefined) return
+  throw new LogloomError(
+    'INCONSISTENT_GROUP_PROTOCOL',
+    `${group} is a consumer group, but the workers of ${topic} need that name for their share group`,
+    { group, kind: 'consumer' },
+    { hint: `use another queue, or delete the group: logloom group delete ${group}` },
   )
 }
 

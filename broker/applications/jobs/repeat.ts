@@ -10,6 +10,8 @@ import { type JobRepeat, jobLimits } from '../../../wire/jobs.ts'
 const fixedTimeRule = 'no-wildcard'
 const dayMs = 86_400_000
 const cronLengthMax = 200
+/** Second, minute, hour, day, month, weekday and year. */
+const fieldMaxima = [59, 59, 23, 31, 12, 7, 9999]
 const cronHint =
   "use minute, hour, day, month and weekday, such as '0 9 * * 1'; seconds may come first"
 
@@ -45,7 +47,11 @@ function findSkippedRun(cron: string, timeZone: string, after: number): number |
 }
 
 /** @throws INVALID_REQUEST */
-export function parseRepeat(frame: Frame): JobRepeat {
+export function parseRepeat(frame: Frame, isExclusive: boolean): JobRepeat {
+  return isExclusive ? { ...parseTimes(frame), overlap: false } : parseTimes(frame)
+}
+
+function parseTimes(frame: Frame): JobRepeat {
   const cron = optStr(frame, 'cron')
   const timeZone = optStr(frame, 'timeZone')
   const everyMs = optUint(frame, 'everyMs')
@@ -60,10 +66,23 @@ export function parseRepeat(frame: Frame): JobRepeat {
       'a repeating job needs either cron or everyMs',
       'timeZone applies only to cron',
     )
+  const expanded = cron.length > cronLengthMax ? cron : expandSteps(cron)
   // Croner would take a text with a colon for the date of a single run.
-  if (cron.length > cronLengthMax || cron.includes(':'))
+  if (expanded.length > cronLengthMax || cron.includes(':'))
     throw invalidCron(cron, 'it is not an expression')
-  return timeZone === undefined ? { cron } : { cron, timeZone }
+  return timeZone === undefined ? { cron: expanded } : { cron: expanded, timeZone }
+}
+
+/** Rewrites `5/15` as `5-59/15`. Brokers of any release can evaluate that form, so it is the one that is stored. */
+function expandSteps(cron: string): string {
+  let index = cron.trim().split(/\s+/).length === 5 ? 0 : -1
+  return cron.replace(/\S+/g, field => {
+    const max = fieldMaxima[++index]
+    // A wildcard in the time of day keeps `0/5` an interval when the clocks change.
+    return field.replace(/(?<=^|,)(\d+|[a-z]{3})(?=\/)/gi, start =>
+      index < 3 && Number(start) === 0 ? '*' : `${start}-${max}`,
+    )
+  })
 }
 
 /** Like {@link nextRun}, for a client's input. @throws INVALID_REQUEST */

@@ -5,7 +5,7 @@ import { bin, optArray, optStr, optUint, str, uint } from '../../../wire/frames/
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type JobRepeat, jobLimits } from '../../../wire/jobs.ts'
 import { parseRepeat } from './repeat.ts'
-import type { Headers, Position } from './state/rows.ts'
+import { type Headers, type Position, recordBytes } from './state/rows.ts'
 
 interface NewJob {
   readonly topic: string
@@ -20,13 +20,15 @@ interface HeldJob {
   readonly position: Position
 }
 
+interface AddedJob extends NewJob {
+  readonly id: string | undefined
+  readonly delayMs: number | undefined
+  readonly at: number | undefined
+}
+
 export type RequestedAction =
-  | (NewJob & {
-      readonly type: 'add'
-      readonly id: string | undefined
-      readonly delayMs: number | undefined
-      readonly at: number | undefined
-    })
+  | (AddedJob & { readonly type: 'add' })
+  | (AddedJob & { readonly type: 'replace' })
   | (NewJob & { readonly type: 'repeat'; readonly id: string; readonly repeat: JobRepeat })
   | { readonly type: 'cancel'; readonly topic: string; readonly id: string }
   | (HeldJob & { readonly type: 'start' })
@@ -49,8 +51,9 @@ export function parseAction(row: Frame): RequestedAction {
   const type = str(row, 'type')
   const topic = str(row, 'topic')
   switch (type) {
-    case 'add': {
-      const id = optStr(row, 'id') === undefined ? undefined : parseId(row)
+    case 'add':
+    case 'replace': {
+      const id = type === 'add' && optStr(row, 'id') === undefined ? undefined : parseId(row)
       const [delayMs, at] = [optDuration(row, 'delayMs'), optUint(row, 'at')]
       if (delayMs !== undefined && at !== undefined)
         throw invalidField('at', 'use either at or delayMs')
@@ -59,7 +62,10 @@ export function parseAction(row: Frame): RequestedAction {
       return { type, id, delayMs, at, ...parseNewJob(row) }
     }
     case 'repeat':
-      return { type, id: parseId(row), repeat: parseRepeat(row), ...parseNewJob(row) }
+    case 'repeatExclusive': {
+      const repeat = parseRepeat(row, type === 'repeatExclusive')
+      return { type: 'repeat', id: parseId(row), repeat, ...parseNewJob(row) }
+    }
     case 'cancel':
       return { type, topic, id: parseId(row) }
     case 'start':
@@ -81,7 +87,8 @@ export function parseAction(row: Frame): RequestedAction {
     default:
       throw invalidField(
         'type',
-        `${JSON.stringify(type.slice(0, 40))} is not one of add, repeat, cancel, start, progress, complete, fail`,
+        `${JSON.stringify(type.slice(0, 40))} is not one of ` +
+          `add, replace, repeat, repeatExclusive, cancel, start, progress, complete, fail`,
       )
   }
 }
@@ -117,10 +124,6 @@ export function parseRecord(frame: Frame): Pick<NewJob, 'value' | 'headers'> {
     'jobBytesMax',
   )
   return { value, headers: pairs }
-}
-
-export function recordBytes({ value, headers }: Pick<NewJob, 'value' | 'headers'>): number {
-  return headers.reduce((sum, [name, bytes]) => sum + name.length + bytes.length, value.length)
 }
 
 /** @throws INVALID_REQUEST */

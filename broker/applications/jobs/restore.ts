@@ -23,6 +23,7 @@ import {
   parseRecord,
   timeMax,
 } from './requests.ts'
+import { jobControlsLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import {
   cancellationKey,
@@ -45,6 +46,8 @@ export async function restorePage(context: ApplicationContext, page: Frame): Pro
     if (!(key instanceof Uint8Array && value instanceof Uint8Array)) throw malformed()
     const [expectedKey, row] = parseRow(Buffer.from(key), unpackRow(value))
     if (!expectedKey.equals(key)) throw malformed()
+    if (needsJobControls(row))
+      context.broker.levels.require('restoring the jobs of this snapshot', jobControlsLevel)
     return [key, packFrame(withoutUndefined(row))]
   })
   const command = { type: 'restoreJobs', topicId: uint(page, 'topicId'), rows }
@@ -52,6 +55,12 @@ export async function restorePage(context: ApplicationContext, page: Frame): Pro
     context,
     commandOf(jobState, command, { rows: 2 * rows.length, isBulk: true }),
   )
+}
+
+/** An older broker would ignore these fields. */
+function needsJobControls(row: Frame): boolean {
+  if (row['isBlocked'] === true || optMap(row, 'repeat')?.['overlap'] === false) return true
+  return row['previous'] !== undefined
 }
 
 /** BAD_FRAME would say that the request itself cannot be decoded. */
@@ -71,6 +80,7 @@ function parseRow(key: Buffer, row: Frame): readonly [Buffer, Frame] {
     return [idKey(parseId({ id: key.subarray(1).toString() })), parseJobRow(row)]
   if (key[0] === sections.cancelled) {
     const position = parsePosition(row)
+    // A restore releases all locks, so `wasRunning` is left out.
     return [cancellationKey(position), { ...position, expiresAt: optTime(row, 'expiresAt') ?? 0 }]
   }
   const range = { from: uint(row, 'from'), to: uint(row, 'to') }
@@ -79,14 +89,16 @@ function parseRow(key: Buffer, row: Frame): readonly [Buffer, Frame] {
 }
 
 function parseSchedule(row: Frame): Frame {
-  const [repeat, owner] = [optMap(row, 'repeat'), optMap(row, 'owner')]
+  const [times, owner] = [optMap(row, 'repeat'), optMap(row, 'owner')]
+  const repeat = times && parseRepeat(times, times['overlap'] === false)
   if ((repeat === undefined) !== (owner === undefined)) throw malformed()
   // The scheduler would fail at this row, and deliver none of the topic's jobs after it.
-  if (repeat !== undefined) checkedNextRun(parseRepeat(repeat), 0)
+  if (repeat !== undefined) checkedNextRun(repeat, 0)
   return {
     ...parseRecord(row),
     id: (repeat ?? optStr(row, 'id')) === undefined ? undefined : parseId(row),
-    repeat: repeat && parseRepeat(repeat),
+    repeat,
+    isBlocked: row['isBlocked'] === true || undefined,
     startAt: optTime(row, 'startAt'),
     owner: owner && {
       name: str(owner, 'name'),
@@ -99,12 +111,14 @@ function parseSchedule(row: Frame): Frame {
 
 function parseJobRow(row: Frame): Frame {
   const [slot, position] = [optMap(row, 'slot'), optMap(row, 'position')]
+  const previous = optMap(row, 'previous')
   return {
     state: oneOf(rowStates, row['state']),
     keepMs: optDuration(row, 'keepMs') ?? 0,
     slot: slot && parseSlot(slot),
     repeats: row['repeats'] === true || undefined,
     position: position && parsePosition(position),
+    previous: previous && parsePosition(previous),
     failedOffset: optUint(row, 'failedOffset'),
     finishedAt: optTime(row, 'finishedAt'),
     expiresAt: optTime(row, 'expiresAt'),

@@ -22,14 +22,16 @@ import {
 import { batchJobsMax, JobBatch, proposeWithBatches, recordOf, rowsPerJob } from './batches.ts'
 import { correctedDueAt, delayedUntil } from './corrected-schedule.ts'
 import { nextRun } from './repeat.ts'
-import { recordBytes, timeMax } from './requests.ts'
+import { timeMax } from './requests.ts'
 import type { DueJob } from './state/commands.ts'
 import type { JobStore, StoredRow } from './state/job-store.ts'
 import { expiredRowsMax, jobState } from './state/machine.ts'
 import {
   dueKey,
+  nextCheckAt,
   type Owner,
   parseDueKey,
+  recordBytes,
   type Schedule,
   type Slot,
   sectionKey,
@@ -40,9 +42,10 @@ import { TimeZoneCheck } from './time-zone-data.ts'
 
 /**
  * Why a scheduled run did not happen. `missed`: a repeating job was so late that its next run was due too. `denied`:
- * its owner may not write to the topic. `deleted`: the topic was deleted.
+ * its owner may not write to the topic. `deleted`: the topic was deleted. `overlap`: the previous run was
+ * unfinished.
  */
-export const skipReasons = ['missed', 'denied', 'deleted'] as const
+export const skipReasons = ['missed', 'denied', 'deleted', 'overlap'] as const
 export type SkipReason = (typeof skipReasons)[number]
 
 interface PlannedJob {
@@ -256,9 +259,15 @@ export class Scheduler {
   private plan(topic: TopicState, slot: Slot, schedule: Schedule, now: number): PlannedJob {
     const { repeat, owner, startAt } = schedule
     const { broker, load } = this.context
+    const overlaps = broker.machineOf(jobState).lifecycle.wouldOverlap(topic.id, schedule)
     if (repeat === undefined || owner === undefined) {
       const nextAt = delayedUntil(broker, schedule, slot.dueAt)
-      return { job: nextAt > now ? { ...slot, isSkipped: true, nextAt } : slot, schedule }
+      if (nextAt > now) return { job: { ...slot, isSkipped: true, nextAt }, schedule }
+      if (!overlaps) return { job: slot, schedule }
+      return {
+        job: { ...slot, isSkipped: true, isBlocked: true, nextAt: nextCheckAt(now) },
+        schedule,
+      }
     }
     const isDenied = !mayWrite(this.context, owner, topic)
     const throttleMs = isDenied
@@ -272,6 +281,7 @@ export class Scheduler {
     if (hasMissed) nextAt = nextRun(repeat, now, startAt)
     const job = nextAt === undefined || nextAt > timeMax ? slot : { ...slot, nextAt }
     if (isDenied) return { job: { ...job, isSkipped: true }, schedule, skipped: 'denied' }
+    if (overlaps) return { job: { ...job, isSkipped: true }, schedule, skipped: 'overlap' }
     return hasMissed ? { job, schedule, skipped: 'missed' } : { job, schedule }
   }
 
@@ -285,6 +295,8 @@ export class Scheduler {
   private report(reason: SkipReason, { name }: TopicState, fields: object, count = 1): void {
     const { broker, logger } = this.context
     this.skipped.set(reason, (this.skipped.get(reason) ?? 0) + count)
+    // The application has asked for these skips.
+    if (reason === 'overlap') return
     const now = broker.clock.now()
     if (reason !== 'deleted' && now - (this.warnedAt.get(reason) ?? -Infinity) < 1000) return
     this.warnedAt.set(reason, now)
@@ -292,7 +304,7 @@ export class Scheduler {
   }
 }
 
-const skipMessages: Readonly<Record<SkipReason, string>> = {
+const skipMessages: Readonly<Record<Exclude<SkipReason, 'overlap'>, string>> = {
   missed: 'a repeating job was late, and runs once for the runs that it has missed',
   denied: 'a repeating job was skipped, because its owner may not write to the topic',
   deleted: 'scheduled jobs were deleted with their topic',

@@ -76,7 +76,10 @@ export class GroupCoordinator {
     const found = this.find(name)
     const { broker } = this.context
     const stored = broker.group(name)
-    if ((stored?.members.size ?? 0) > 0 || broker.shareGroup(name) !== undefined)
+    if (
+      (stored?.members.size ?? 0) > 0 ||
+      (broker.shareGroup(name) ?? broker.reservedGroupTopic(name)) !== undefined
+    )
       throw new LogloomError(
         'INCONSISTENT_GROUP_PROTOCOL',
         `members of group ${name} use the native Logloom protocol`,

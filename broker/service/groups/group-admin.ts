@@ -24,6 +24,7 @@ import type { Caller } from '../caller.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 import type { ResetOffsetsRequest, TopicPartitions } from '../requests.ts'
+import { openReservedGroup } from '../share/reserved-group.ts'
 import { shareDescription, shareListing, sharePartitions } from '../share/share-admin.ts'
 import { fetchShareConsumers, requireNoShareConsumers } from '../share/share-members.ts'
 import { type ClassicOwner, classicOwners } from './classic-groups.ts'
@@ -95,11 +96,14 @@ export async function resetOffsets(
   await broker.fresh()
   const group = broker.group(name)
   const share = broker.shareGroup(name)
-  if (group === undefined && share === undefined && topics === undefined)
+  const reserved = share === undefined ? broker.reservedGroupTopic(name) : undefined
+  if ((group ?? share ?? reserved) === undefined && topics === undefined)
     existingGroup(context, name)
   const partitions =
     topics === undefined
-      ? (sharePartitions(context, share) ?? committedPartitions(context, group))
+      ? (sharePartitions(context, share) ??
+        reserved?.partitions ??
+        committedPartitions(context, group))
       : topics.flatMap(topic => partitionsOf(context, topic))
   for (const topicId of new Set(partitions.map(entry => entry.topicId)))
     requireRead(access, broker.topicById(topicId)?.name ?? '')
@@ -113,6 +117,7 @@ export async function resetOffsets(
   })
   if (!dryRun) {
     await requireNoShareConsumers(context, name)
+    if (reserved !== undefined) await openReservedGroup(context, name, reserved.id)
     const offsets = resets.map(({ topicId, partition, to }) => [topicId, partition, to] as const)
     // Encoding and applying a large command each block the event loop, so yield before and after.
     await nextSlice()

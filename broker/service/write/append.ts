@@ -4,6 +4,7 @@
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ProposalResult } from '../../engine/proposer.ts'
 import type { ApplicationCommand, Command, PartitionBatch } from '../../state/commands.ts'
+import type { Rejection } from '../../state/decisions.ts'
 import type { ApplicationContext } from '../application-context.ts'
 
 /** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
@@ -20,6 +21,8 @@ export interface WriteAction {
   readonly batches: readonly PartitionBatch[]
   /** The batches that it has appended, given its result. Default: all. */
   readonly appended?: (result: Frame) => readonly PartitionBatch[]
+  /** The hint of the client's error, for a rejection that the action has caused. */
+  readonly hintFor?: (rejection: Rejection) => string | undefined
 }
 
 export interface AtomicWrite extends Partial<Omit<PublishCommand, 'type' | 'action' | 'inline'>> {

@@ -20,7 +20,7 @@ import type { TopicState } from '../../state/topics/topics.ts'
 import type { Caller } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
 import { commitOf } from '../groups/groups.ts'
-import { acceptedOrThrow } from '../propose.ts'
+import { rejectionError } from '../propose.ts'
 import type { ProduceRequest, PublishedRecord, PublishRequest } from '../requests.ts'
 import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
@@ -152,7 +152,8 @@ async function publishInSlot(
       prepared = await withOwnedPrepared(context, await prepareRecords(context, request, caller))
       outcome = await propose(prepared)
     }
-  const decision = acceptedOrThrow(outcome)
+  if (!outcome.ok) throw rejectionError(outcome, action?.hintFor?.(outcome))
+  const decision = outcome
   if (decision.duplicate === true) {
     // This broker has caught up by now, so a second attempt finds the recreated topic. It is a duplicate too.
     if (hasStaleTopic(context, decision, prepared.batches.concat(added)))

@@ -5,11 +5,11 @@
 
 import type { TopicRules } from '../application.ts'
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
-import { actionsLevel } from '../feature-level.ts'
+import { actionsLevel, shareLimitsLevel } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import { clockLeadMsMax } from '../time/corrections.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
-import { lastStableOffset, type TopicState } from '../topics/topics.ts'
+import { lastStableOffset, type PartitionState, type TopicState } from '../topics/topics.ts'
 import { type AcquireContext, acquireRecords } from './acquire-records.ts'
 import {
   type AckRun,
@@ -69,6 +69,18 @@ export class ShareMachine {
     return [...topics]
       .flatMap(id => this.topics.byId.get(id) ?? [])
       .some(topic => this.rules().some(rules => rules.keepsGroup?.(topic, name)))
+  }
+
+  /** The topic for whose share group an application has reserved this name. */
+  reservedFor(name: string): TopicState | undefined {
+    return this.rules()
+      .map(rules => rules.reservesGroup?.(name))
+      .find(topic => topic !== undefined)
+  }
+
+  /** Whether apply rejects a new consumer group with this name. */
+  isReserved(name: string): boolean {
+    return this.level() >= shareLimitsLevel && this.reservedFor(name) !== undefined
   }
 
   /** `time` is log time, ms. */
@@ -170,6 +182,25 @@ export class ShareMachine {
     return done
   }
 
+  /**
+   * See {@link SharePartition.skip}. The group MUST read the topic.
+   * @returns the number of skipped records that had been delivered, and the offsets `[from, to)` of the others
+   */
+  skip(group: ShareGroup, state: PartitionState, before: number, limit: number, time: number) {
+    const { topicId, partition: number, start, next } = state
+    const partition =
+      group.partitions.get(topicPartitionKey(topicId, number)) ??
+      this.registry.add(group, new SharePartition(topicId, number, start))
+    partition.expire(time, group)
+    const from = partition.end
+    const delivered = partition.skip(Math.min(before, next), limit)
+    this.registry.partitionChanged(group, partition)
+    this.touched.add(group.name)
+    this.hash.number(delivered)
+    this.hash.number(partition.end)
+    return { delivered, from, to: partition.end }
+  }
+
   delete(name: string, time: number): Outcome {
     const group = this.registry.byName.get(name)
     if (group === undefined) return unknownGroup(name)
@@ -195,10 +226,11 @@ export class ShareMachine {
     for (const id of topics) {
       if (group.topics.has(id)) continue
       this.registry.subscribe(group, id)
+      const isOwnTopic = this.isReserved(name) && this.reservedFor(name)?.id === id
       for (const state of this.topics.byId.get(id)?.partitions ?? []) {
         const end =
           command.offsets?.[state.partition] ??
-          (reset === 'earliest' ? state.start : lastStableOffset(state))
+          (reset === 'earliest' || isOwnTopic ? state.start : lastStableOffset(state))
         this.registry.add(group, new SharePartition(id, state.partition, end))
         this.hash.number(end)
       }

@@ -534,6 +534,25 @@ export class SharePartition {
     return released
   }
 
+  /**
+   * Finishes the unlocked records below `before`: up to `limit` that were delivered, and all that were not.
+   * @returns the number of delivered ones
+   */
+  skip(before: number, limit: number): number {
+    let [count, last] = [0, -1]
+    for (const [offset, { holder }] of this.records) {
+      if (offset >= before || count === limit) break
+      if (holder !== undefined) continue
+      this.remove(offset)
+      last = offset
+      count++
+    }
+    this.ready = this.ready.slice(above(this.ready, last))
+    if (this.delayed === 0) this.delays = undefined
+    this.end = Math.max(this.end, before)
+    return count
+  }
+
   /** Restarts at `offset`. */
   reset(offset: number): void {
     for (const known of this.records.keys()) this.changed(known)

@@ -18,6 +18,7 @@ import {
   wrongGroupKind,
 } from '../decisions.ts'
 import type { SummarizedBatch } from '../entry/batch-summary.ts'
+import { isShareGroupName } from '../group-kind.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TransactionMachine } from '../transactions/transaction-machine.ts'
 import type { PartitionState } from './topics.ts'
@@ -137,7 +138,7 @@ export class AppendMachine {
   /** Returns the rejection for a publish's offsets or acknowledgments, or undefined. Has no side effects. */
   private checkConsumed({ commit, ack }: Of<'publish'>): Rejection | undefined {
     const { groups, shares } = this.deps
-    if (commit !== undefined && shares.has(commit.group))
+    if (commit !== undefined && isShareGroupName(this.deps, commit.group))
       return wrongGroupKind(commit.group, 'share')
     const rejection = commit === undefined ? undefined : groups.checkAtomicCommit(commit)
     return rejection ?? (ack === undefined ? undefined : shares.checkAck(ack))

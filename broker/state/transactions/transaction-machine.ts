@@ -16,6 +16,7 @@ import {
 } from '../decisions.ts'
 import type { BatchSummary } from '../entry/batch-summary.ts'
 import { longRunLevel } from '../feature-level.ts'
+import { isShareGroupName } from '../group-kind.ts'
 import type { ProducerMachine } from '../producers/producer-machine.ts'
 import type { Producer } from '../producers/producers.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
@@ -252,13 +253,13 @@ export class TransactionMachine {
 
   private addOffsets(command: Of<'addOffsetsToTransaction'>, context: ApplyContext): Decision {
     const { group, joins } = command
-    const { groups, shares } = this.deps
+    const { groups } = this.deps
     const found = this.find(command)
     if ('ok' in found) return found
     const before = found.commits.get(group)
     if (!joins && (!isOpen(found) || before === undefined))
       return invalidState(`group ${group} was not added to the transaction`)
-    const rejection = shares.has(group)
+    const rejection = isShareGroupName(this.deps, group)
       ? wrongGroupKind(group, 'share')
       : groups.classic.checkTransactionalCommit(command)
     if (rejection !== undefined) return rejection

@@ -259,8 +259,13 @@ const newJob = {
   keepMs: mostlyNil(duration),
 }
 const jobAction = either(
-  mapOf({ type: text('add'), ...newJob, delayMs: mostlyNil(duration), at: mostlyNil(duration) }),
-  mapOf({ type: text('repeat'), ...newJob, everyMs: duration }),
+  mapOf({
+    type: text('add', 'replace'),
+    ...newJob,
+    delayMs: mostlyNil(duration),
+    at: mostlyNil(duration),
+  }),
+  mapOf({ type: text('repeat', 'repeatExclusive'), ...newJob, everyMs: duration }),
   mapOf({
     type: text('repeat'),
     ...newJob,
@@ -269,6 +274,7 @@ const jobAction = either(
       '0 9 * * 1',
       '0 0 30 2 *',
       '*/0 * * * *',
+      '5/15 0/5 * * *',
       '0 0 L * 5#5',
       '@daily',
       '',
@@ -313,6 +319,8 @@ export const jobOperations: readonly string[] = [
   'listJobs',
   'retryJobs',
   'discardJobs',
+  'clearJobs',
+  'removeFinishedJobs',
 ]
 
 const streamName = either(

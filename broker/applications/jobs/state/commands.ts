@@ -12,7 +12,7 @@ type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */
 type ByRecord = ById & { readonly position: Position }
 
-/** What clients do to jobs. Each has a boolean result, and none is rejected because of another job's state. */
+/** What clients do to jobs. Each has a result, and none is rejected because of another job's state. */
 export type JobAction =
   /** Appends the action's next batch, unless the id exists. @returns whether it did */
   | {
@@ -28,6 +28,18 @@ export type JobAction =
       readonly dueAt: number
       readonly keepMs: number
       readonly schedule: Schedule
+    }
+  /**
+   * Adds a job in place of the one with its id. With `isDue` it has the action's next batch, which is appended unless
+   * that job is running. @returns false if the id repeats
+   */
+  | {
+      readonly type: 'replace'
+      readonly topicId: number
+      readonly dueAt: number
+      readonly isDue: boolean
+      readonly keepMs: number
+      readonly schedule: Schedule & { readonly id: string }
     }
   /** Adds or replaces a repeating job. @returns false if an unfinished job that does not repeat has the id */
   | {
@@ -46,14 +58,36 @@ export type JobAction =
   /** `deadLetter` is the index of the publish's batch that holds it. */
   | (ByRecord & { readonly type: 'fail'; readonly error: string; readonly deadLetter: number })
 
+/** `blocked` is a success that has not appended the action's batch. */
+export type JobResult = boolean | 'blocked'
+
+/** The rows that `removeJobs` deletes. */
+export type RemovalFilter =
+  /** Schedules with a lower sequence that do not repeat, and the rows of records that have left the queue. */
+  | { readonly beforeSequence: number }
+  /**
+   * The ids of jobs that had finished by this log time; with `id`, only that one. `isAnyAge` includes finish times in
+   * the future, which a correction of log time leaves.
+   */
+  | { readonly finishedBy: number; readonly isAnyAge: boolean; readonly id?: string }
+
 /** A schedule. Without `isSkipped`, it has the next record of the batch. With `nextAt`, it moves there. */
-export type DueJob = Slot & { readonly nextAt?: number; readonly isSkipped?: true }
+export type DueJob = Slot & {
+  readonly nextAt?: number
+  readonly isSkipped?: true
+  readonly isBlocked?: true
+}
 
 export type ResolvedJob = { readonly offset: number; readonly id?: string }
 
 /** These are actions of a publish. */
 export type JobPublishCommand =
-  | { readonly type: 'changeJobs'; readonly actions: readonly JobAction[] }
+  /** From `jobControlsLevel` on, it is rejected if the rows would grow beyond `bytesMax`. */
+  | {
+      readonly type: 'changeJobs'
+      readonly actions: readonly JobAction[]
+      readonly bytesMax?: number
+    }
   /** Rejected if a schedule has changed, so that each is delivered once. */
   | { readonly type: 'deliverJobs'; readonly topicId: number; readonly jobs: readonly DueJob[] }
   /** Discards failed jobs, or with `isRetry` appends their batch to the topic. Rejected if one is already resolved. */
@@ -68,6 +102,20 @@ export type JobPublishCommand =
 export type JobCommand =
   /** Deletes the first rows that have expired in log time. Its result says whether there may be more. */
   | { readonly type: 'expireJobs'; readonly topicId: number }
+  /** Moves the workers past unlocked records below `before`. Its result is a `SkipResult`. */
+  | {
+      readonly type: 'skipJobs'
+      readonly topicId: number
+      readonly partition: number
+      readonly before: number
+    }
+  /** Deletes the matching rows of the page that starts at the key `from`. Its result is a `RemovalResult`. */
+  | {
+      readonly type: 'removeJobs'
+      readonly topicId: number
+      readonly from: Uint8Array
+      readonly filter: RemovalFilter
+    }
   /** Has no effect once the topic's restore has finished. */
   | {
       readonly type: 'restoreJobs'

@@ -155,8 +155,11 @@ export class JobStore {
       // A restore brings its own sequences.
       counters.nextSequence = Math.max(counters.nextSequence, parseDueKey(key).sequence + 1)
       this.timeChanged(topicId, section, timeOfKey(key), sign)
-    } else if (section === sections.cancelled) counters.cancelled += sign
-    else if (section === sections.resolved) {
+    } else if (section === sections.cancelled) {
+      counters.cancelled += sign
+      if (row['wasRunning'] === true)
+        counters.cancelledRunning = (counters.cancelledRunning ?? 0) + sign
+    } else if (section === sections.resolved) {
       const { from, to } = row as ResolvedRange
       counters.resolved += sign * (to - from)
     }

@@ -6,15 +6,24 @@
 //                 cancelled ◄────┴───► failed ──► discarded
 //
 // A record cannot be taken out of its topic, so a cancellation stays until the workers' group has passed that record.
+//
+// Replacing a running job cancels its further attempts. The row then describes the successor, which is a schedule, and
+// names the running record as `previous`. The scheduler checks that record until it is unlocked, however that happens.
 
-import { failedTopicName, workersGroupName } from '../../../../wire/jobs.ts'
+import { failedTopicName, type JobRepeat, workersGroupName } from '../../../../wire/jobs.ts'
 import {
   type ActionPublish,
   type ApplicationHost,
   type PartitionOffset,
   topicPartitionKey,
 } from '../../../application-api.ts'
-import { type DueJob, type JobAction, jobControlsLevel, type ResolvedJob } from './commands.ts'
+import {
+  type DueJob,
+  type JobAction,
+  type JobResult,
+  jobControlsLevel,
+  type ResolvedJob,
+} from './commands.ts'
 import { nextUnresolved, resolve } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
 import {
@@ -25,6 +34,7 @@ import {
   expiryKey,
   idKey,
   type JobRow,
+  nextCheckAt,
   type Position,
   type Schedule,
   type Slot,
@@ -79,8 +89,31 @@ export class Lifecycle {
     return delivery.holder === undefined ? 'waiting' : 'locked'
   }
 
+  /** The record of this id that a worker has locked. */
+  runningRecord(topicId: number, row: JobRow | undefined): Position | undefined {
+    const record = row?.position ?? row?.previous
+    return record && this.recordState(topicId, record) === 'locked' ? record : undefined
+  }
+
+  /** Whether the schedule must not be delivered yet, because the previous record of its id may still run. */
+  wouldOverlap(topicId: number, { id, repeat }: Schedule): boolean {
+    if (id === undefined || (repeat !== undefined && repeat.overlap !== false)) return false
+    const previous = this.row(topicId, id)?.previous
+    if (previous === undefined) return false
+    const state = this.recordState(topicId, previous)
+    return state === 'locked' || (state === 'waiting' && !this.isCancelled(topicId, previous))
+  }
+
+  scheduleOf(topicId: number, row: JobRow | undefined): Schedule | undefined {
+    return row?.slot && this.store.get<Schedule>(topicId, dueKey(row.slot))
+  }
+
   /** Applies the actions in order. @returns their results */
-  change(actions: readonly JobAction[], publish: ActionPublish, time: number): readonly boolean[] {
+  change(
+    actions: readonly JobAction[],
+    publish: ActionPublish,
+    time: number,
+  ): readonly JobResult[] {
     let batch = 0
     return actions.map(action => {
       switch (action.type) {
@@ -88,6 +121,8 @@ export class Lifecycle {
           return this.append(action, publish, batch++, time)
         case 'schedule':
           return this.schedule(action)
+        case 'replace':
+          return this.replace(action, publish, action.isDue ? batch++ : undefined, time)
         case 'repeat':
           return this.repeat(action)
         case 'cancel':
@@ -109,18 +144,26 @@ export class Lifecycle {
     let { offset } = first
     for (const job of jobs) {
       const schedule = this.store.get<Schedule>(topicId, dueKey(job)) as Schedule
+      if (job.isBlocked) {
+        if (this.wouldOverlap(topicId, schedule))
+          this.moveBlocked(topicId, job, schedule, job.nextAt ?? time)
+        continue
+      }
       this.store.set(topicId, dueKey(job), undefined)
       const position = { partition: first.partition, offset: job.isSkipped ? offset : offset++ }
       const { id, repeat } = schedule
       const row = id === undefined ? undefined : this.row(topicId, id)
       // From feature level 24, a correction of log time moves delayed jobs too.
       if (repeat === undefined && job.nextAt !== undefined) {
-        this.put(topicId, job.nextAt, schedule, row?.keepMs ?? 0)
+        this.put(topicId, job.nextAt, schedule, row?.keepMs ?? 0, row?.previous)
         continue
       }
       if (id === undefined || row === undefined) continue
+      const isTracked = !job.isSkipped && this.host.level() >= jobControlsLevel
+      const previous = isTracked ? position : row.previous
       if (repeat === undefined) this.enqueue(topicId, id, row.keepMs, position, time)
-      else if (job.nextAt !== undefined) this.put(topicId, job.nextAt, schedule, row.keepMs)
+      else if (job.nextAt !== undefined)
+        this.put(topicId, job.nextAt, schedule, row.keepMs, previous)
       else this.store.set(topicId, idKey(id), undefined)
     }
   }
@@ -180,18 +223,27 @@ export class Lifecycle {
   }
 
   /** A failed job is unfinished until it is retried or discarded. */
-  private isUnfinished(topicId: number, { position, failedOffset }: JobRow): boolean {
-    if (position !== undefined) return this.recordState(topicId, position) !== 'gone'
+  isUnfinished(topicId: number, row: JobRow): boolean {
+    if (row.position !== undefined) return this.recordState(topicId, row.position) !== 'gone'
+    return (this.runningRecord(topicId, row) ?? this.unresolvedFailure(topicId, row)) !== undefined
+  }
+
+  private unresolvedFailure(
+    topicId: number,
+    { failedOffset }: JobRow,
+  ): PartitionOffset | undefined {
     const { byId, byName } = this.host.topics
     const failed = byName.get(failedTopicName(byId.get(topicId)?.name ?? ''))
-    if (failedOffset === undefined || failed === undefined) return false
+    if (failedOffset === undefined || failed === undefined) return undefined
     const { start = 0, next = 0 } = failed.partitions[0] ?? {}
     const isStored = failedOffset >= start && failedOffset < next
-    return isStored && nextUnresolved(this.store, failed.id, failedOffset) === failedOffset
+    if (!isStored || nextUnresolved(this.store, failed.id, failedOffset) !== failedOffset)
+      return undefined
+    return { topicId: failed.id, partition: 0, offset: failedOffset }
   }
 
   /** The id of a job that will never complete can be added again. */
-  private exists(topicId: number, id: string): boolean {
+  exists(topicId: number, id: string): boolean {
     const row = this.row(topicId, id)
     if (row === undefined) return false
     return row.state === 'scheduled' || row.state === 'completed' || this.isUnfinished(topicId, row)
@@ -216,22 +268,102 @@ export class Lifecycle {
     return true
   }
 
+  private replace(
+    { topicId, dueAt, keepMs, schedule }: Of<'replace'>,
+    publish: ActionPublish,
+    batch: number | undefined,
+    time: number,
+  ): JobResult {
+    const row = this.row(topicId, schedule.id)
+    if (row?.repeats) return false
+    const running = this.runningRecord(topicId, row)
+    if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
+    if (row?.position !== undefined) this.cancelRecord(topicId, row.position, time)
+    // A retry of the failure would run the old value.
+    const letter = row && this.unresolvedFailure(topicId, row)
+    if (letter !== undefined) resolve(this.store, letter.topicId, letter.offset)
+    if (batch === undefined) this.put(topicId, dueAt, schedule, keepMs, running)
+    else if (running === undefined) {
+      const { partition, offset } = publish.append(batch)
+      this.enqueue(topicId, schedule.id, keepMs, { partition, offset }, time)
+    } else {
+      this.put(topicId, nextCheckAt(dueAt), { ...schedule, isBlocked: true }, keepMs, running)
+      return 'blocked'
+    }
+    return true
+  }
+
+  /** Prevents further attempts of a record. */
+  private cancelRecord(topicId: number, position: Position, time: number): void {
+    const state = this.recordState(topicId, position)
+    if (state === 'gone') return
+    this.store.set(topicId, cancellationKey(position), {
+      ...position,
+      expiresAt: time + recheckMs,
+      ...(state === 'locked' && { wasRunning: true }),
+    } satisfies Cancellation)
+  }
+
+  /** Keeps the sequence, by which `removeJobs` knows when the job was added. */
+  private moveBlocked(topicId: number, from: Slot, schedule: Schedule, dueAt: number): void {
+    const id = schedule.id as string
+    const slot: Slot = { dueAt, sequence: from.sequence }
+    this.store.set(topicId, dueKey(from), undefined)
+    this.store.set(topicId, dueKey(slot), { ...schedule, isBlocked: true })
+    this.store.set(topicId, idKey(id), { ...this.row(topicId, id), slot })
+  }
+
+  /** Makes the successor of a finished job due before its next check. */
+  private unblock(topicId: number, id: string, time: number): void {
+    const row = this.row(topicId, id)
+    const schedule = this.scheduleOf(topicId, row)
+    if (row?.slot === undefined || schedule?.id !== id || !schedule.isBlocked) return
+    if (row.slot.dueAt > time) this.moveBlocked(topicId, row.slot, schedule, time)
+  }
+
+  /** The row is kept while the previous record runs, so that the id's next job does not overlap with that. */
+  markCancelled(topicId: number, id: string, row: JobRow, time: number): void {
+    const previous = row.previous && this.runningRecord(topicId, row)
+    this.store.set(topicId, idKey(id), {
+      ...finished(row, 'cancelled', time),
+      ...(previous && { previous }),
+    })
+  }
+
   /** An unchanged interval or expression keeps its next run, so an application can call this at each start. */
   private repeat({ topicId, dueAt, keepMs, schedule }: Of<'repeat'>): boolean {
     const row = this.row(topicId, schedule.id)
     const slot = row?.slot
-    const old = slot && this.store.get<Schedule>(topicId, dueKey(slot))
-    const isTaken = old === undefined ? row && this.isUnfinished(topicId, row) : !old.repeat
+    const old = this.scheduleOf(topicId, row)
+    const previous = row?.previous
+    const isTaken =
+      old === undefined ? row && !previous && this.isUnfinished(topicId, row) : !old.repeat
     if (isTaken === true) return false
     if (slot !== undefined) this.store.set(topicId, dueKey(slot), undefined)
-    if (slot !== undefined && JSON.stringify(old?.repeat) === JSON.stringify(schedule.repeat))
-      this.put(topicId, slot.dueAt, { ...schedule, startAt: old?.startAt ?? dueAt }, keepMs)
-    else this.put(topicId, dueAt, { ...schedule, startAt: dueAt }, keepMs)
+    if (slot !== undefined && timesOf(old?.repeat) === timesOf(schedule.repeat))
+      this.put(
+        topicId,
+        slot.dueAt,
+        { ...schedule, startAt: old?.startAt ?? dueAt },
+        keepMs,
+        previous,
+      )
+    else this.put(topicId, dueAt, { ...schedule, startAt: dueAt }, keepMs, previous)
     return true
   }
 
   private cancel({ topicId, id }: Of<'cancel'>, time: number): boolean {
     const row = this.row(topicId, id)
+    if (row?.slot !== undefined && row.previous !== undefined) {
+      // The replaced job may be prefetched, and start after this.
+      if (!row.repeats && this.runningRecord(topicId, row) !== undefined) return false
+      if (this.scheduleOf(topicId, row)?.repeat?.overlap === false) {
+        this.store.set(topicId, dueKey(row.slot), undefined)
+        this.cancelRecord(topicId, row.previous, time)
+        this.markCancelled(topicId, id, row, time)
+        return true
+      }
+    }
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     else if (row?.position !== undefined) {
       const state = this.recordState(topicId, row.position)
@@ -256,8 +388,9 @@ export class Lifecycle {
     const { topicId, position, error } = action
     const letter = action.type === 'fail' ? publish.offsets[action.deadLetter] : undefined
     if (this.takeCancellation(topicId, position)) {
-      // It has failed before its start, for example on decoding. A retry would run it.
+      // It was replaced, or has failed before its start. A retry would run it.
       if (letter?.partition === 0) resolve(this.store, letter.topicId, letter.offset)
+      this.unblock(topicId, action.id, time)
     }
     return this.update(action, row => {
       if (action.type === 'fail') {
@@ -284,7 +417,13 @@ export class Lifecycle {
     return true
   }
 
-  private put(topicId: number, dueAt: number, schedule: Schedule, keepMs: number): void {
+  private put(
+    topicId: number,
+    dueAt: number,
+    schedule: Schedule,
+    keepMs: number,
+    previous?: Position,
+  ): void {
     const slot: Slot = { dueAt, sequence: this.store.nextSequence(topicId) }
     this.store.set(topicId, dueKey(slot), schedule)
     if (schedule.id !== undefined)
@@ -293,6 +432,7 @@ export class Lifecycle {
         keepMs,
         slot,
         ...(schedule.repeat && { repeats: true }),
+        ...(previous && { previous }),
       } satisfies JobRow)
   }
 
@@ -308,6 +448,9 @@ export class Lifecycle {
     this.store.set(topicId, idKey(id), row)
   }
 }
+
+const timesOf = (repeat: JobRepeat | undefined): string =>
+  JSON.stringify({ ...repeat, overlap: undefined })
 
 function belongsTo(row: JobRow | undefined, { partition, offset }: Position): boolean {
   return row?.position?.partition === partition && row.position.offset === offset

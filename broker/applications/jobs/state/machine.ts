@@ -27,12 +27,20 @@ import {
   unknownTopic,
   unpackTrusted,
 } from '../../../application-api.ts'
-import { type JobCommand, type JobPublishCommand, jobControlsLevel, jobsLevel } from './commands.ts'
+import { checkByteLimit } from './byte-limit.ts'
+import {
+  type DueJob,
+  type JobCommand,
+  type JobPublishCommand,
+  jobControlsLevel,
+  jobsLevel,
+} from './commands.ts'
 import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'
 import { Lifecycle } from './lifecycle.ts'
 import { deliveryLimit } from './limit.ts'
-import { dueKey, type ResolvedRange, sections } from './rows.ts'
+import { Removal } from './removal.ts'
+import { dueKey, type ResolvedRange, type Schedule, sections } from './rows.ts'
 import { snapshotOf } from './snapshot.ts'
 import { checkJobTopicChange, oldestUnfinished } from './topic-rules.ts'
 
@@ -48,6 +56,8 @@ export const jobState: StateApplication<JobMachine> = {
     resolveJobs: { code: 162, level: jobsLevel },
     expireJobs: { code: 163, level: jobsLevel, isNeverRejected: true },
     restoreJobs: { code: 164, level: jobsLevel, isNeverRejected: true },
+    skipJobs: { code: 165, level: jobControlsLevel, isNeverRejected: true },
+    removeJobs: { code: 166, level: jobControlsLevel, isNeverRejected: true },
   },
   open: host => new JobMachine(host),
 }
@@ -58,6 +68,7 @@ export const expiredRowsMax = 250
 export class JobMachine implements ApplicationMachine {
   readonly store: JobStore
   readonly lifecycle: Lifecycle
+  readonly removal: Removal
   /** Called inside apply, before the schedules of a deleted topic are dropped. It must not change the state. */
   onTopicDeleted: ((topic: TopicState, scheduled: number) => void) | undefined
   readonly topicRules: TopicRules = {
@@ -80,10 +91,17 @@ export class JobMachine implements ApplicationMachine {
       }
     },
     // Finished jobs would run again if the group of their workers expired.
-    keepsGroup: ({ name }, group) =>
+    keepsGroup: ({ name, config }, group) =>
       this.host.level() >= jobsLevel &&
       group === workersGroupName(name) &&
-      this.host.topics.byName.get(failedTopicName(name))?.config[jobsConfigKey] === 'failed',
+      (this.host.topics.byName.get(failedTopicName(name))?.config[jobsConfigKey] === 'failed' ||
+        (config[jobsConfigKey] === 'true' && this.host.level() >= jobControlsLevel)),
+    reservesGroup: group => {
+      const suffix = workersGroupName('')
+      if (!group.endsWith(suffix) || this.host.level() < jobsLevel) return undefined
+      const topic = this.host.topics.byName.get(group.slice(0, -suffix.length))
+      return topic?.config[jobsConfigKey] === 'true' && !isHidden(topic) ? topic : undefined
+    },
     deleted: topic => {
       const { scheduled } = this.store.counters(topic.id)
       if (scheduled > 0 && !isHidden(topic)) this.onTopicDeleted?.(topic, scheduled)
@@ -97,6 +115,7 @@ export class JobMachine implements ApplicationMachine {
     this.host = host
     this.store = new JobStore(host.rows)
     this.lifecycle = new Lifecycle(host, this.store)
+    this.removal = new Removal(host, this.store, this.lifecycle)
   }
 
   apply(command: JobCommand, { time }: ApplyContext): Outcome {
@@ -106,6 +125,16 @@ export class JobMachine implements ApplicationMachine {
     if (command.type === 'expireJobs') {
       const more = this.lifecycle.expire(topicId, time, expiredRowsMax) === expiredRowsMax
       outcome = { ok: true, result: { more } }
+    } else if (command.type === 'skipJobs') {
+      outcome = {
+        ok: true,
+        result: this.removal.skip(topicId, command.partition, command.before, time) ?? {},
+      }
+    } else if (command.type === 'removeJobs') {
+      outcome = {
+        ok: true,
+        result: this.removal.remove(topicId, command.from, command.filter, time),
+      }
     } else if (topic !== undefined && isHidden(topic))
       for (const [key, value] of command.rows) this.restore(topicId, key, unpackTrusted(value))
     this.store.flush()
@@ -144,12 +173,23 @@ export class JobMachine implements ApplicationMachine {
     this.store.set(topicId, Buffer.from(key), row)
   }
 
-  private change({ actions }: Of<'changeJobs'>, time: number): PreparedAction {
+  private change(
+    { actions, bytesMax }: Of<'changeJobs'>,
+    time: number,
+  ): PreparedAction | Rejection {
+    const rejection = bytesMax === undefined ? undefined : checkByteLimit(this, actions, bytesMax)
+    if (rejection !== undefined) return rejection
     return publish => ({ jobs: this.lifecycle.change(actions, publish, time) })
   }
 
   private deliver({ topicId, jobs }: Of<'deliverJobs'>, time: number): PreparedAction | Rejection {
-    if (jobs.some(job => this.store.get(topicId, dueKey(job)) === undefined))
+    const isStale = (job: DueJob): boolean => {
+      const schedule = this.store.get<Schedule>(topicId, dueKey(job))
+      return (
+        schedule === undefined || (!job.isSkipped && this.lifecycle.wouldOverlap(topicId, schedule))
+      )
+    }
+    if (jobs.some(isStale))
       return rejected('CONFLICT', 'a scheduled job was cancelled or delivered', { topicId })
     return publish => {
       const hasBatch = jobs.some(({ isSkipped }) => !isSkipped)

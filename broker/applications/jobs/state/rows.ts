@@ -34,6 +34,8 @@ export type Schedule = {
   readonly owner?: Owner
   /** For a delay that began at a time which may be corrected: the log position and log time of its start. */
   readonly delay?: { readonly ms: number; readonly lsn: number; readonly time: number }
+  /** It was due while the job that it replaces was running, so its slot is only the time of the next check. */
+  readonly isBlocked?: true
 }
 
 /** Identifies a schedule. The sequence orders schedules with the same due time, and changes with the schedule. */
@@ -56,6 +58,8 @@ export type JobRow = {
   /** While it is scheduled. */
   readonly slot?: Slot
   readonly repeats?: true
+  /** A record that the id's next one must not overlap: a job that was replaced while running, or the last run. */
+  readonly previous?: Position
   /** While it is queued. */
   readonly position?: Position
   readonly isStarted?: true
@@ -69,7 +73,11 @@ export type JobRow = {
   readonly error?: string
 }
 
-export type Cancellation = Position & { readonly expiresAt: number }
+export type Cancellation = Position & {
+  readonly expiresAt: number
+  /** The record was locked, so only its further attempts are cancelled. */
+  readonly wasRunning?: true
+}
 
 /** Failed jobs that were retried or discarded, up to the exclusive offset `to`. */
 export type ResolvedRange = { readonly from: number; readonly to: number }
@@ -78,6 +86,8 @@ export type Counters = {
   bytes: number
   scheduled: number
   cancelled: number
+  /** The cancellations with `wasRunning`. */
+  cancelledRunning?: number
   /** The number of offsets in the resolved ranges. */
   resolved: number
   nextSequence: number
@@ -134,3 +144,10 @@ export const expiringRowKey = (key: Buffer): Buffer => key.subarray(1 + numberBy
 
 /** The time in a due key or an expiry key. */
 export const timeOfKey = (key: Buffer): number => key.readUIntBE(1, numberBytes)
+
+export function recordBytes({ value, headers }: Pick<Schedule, 'value' | 'headers'>): number {
+  return headers.reduce((sum, [name, bytes]) => sum + name.length + bytes.length, value.length)
+}
+
+/** When a blocked schedule is checked again. All use the same times, so that they share a command. */
+export const nextCheckAt = (now: number): number => (Math.floor(now / 1000) + 1) * 1000

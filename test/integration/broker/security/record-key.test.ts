@@ -207,7 +207,7 @@ it('jobs are denied, since the broker builds their records', async () => {
     { type: 'cancel', ...job },
   ])
     expect(await ann.errorOf('commitJobs', { jobs: [action] })).toMatchObject(denied)
-  for (const op of ['retryJobs', 'discardJobs'])
+  for (const op of ['retryJobs', 'discardJobs', 'clearJobs', 'removeFinishedJobs'])
     expect(await ann.errorOf(op, { topic: 'work', all: true })).toMatchObject(denied)
   expect(await ann.errorOf('openJobs', { topic: 'work', worker: true })).toMatchObject(denied)
 })

@@ -274,6 +274,8 @@ export const withoutRecords: readonly string[] = [
   'describeJobs',
   'describeStream',
   'discardJobs',
+  'clearJobs',
+  'removeFinishedJobs',
   'endLease',
   'fetchCheckpoint',
   'fetchTile',

@@ -582,6 +582,9 @@ export const rows: readonly Row[] = [
       fields: jobs({ all: true }),
     }),
   ),
+  ...['clearJobs', 'removeFinishedJobs'].map(
+    (op): Row => ({ op, given: 'jobs', needs: topic('delete'), fields: jobs({ all: true }) }),
+  ),
   { op: 'grantLease', needs: none, fields: () => ({ ttlMs: 3_600_000 }) },
   { op: 'renewLease', needs: none, fields: () => ({ lease: 'x' }), may: ['LEASE_EXPIRED'] },
   { op: 'endLease', needs: none, fields: () => ({ lease: 'x' }) },

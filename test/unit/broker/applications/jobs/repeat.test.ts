@@ -1,7 +1,7 @@
 // The times of repeating jobs, as docs/reference/jobs.md states them.
 
 import { describe, expect, it } from 'vitest'
-import { nextRun } from '../../../../../broker/applications/jobs/repeat.ts'
+import { nextRun, parseRepeat } from '../../../../../broker/applications/jobs/repeat.ts'
 import { TimeZoneCheck } from '../../../../../broker/applications/jobs/time-zone-data.ts'
 
 /** The next runs, as UTC times. */
@@ -83,4 +83,16 @@ it.each([
   for (const cron of ['0 9 * * *', '0 8 * * *']) zones.check({ cron, timeZone }, Date.UTC(year))
   expect(logged).toEqual(Array(count).fill(expect.stringContaining(version)))
   expect(zones.findings).toEqual(logged.map(text => ({ level: 'note', text })))
+})
+
+it.each([
+  ['0/5 * * * *', '*/5 * * * *'],
+  ['5/15 0/2 * * *', '5-59/15 */2 * * *'],
+  ['10/20 1,30/10 3/6 2/10 FEB/3 *', '10-59/20 1,30-59/10 3-23/6 2-31/10 FEB-12/3 *'],
+  ['1,0/20 0 * * 1/2', '1,*/20 0 * * 1-7/2'],
+  ['10-40/15 */2 * JAN-JUN/2 *', '10-40/15 */2 * JAN-JUN/2 *'],
+])('stores %s in a form that each release can evaluate', (cron, stored) => {
+  const repeat = parseRepeat({ cron }, false)
+  expect(repeat).toEqual({ cron: stored })
+  expect(nextRun(repeat, 0)).toBeGreaterThan(0)
 })

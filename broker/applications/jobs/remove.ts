@@ -1,0 +1,212 @@
+// `clearJobs` and `removeFinishedJobs` (protocol.md 17.6). The first request changes nothing, and returns a cursor with
+// the bounds of the removal. A request that is resent or delayed therefore cannot remove a job that was added later.
+
+import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { invalidField } from '../../../wire/errors.ts'
+import { array, bin, optBool, optMap, optStr, str, uint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { workersGroupName } from '../../../wire/jobs.ts'
+import {
+  type ApplicationContext,
+  type ApplicationOperation,
+  commandOf,
+  existingTopic,
+  latin1Bytes,
+  openReservedGroup,
+  partitionsMax,
+  proposeOrThrow,
+  type TopicState,
+  topicRule,
+} from '../../application-api.ts'
+import { rowsPerJob } from './batches.ts'
+import { workersPartition } from './counts.ts'
+import { requireJobTopic } from './open.ts'
+import { optDuration, parseId } from './requests.ts'
+import { type JobCommand, jobControlsLevel, type RemovalFilter } from './state/commands.ts'
+import { jobState } from './state/machine.ts'
+import {
+  type RemovalResult,
+  removedRowsMax,
+  type SkipResult,
+  skippedRecordsMax,
+} from './state/removal.ts'
+import { idKey, sectionKey, sections } from './state/rows.ts'
+
+type Cursor = {
+  readonly topicId: number
+  /** The number in the {@link RemovalFilter}. */
+  readonly bound: number
+  /** The end offsets of the partitions that are left to skip, from partition 0 on. */
+  readonly ends: number[]
+  /** The key of the next row. */
+  from: Uint8Array
+  count: number
+}
+
+interface ClearRequest {
+  readonly topic: string
+  readonly cursor: Cursor | undefined
+}
+
+interface RemoveFinishedRequest extends ClearRequest {
+  readonly jobId: string | undefined
+  readonly olderThanMs: number | undefined
+}
+
+/** A request starts no further command after this time. */
+const requestMs = 500
+const keyBytesMax = 512
+
+export const clearJobsOperation: ApplicationOperation<ClearRequest> = {
+  api: 'admin',
+  parse: frame => ({ topic: str(frame, 'topic'), cursor: parseCursor(frame) }),
+  rule: topicRule('delete'),
+  async handle(context, { topic: name, cursor }) {
+    const topic = await findQueue(context, name, 'clearing a job queue')
+    if (cursor !== undefined)
+      return remove(context, topic, cursor, { beforeSequence: cursor.bound })
+    const { nextSequence } = context.broker.machineOf(jobState).store.counters(topic.id)
+    const ends = topic.partitions.map(({ next }) => next)
+    return respond({
+      topicId: topic.id,
+      bound: nextSequence,
+      ends,
+      from: sectionKey(sections.cancelled),
+      count: 0,
+    })
+  },
+  auditedFields: ['topic'],
+}
+
+export const removeFinishedOperation: ApplicationOperation<RemoveFinishedRequest> = {
+  api: 'admin',
+  parse(frame) {
+    const jobId = optStr(frame, 'jobId') === undefined ? undefined : parseId(frame, 'jobId')
+    const olderThanMs = optDuration(frame, 'olderThanMs')
+    // A misspelled field must not select all jobs.
+    const given = [jobId, olderThanMs, optBool(frame, 'all') || undefined].filter(
+      each => each !== undefined,
+    )
+    if (given.length !== 1)
+      throw invalidField('jobId', 'use exactly one of jobId, olderThanMs and all')
+    return { topic: str(frame, 'topic'), jobId, olderThanMs, cursor: parseCursor(frame) }
+  },
+  rule: topicRule('delete'),
+  async handle(context, { topic: name, jobId: id, olderThanMs = 0, cursor }) {
+    const topic = await findQueue(context, name, 'removing finished jobs')
+    if (cursor !== undefined) {
+      const filter = {
+        finishedBy: cursor.bound,
+        isAnyAge: olderThanMs === 0,
+        ...(id !== undefined && { id }),
+      }
+      const from = id === undefined ? cursor.from : idKey(id)
+      return remove(context, topic, { ...cursor, from, ends: [] }, filter)
+    }
+    // Log time stands still while nothing is written.
+    const { now, clockGuard } = context.broker
+    const time = Math.max(now, Math.min(clockGuard.time, clockGuard.expiryTime))
+    const bound = Math.max(0, Math.floor(time - olderThanMs))
+    return respond({ topicId: topic.id, bound, ends: [], from: sectionKey(sections.ids), count: 0 })
+  },
+  auditedFields: ['topic', 'jobId', 'olderThanMs'],
+}
+
+const respond = (cursor: Cursor): Frame => ({ count: cursor.count, cursor })
+
+function parseCursor(frame: Frame): Cursor | undefined {
+  const cursor = optMap(frame, 'cursor')
+  if (cursor === undefined) return undefined
+  const [ends, from] = [array(cursor, 'ends'), bin(cursor, 'from')]
+  if (ends.length > partitionsMax || from.length > keyBytesMax) {
+    throw invalidField('cursor', 'use the cursor of the previous response')
+  }
+  return {
+    topicId: uint(cursor, 'topicId'),
+    bound: uint(cursor, 'bound'),
+    ends: ends.map(end => uint({ end }, 'end')),
+    from,
+    count: uint(cursor, 'count'),
+  }
+}
+
+async function findQueue(
+  context: ApplicationContext,
+  name: string,
+  feature: string,
+): Promise<TopicState> {
+  await context.broker.fresh()
+  context.broker.levels.require(feature, jobControlsLevel)
+  const topic = await existingTopic(context, name)
+  requireJobTopic(topic)
+  return topic
+}
+
+/** Advances the cursor. Records come first, because that stops the workers and lets retention free space. */
+async function remove(
+  context: ApplicationContext,
+  topic: TopicState,
+  cursor: Cursor,
+  filter: RemovalFilter,
+): Promise<Frame> {
+  const { broker } = context
+  const slicer = new TimeSlicer(broker.clock)
+  const deadline = broker.clock.now() + requestMs
+  while (topic.id === cursor.topicId && broker.topicById(topic.id) !== undefined) {
+    if (cursor.ends.length > 0) await skipRecords(context, topic, cursor)
+    else if (!(await removeRows(context, cursor, filter))) break
+    if (broker.clock.now() >= deadline) return respond(cursor)
+    if (slicer.isOver) await slicer.next()
+  }
+  return { count: cursor.count }
+}
+
+async function skipRecords(
+  context: ApplicationContext,
+  topic: TopicState,
+  cursor: Cursor,
+): Promise<void> {
+  const { broker } = context
+  const { topicId, ends } = cursor
+  const partition = ends.length - 1
+  const before = ends[partition] as number
+  const start =
+    (workersPartition(broker, topic, partition) ?? topic.partitions[partition])?.start ?? Infinity
+  if (start < before) {
+    await openReservedGroup(context, workersGroupName(topic.name), topicId)
+    const result = await propose(context, { type: 'skipJobs', topicId, partition, before })
+    // The topic or the group was deleted meanwhile.
+    if (result['to'] === undefined) return
+    const { delivered, from, to } = result as SkipResult
+    cursor.count +=
+      delivered +
+      broker.lagRecords(topicId, partition, from) -
+      broker.lagRecords(topicId, partition, to)
+    if (delivered === skippedRecordsMax) return
+  }
+  ends.pop()
+}
+
+/** A page without a match needs no command. @returns whether there is another page */
+async function removeRows(
+  context: ApplicationContext,
+  cursor: Cursor,
+  filter: RemovalFilter,
+): Promise<boolean> {
+  const { topicId, from } = cursor
+  const page = context.broker
+    .machineOf(jobState)
+    .removal.find(topicId, from, filter, context.broker.now)
+  const { count, next } =
+    page.rows.length === 0
+      ? { count: 0, next: page.next }
+      : ((await propose(context, { type: 'removeJobs', topicId, from, filter })) as RemovalResult)
+  cursor.count = Math.max(0, cursor.count + count)
+  if (next !== undefined) cursor.from = latin1Bytes(next)
+  return next !== undefined
+}
+
+async function propose(context: ApplicationContext, command: JobCommand): Promise<Frame> {
+  const options = { rows: rowsPerJob * removedRowsMax, freesSpace: true } as const
+  return (await proposeOrThrow(context, commandOf(jobState, command, options))).result ?? {}
+}

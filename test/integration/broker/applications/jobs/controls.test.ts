@@ -1,0 +1,371 @@
+// Replacing jobs, repeats without overlap, clearing a queue, and calls at the byte limit.
+
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { jobState } from '../../../../../broker/applications/jobs/state/machine.ts'
+import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
+import { restoreSnapshot } from '../../../../../broker/cli/snapshot/snapshot-restore.ts'
+import type { StartBrokerOptions } from '../../../../../broker/index.ts'
+import type { Job, Jobs, WorkOptions } from '../../../../../client/index.ts'
+import {
+  expectCounts,
+  hourMs,
+  listed,
+  quiet,
+  valuesIn,
+} from '../../../../support/broker/applications/jobs/helpers.ts'
+import { RawClient } from '../../../../support/broker/gateway/raw-client.ts'
+import { connected } from '../../../../support/broker/snapshot/dump.ts'
+import { useSnapshotFixture } from '../../../../support/broker/snapshot/fixture.ts'
+import { metric } from '../../../../support/metrics-page.ts'
+import { until } from '../../../../support/until.ts'
+
+const fixture = useSnapshotFixture()
+const replace = { id: 'a', ifExists: 'replace' } as const
+const exclusive = { everyMs: 10, overlap: false }
+const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
+
+async function start(options: StartBrokerOptions = {}) {
+  const running = await fixture.broker({ loglet: 'memory', ...options })
+  const client = await fixture.clientOf(running.url)
+  const skips = () => metric(running, 'logloom_jobs_skipped_total{reason="overlap"}')
+  return {
+    running,
+    client,
+    jobs: client.jobs<string>('work'),
+    store: running.broker.machineOf(jobState).store,
+    async awaitSkips(): Promise<void> {
+      const before = await skips()
+      await until(async () => (await skips()) > before + 2)
+    },
+  }
+}
+
+/** Starts a worker whose first job runs until `finish` is called. The others return their value. */
+async function holdFirst(jobs: Jobs<string>, options: WorkOptions = {}) {
+  const seen: string[] = []
+  let finish: (end?: (job: Job<string>) => unknown) => void = () => {}
+  const handler = ({ value }: Job<string>): string => value
+  void jobs.work(
+    job => {
+      if (seen.push(job.value) > 1) return handler(job)
+      return new Promise(resolve => (finish = (end = handler) => resolve(end(job))))
+    },
+    { ...quiet, concurrency: 4, ...options },
+  )
+  await until(() => seen.length > 0)
+  return { seen, finish }
+}
+
+function record(jobs: Jobs<string>): string[] {
+  const seen: string[] = []
+  void jobs.work(({ value }) => (seen.push(value), value))
+  return seen
+}
+
+const fail = (): Promise<never> => Promise.reject(new Error('no'))
+
+describe("ifExists: 'replace'", () => {
+  it('keeps the last of scheduled and waiting jobs, and reuses a completed id', async () => {
+    const { client, jobs } = await start()
+    await jobs.add('1', { ...replace, delayMs: hourMs })
+    const dueAt = (await jobs.get('a'))?.dueAt as number
+    await jobs.add('2', { ...replace, delayMs: 2 * hourMs })
+    expect((await jobs.get('a'))?.dueAt).toBeGreaterThanOrEqual(dueAt + hourMs)
+    await Promise.all(
+      range(30).map(i => jobs.add(`${i}`, { ...replace, delayMs: (i % 2) * hourMs })),
+    )
+    await client.transaction(tx => tx.add(jobs, 'last', replace))
+    await expectCounts(jobs, { waiting: 1 })
+    const seen = record(jobs)
+    expect(await jobs.result('a')).toBe('last')
+    expect(await jobs.add('again', replace)).toBe(true)
+    expect(await jobs.result('a')).toBe('again')
+    expect(seen).toEqual(['last', 'again'])
+  })
+
+  it.each([
+    ['completes', undefined, {}],
+    ['fails', fail, { attempts: 1 }],
+    ['would be retried at once', fail, { backoffMs: 1 }],
+    ['would be retried later', fail, { backoffMs: 600_000, maxBackoffMs: 600_000 }],
+  ])('runs one successor after a running job that %s', async (_, end, options) => {
+    const { client, jobs } = await start()
+    await jobs.add('old', replace)
+    const { seen, finish } = await holdFirst(jobs, options)
+    await jobs.add('skipped', replace)
+    await jobs.add('new', { ...replace, delayMs: 1 })
+    const result = jobs.result('a')
+    await jobs.add('later', { id: 'b', delayMs: 20 })
+    await jobs.result('b')
+    expect(await valuesIn(client, 'work')).toEqual(['old', 'later'])
+    expect(await jobs.get('a')).toMatchObject({ state: 'scheduled' })
+    expect(await listed(jobs, 'running')).toMatchObject([{ value: 'old' }])
+    expect(await jobs.cancel('a')).toBe(false)
+    await expectCounts(jobs, { running: 1, scheduled: 1 })
+    finish(end)
+    expect(await result).toBe('new')
+    expect(seen).toEqual(['old', 'later', 'new'])
+    await expectCounts(jobs)
+  })
+
+  it('keeps the delay of a successor that the job adds with its own ack', async () => {
+    const { client, jobs } = await start()
+    await jobs.add('old', replace)
+    const at = Date.now() + hourMs
+    void jobs.work(job =>
+      client.transaction(tx => (tx.add(jobs, 'new', { ...replace, at }), tx.ack(job))),
+    )
+    await expectCounts(jobs, { scheduled: 1 })
+    expect(await jobs.get('a')).toEqual({ state: 'scheduled', dueAt: at })
+    expect(await jobs.cancel('a')).toBe(true)
+  })
+
+  it('runs the successor of a job that a plain queue acknowledges', async () => {
+    const { client, jobs } = await start()
+    await jobs.add('old', replace)
+    const seen: unknown[] = []
+    void client
+      .queue({ group: 'work.workers', topics: ['work'], as: 'json' })
+      .run(async ({ value }) => {
+        if (seen.push(value) === 1) await jobs.add('new', replace)
+      })
+    await until(() => seen.length === 2)
+    expect(seen).toEqual(['old', 'new'])
+  })
+
+  it('discards the failure of the id, and leaves a repeating job alone', async () => {
+    const { jobs } = await start()
+    await jobs.add('old', replace)
+    ;(await holdFirst(jobs, { attempts: 1 })).finish(fail)
+    await expectCounts(jobs, { failed: 1 })
+    await jobs.add('new', replace)
+    expect([await jobs.retry('all'), await jobs.result('a')]).toEqual([0, 'new'])
+    await jobs.repeat('a', 'tick', { everyMs: hourMs })
+    expect(await jobs.add('new', replace)).toBe(false)
+  })
+
+  it('takes the largest jobs in one transaction, and rejects bad options', async () => {
+    const { client, jobs } = await start()
+    await client.transaction(tx => {
+      for (const id of 'abc') tx.add(jobs, 'x'.repeat(260_000), { ...replace, id })
+    })
+    await expectCounts(jobs, { waiting: 3 })
+    await expect(jobs.add('x', { ifExists: 'replace' })).rejects.toThrow(/with an id/)
+    await expect(jobs.add('x', { id: 'a', ifExists: 'keep' as never })).rejects.toThrow(/ifExists/)
+    await expect(jobs.repeat('a', 'x', { everyMs: 10, overlap: 0 as never })).rejects.toThrow(
+      /overlap/,
+    )
+    await expect(jobs.removeFinished({ olderThan: 5 } as never)).rejects.toThrow(/olderThanMs/)
+  })
+})
+
+describe('overlap: false', () => {
+  it('keeps one waiting run across calls and a restart, which cancel removes', async () => {
+    const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
+    const first = await start(options)
+    await first.jobs.repeat('r', 'tick', exclusive)
+    await first.awaitSkips()
+    await first.client.close()
+    await first.running.close()
+    const { jobs, awaitSkips } = await start(options)
+    await jobs.repeat('r', 'tick', { ...exclusive, everyMs: 11 })
+    await awaitSkips()
+    await expectCounts(jobs, { scheduled: 1, waiting: 1 })
+    expect(await jobs.cancel('r')).toBe(true)
+    await jobs.add('other')
+    const seen = record(jobs)
+    await expectCounts(jobs)
+    expect(seen).toEqual(['other'])
+  })
+
+  it('waits for a running run, also after cancel and repeat', async () => {
+    const { jobs, awaitSkips } = await start()
+    await jobs.repeat('r', 'old', exclusive)
+    const { seen, finish } = await holdFirst(jobs)
+    expect(await jobs.cancel('r')).toBe(true)
+    expect(await jobs.removeFinished()).toBe(0)
+    await jobs.repeat('r', 'new', exclusive)
+    await awaitSkips()
+    expect(seen).toEqual(['old'])
+    finish()
+    await until(() => seen.length > 3)
+  })
+})
+
+it('restores a successor and the last run from a snapshot', async () => {
+  const source = await start()
+  await source.jobs.add('old', replace)
+  const { finish } = await holdFirst(source.jobs)
+  await source.jobs.add('new', replace)
+  await source.client.jobs('ticks').repeat('r', 'tick', exclusive)
+  await source.awaitSkips()
+  await connected(source.running.url, to => createSnapshot(to, fixture.snapshot))
+  finish()
+  const { client, jobs, running, awaitSkips } = await start()
+  await connected(running.url, to => restoreSnapshot(to, fixture.snapshot))
+  await awaitSkips()
+  await expectCounts(client.jobs('ticks'), { scheduled: 1, waiting: 1 })
+  const seen = record(jobs)
+  expect([await jobs.result('a'), seen]).toEqual(['new', ['new']])
+})
+
+describe('clear', () => {
+  it('empties all partitions before the first worker, and frees ids and bytes', async () => {
+    const { client, jobs, store } = await start({ numPartitions: 3 })
+    expect(await jobs.clear()).toBe(0)
+    await Promise.all(
+      range(1200).map(i =>
+        jobs.add('old', {
+          ...(i % 3 > 0 && { id: `${i}` }),
+          ...(i % 2 > 0 && { delayMs: hourMs }),
+        }),
+      ),
+    )
+    await jobs.add('old', { ...replace, id: '2' })
+    const results = ['1', '2'].map(id => jobs.result(id).catch(String))
+    expect([await jobs.clear(), store.bytes]).toEqual([1200, 0])
+    for (const result of results) expect(await result).toMatch(/has no job|was dropped/)
+    await expectCounts(jobs)
+    expect(await jobs.add('new', { id: '2' })).toBe(true)
+    const seen = record(client.jobs('work'))
+    await expectCounts(jobs)
+    expect(seen).toEqual(['new'])
+  })
+
+  it('removes jobs in backoff and successors, and keeps running and repeating ones', async () => {
+    const { jobs } = await start()
+    await jobs.add('backoff')
+    ;(await holdFirst(jobs, { backoffMs: 600_000, maxBackoffMs: 600_000 })).finish(fail)
+    await jobs.close()
+    await jobs.add('running', replace)
+    const { seen, finish } = await holdFirst(jobs)
+    await jobs.pause()
+    await jobs.add('successor', replace)
+    await jobs.add('waiting')
+    await jobs.repeat('r', 'tick', { everyMs: hourMs })
+    expect(await jobs.clear()).toBe(3)
+    await expectCounts(jobs, { running: 1, scheduled: 1 })
+    await jobs.add('new', replace)
+    await expectCounts(jobs, { running: 1, scheduled: 2 })
+    finish()
+    await jobs.resume()
+    expect([await jobs.result('a'), seen]).toEqual(['new', ['running', 'new']])
+  })
+
+  it('lets retention free a full log, on which an unchanged repeat succeeds', async () => {
+    const { jobs, running } = await start({
+      memoryLogletBytesMax: 16 << 20,
+      logRetentionMs: 100,
+      retentionCheckIntervalMs: 100,
+    })
+    const repeat = () => jobs.repeat('r', 'tick', { everyMs: hourMs })
+    await repeat()
+    let count = 0
+    // The SDK would retry.
+    const raw = await RawClient.connect(running.url)
+    fixture.open.push(raw)
+    const job = { type: 'add', topic: 'work', value: Buffer.alloc(200_000) }
+    const add = () =>
+      raw.call('commitJobs', { jobs: [{ ...job, id: `${count}` }] }).then(() => true, String)
+    while ((await add()) === true) count++
+    expect(await add()).toMatch(/the log is full/)
+    await repeat()
+    expect(await jobs.clear()).toBe(count)
+    await until(async () => (await add()) === true)
+  })
+})
+
+it('removes finished ids by id, by age or all, but no unfinished or failed one', async () => {
+  const { jobs } = await start()
+  await jobs.add('x', { id: 'failed' })
+  ;(await holdFirst(jobs, { attempts: 1, concurrency: 50 })).finish(fail)
+  await Promise.all(range(300).map(i => jobs.add('x', { id: `${i}` })))
+  await expectCounts(jobs, { failed: 1 })
+  await jobs.close()
+  await jobs.add('x', { id: 'waiting' })
+  await jobs.add('x', { id: 'scheduled', delayMs: hourMs })
+  expect(await jobs.removeFinished({ olderThanMs: hourMs })).toBe(0)
+  expect(await jobs.removeFinished({ id: '1' })).toBe(1)
+  expect(await jobs.removeFinished()).toBe(299)
+  const ids = ['1', '299', 'failed', 'waiting', 'scheduled']
+  expect(await Promise.all(ids.map(id => jobs.add('x', { id })))).toEqual([
+    true,
+    true,
+    false,
+    false,
+    false,
+  ])
+})
+
+it('rejects only the calls that add bytes at jobsBytesMax', async () => {
+  const { client, jobs } = await start({ jobsBytesMax: 4000 })
+  const later = { delayMs: hourMs }
+  const repeat = () => jobs.repeat('r', 'tick', { cron: '5/15 0 1 1 *' })
+  await repeat()
+  await jobs.add('x', replace)
+  const filling = await Promise.allSettled(
+    range(40).map(i => jobs.add('x', { id: `${i}`, ...later })),
+  )
+  expect(filling.at(-1)).toMatchObject({
+    reason: { code: 'LIMIT_EXCEEDED', hint: expect.stringContaining('removeFinished') },
+  })
+  const calls = [
+    ...range(8).map(() => jobs.add('duplicate', { id: '0' })),
+    jobs.add('x'.repeat(500), { ...replace, id: '1', ...later }),
+    jobs.add('y', { ...replace, id: '2', ...later }),
+    jobs.add('y', replace),
+    repeat(),
+    client.transaction(tx => tx.add(jobs, 'duplicate', { id: '3' })),
+  ]
+  const outcomes = await Promise.allSettled(calls)
+  expect(range(calls.length).filter(i => outcomes[i]?.status === 'rejected')).toEqual([8])
+  await jobs.clear()
+  expect(await jobs.add('x', { id: 'new' })).toBe(true)
+})
+
+describe('before the first worker', () => {
+  it.each([{}, { topics: ['work'] }])(
+    'a reset of the workers with %j skips jobs',
+    async selection => {
+      const { client, jobs } = await start()
+      await jobs.add('mistake')
+      await client.admin().resetOffsets('work.workers', { to: 'end', ...selection })
+      await jobs.add('wanted')
+      const seen = record(jobs)
+      await expectCounts(jobs)
+      expect(seen).toEqual(['wanted'])
+    },
+  )
+
+  it('other clients cannot take the names of the group and the failed jobs', async () => {
+    const { client, jobs } = await start({ numPartitions: 3 })
+    const other = client.jobs<string>('other')
+    for (const each of [jobs, other]) await each.add('x', { id: 'a' })
+    const consuming = client.consumer({ groupId: 'work.workers', topics: ['work'] }).run(() => {})
+    await expect(consuming).rejects.toMatchObject({ code: 'INCONSISTENT_GROUP_PROTOCOL' })
+    await expect(client.jobs('work.failed').add('x')).rejects.toThrow(/reserved/)
+    await expect(client.admin().createTable('work.failed')).rejects.toMatchObject({
+      code: 'INVALID_CONFIG',
+    })
+    await client.admin().createTopic('work.failed')
+    await client.producer().send('other.failed', { value: 'x' })
+    for (const each of [jobs, other]) {
+      record(each)
+      expect(await each.result('a')).toBe('x')
+    }
+  })
+
+  it('a consumer group that precedes the queue keeps its name, and a worker names the remedy', async () => {
+    const { client, jobs } = await start()
+    await client.admin().createTopic('events')
+    const reset = () =>
+      client.admin().resetOffsets('work.workers', { to: 'end', topics: ['events'] })
+    await reset()
+    await jobs.add('x')
+    await reset()
+    await expect(jobs.work(() => {})).rejects.toMatchObject({
+      hint: expect.stringContaining('group delete work.workers'),
+    })
+  })
+})
