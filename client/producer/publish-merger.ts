@@ -9,7 +9,13 @@
 // taken effect, the outcome of all its units is unknown.
 
 import { classifyFailure } from '../../wire/failure-kind.ts'
-import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
+import {
+  type Frame,
+  type LogloomError,
+  nextLoopIteration,
+  onAbort,
+  wireLimits,
+} from '../../wire/index.ts'
 import { jobLimits } from '../../wire/jobs.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { asLogloomError, notSentError } from '../base/failures.ts'
@@ -61,6 +67,7 @@ export class PublishMerger {
   #waiting: Unit[] = []
   #inFlight = 0
   #isMergedInFlight = false
+  #isPumpScheduled = false
 
   constructor(lane: CommandLane, connection: Connection) {
     this.#lane = lane
@@ -91,6 +98,17 @@ export class PublishMerger {
         resolve: settling(resolve),
         reject: settling(reject),
       })
+      if (fields.jobs === undefined) this.#pump()
+      else this.#schedulePump()
+    })
+  }
+
+  /** Jobs that are added in one event loop iteration share a request, and therefore a batch. */
+  #schedulePump(): void {
+    if (this.#isPumpScheduled) return
+    this.#isPumpScheduled = true
+    void nextLoopIteration().then(() => {
+      this.#isPumpScheduled = false
       this.#pump()
     })
   }

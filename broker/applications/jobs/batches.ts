@@ -10,7 +10,6 @@ import {
   commandOf,
   type PartitionBatch,
   type ProposalResult,
-  type TopicState,
   type WritePolicy,
 } from '../../application-api.ts'
 import type { JobPublishCommand } from './state/commands.ts'
@@ -30,22 +29,18 @@ export function recordOf({ value, headers, id, repeat }: Schedule): RecordInput 
 
 /** One batch for a topic of jobs. The first record always fits, because the topic's limit may have been lowered. */
 export class JobBatch {
+  readonly policy: WritePolicy
   private readonly broker: ApplicationBroker
-  private readonly topic: TopicState
   private readonly bytesMax: number
   private readonly now: number
   private builder: BatchBuilder
   private isFull = false
 
-  constructor(
-    broker: ApplicationBroker,
-    { topic, bytesMax }: WritePolicy,
-    now = broker.clockGuard.time,
-  ) {
+  constructor(broker: ApplicationBroker, policy: WritePolicy, now = broker.clockGuard.time) {
     this.now = now
     this.broker = broker
-    this.topic = topic
-    this.bytesMax = Math.min(bytesMax, batchBytesMax)
+    this.policy = policy
+    this.bytesMax = Math.min(policy.bytesMax, batchBytesMax)
     this.builder = new BatchBuilder({ bytesMax: this.bytesMax, now })
   }
 
@@ -66,7 +61,7 @@ export class JobBatch {
   build(): readonly PartitionBatch[] {
     if (this.builder.count === 0) return []
     const batch = this.builder.build()
-    const { id: topicId, partitions } = this.topic
+    const { id: topicId, partitions } = this.policy.topic
     const partition = Math.floor(this.broker.random.next() * partitions.length)
     return [{ topicId, partition, batch, header: readBatchHeader(batch) }]
   }

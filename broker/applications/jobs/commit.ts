@@ -19,12 +19,11 @@ import {
   type TransactionPart,
   type TransactionRequest,
   type WriteAction,
-  WritePolicy,
 } from '../../application-api.ts'
-import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
+import { rowsPerJob } from './batches.ts'
 import { withDelay } from './corrected-schedule.ts'
-import { requireJobTopic } from './open.ts'
 import { firstRun } from './repeat.ts'
+import { RequestBatches } from './request-batches.ts'
 import { checkJobLimit, parseAction, type RequestedAction } from './requests.ts'
 import { checkByteLimit, estimateGrowth } from './state/byte-limit.ts'
 import { type JobAction, type JobResult, jobControlsLevel, jobsLevel } from './state/commands.ts'
@@ -96,11 +95,12 @@ async function prepare(
   context: ApplicationContext,
   request: JobCommitRequest,
   caller: Caller,
+  sharesBatches = request.jobs.length > 1 && context.broker.levels.has(jobControlsLevel),
 ): Promise<WriteAction> {
   const topics = new Map<string, TopicState>()
   for (const { topic } of request.jobs)
     if (!topics.has(topic)) topics.set(topic, await existingTopic(context, topic))
-  const builder = new ActionBuilder(context, request, caller)
+  const builder = new ActionBuilder(context, request, caller, sharesBatches)
   const actions = await mapSliced(request.jobs, job =>
     builder.build(job, topics.get(job.topic) as TopicState),
   )
@@ -118,25 +118,29 @@ async function prepare(
     (request.jobs.some(({ type }) => type === 'repeat') && estimateGrowth(machine, actions) > 0)
   const options = { rows: rowsPerJob * actions.length, isBulk }
   const command = commandOf(jobState, { type: 'changeJobs', actions, ...limit }, options)
-  const { batches } = builder
+  const batches = builder.batches.build()
   const appended = ({ jobs }: Frame): readonly PartitionBatch[] => {
     const results = (jobs as readonly JobResult[]).filter((_, i) =>
       hasBatch(actions[i] as JobAction),
     )
     return batches.filter((_, i) => results[i] === true)
   }
-  return { command, batches, appended, hintFor }
+  const fallback = () => prepare(context, request, caller, false)
+  return { command, batches, appended, hintFor, fallback }
 }
 
 const hasBatch = (action: JobAction): boolean =>
-  action.type === 'append' || (action.type === 'replace' && action.isDue)
+  (action.type === 'append' && action.shared !== 'next') ||
+  (action.type === 'replace' && action.isDue)
 
 const hintFor = ({ details }: Rejection): string | undefined =>
   details['setting'] === 'jobsBytesMax' ? byteLimitHint : undefined
 
 /** Turns the actions of one request into those of its command. */
 class ActionBuilder {
-  readonly batches: PartitionBatch[] = []
+  readonly batches: RequestBatches
+  private readonly sharesBatches: boolean
+  private readonly earlierIds = new Set<string | undefined>()
   private readonly context: ApplicationContext
   private readonly request: JobCommitRequest
   private readonly caller: Caller
@@ -146,8 +150,15 @@ class ActionBuilder {
   /** The index of the batch that the last `fail` has used. */
   private deadLetter = -1
 
-  constructor(context: ApplicationContext, request: JobCommitRequest, caller: Caller) {
+  constructor(
+    context: ApplicationContext,
+    request: JobCommitRequest,
+    caller: Caller,
+    sharesBatches: boolean,
+  ) {
     const { broker, settings } = context
+    this.batches = new RequestBatches(context, caller)
+    this.sharesBatches = sharesBatches
     this.context = context
     this.request = request
     this.caller = caller
@@ -156,6 +167,12 @@ class ActionBuilder {
   }
 
   build(job: RequestedAction, topic: TopicState): JobAction {
+    const action = this.convert(job, topic)
+    this.earlierIds.add(job.id)
+    return action
+  }
+
+  private convert(job: RequestedAction, topic: TopicState): JobAction {
     const topicId = topic.id
     if (job.type === 'add' || job.type === 'replace') return this.add(job, topic)
     if (job.type === 'repeat') return this.repeat(job, topic)
@@ -177,11 +194,12 @@ class ActionBuilder {
     // A slow clock must not shorten the delay.
     const startsAt = delayMs > 0 ? Math.max(this.now, broker.clockGuard.expiryTime) : this.now
     const dueAt = at ?? startsAt + delayMs
-    const batch = this.batchOf(schedule, topic)
     const topicId = topic.id
     const isDue = dueAt <= this.now
     const stored = isDue || at !== undefined ? schedule : withDelay(broker, schedule, delayMs)
-    if (isDue) this.batches.push(batch)
+    if (type === 'add' && isDue) return this.append(schedule, topic, keepMs)
+    if (isDue) this.batches.append(schedule, topic, false)
+    else this.batches.check(schedule, topic)
     if (type === 'replace' && id !== undefined) {
       return {
         type,
@@ -192,10 +210,21 @@ class ActionBuilder {
         schedule: { ...stored, id },
       }
     }
-    if (!isDue) return { type: 'schedule', topicId, dueAt, keepMs, schedule: stored }
-    return id === undefined
-      ? { type: 'append', topicId, keepMs }
-      : { type: 'append', topicId, id, keepMs }
+    return { type: 'schedule', topicId, dueAt, keepMs, schedule: stored }
+  }
+
+  private append(job: Schedule, topic: TopicState, keepMs: number): JobAction {
+    const [topicId, { id }] = [topic.id, job]
+    const isShared = this.sharesBatches && this.isNew(topicId, id)
+    const shared = this.batches.append(job, topic, isShared) ? 'next' : 'first'
+    if (isShared && id !== undefined) return { type: 'append', topicId, id, keepMs, shared }
+    return {
+      type: 'append',
+      topicId,
+      ...(id !== undefined && { id }),
+      keepMs,
+      ...(isShared && { shared }),
+    }
   }
 
   private repeat(
@@ -206,20 +235,17 @@ class ActionBuilder {
     const { name, mechanism, superUser } = principal
     const schedule = { value, headers, id, repeat, owner: { name, mechanism, superUser, address } }
     const dueAt = firstRun(repeat, this.now)
-    this.batchOf(schedule, topic)
+    this.batches.check(schedule, topic)
     return { type: 'repeat', topicId: topic.id, dueAt, keepMs, schedule }
   }
 
-  /** @throws if the topic would not accept the record now */
-  private batchOf(schedule: Schedule, topic: TopicState): PartitionBatch {
-    requireJobTopic(topic)
-    const policy = new WritePolicy(this.context, topic, this.caller.access)
-    policy.checkRecord(schedule, 0)
-    const builder = new JobBatch(this.context.broker, policy)
-    builder.tryAppend(recordOf(schedule))
-    const batch = builder.build()[0] as PartitionBatch
-    if (batch.batch.length > policy.bytesMax) throw policy.tooLarge(batch.batch.length)
-    return batch
+  /** Whether apply will append the job, unless a concurrent request adds its id. */
+  private isNew(topicId: number, id: string | undefined): boolean {
+    if (id === undefined) return true
+    return (
+      !this.earlierIds.has(id) &&
+      !this.context.broker.machineOf(jobState).lifecycle.exists(topicId, id)
+    )
   }
 
   /** A job that has run must be able to finish, so a result that does not fit is replaced by an error. */

@@ -106,5 +106,5 @@ function stateOf(lifecycle: Lifecycle, topicId: number, row: JobRow): JobState {
   if (state !== 'queued') return state
   const record = position === undefined ? 'gone' : lifecycle.recordState(topicId, position)
   if (record === 'gone') return 'dropped'
-  return record === 'locked' && lifecycle.mayHaveStarted(row) ? 'running' : 'waiting'
+  return record === 'locked' && lifecycle.mayHaveStarted(topicId, row) ? 'running' : 'waiting'
 }

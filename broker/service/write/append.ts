@@ -19,6 +19,8 @@ type Target = Pick<ApplicationContext, 'broker'> & Partial<Pick<ApplicationConte
 export interface WriteAction {
   readonly command: ApplicationCommand
   readonly batches: readonly PartitionBatch[]
+  /** Builds the action to propose instead, after a CONFLICT that has not used up the sequence number. */
+  readonly fallback?: () => Promise<WriteAction>
   /** The batches that it has appended, given its result. Default: all. */
   readonly appended?: (result: Frame) => readonly PartitionBatch[]
   /** The hint of the client's error, for a rejection that the action has caused. */

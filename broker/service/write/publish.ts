@@ -130,11 +130,14 @@ async function publishInSlot(
     const [first] = applyDelayLimit(context, acknowledged).tooMany
     if (first !== undefined) throw tooManyDelays(context, first)
   }
-  const propose = ({ batches: partitionBatches, maps }: PreparedPublish): Promise<ProposalResult> =>
+  const propose = (
+    { batches: partitionBatches, maps }: PreparedPublish,
+    proposedAction = action,
+  ): Promise<ProposalResult> =>
     appendRecords(context, {
       batches: partitionBatches.concat(added),
       expect,
-      action,
+      action: proposedAction,
       ...(conditions === undefined ? {} : { conditions }),
       ...(onlyDeletes === true && partitionBatches.length === 0 ? { usesHeadroom: true } : {}),
       ...(producer === undefined ? {} : { producer }),
@@ -145,6 +148,9 @@ async function publishInSlot(
   const proposed = propose(prepared)
   slot.markProposed()
   let outcome = await proposed
+  if (!outcome.ok && outcome.code === 'CONFLICT' && !outcome.decided && action?.fallback) {
+    outcome = await propose(prepared, await action.fallback())
+  }
   // Partitions were added after this broker partitioned the records, so partition them again. A client that sent
   // batches has to do that itself.
   if (isRecords)

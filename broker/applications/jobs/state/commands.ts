@@ -20,6 +20,11 @@ export type JobAction =
       readonly topicId: number
       readonly id?: string
       readonly keepMs: number
+      /**
+       * From `jobControlsLevel` on. The job is the first record of its batch, or the next one of the topic's last batch.
+       * The command is rejected if its id exists (request-batches.ts).
+       */
+      readonly shared?: 'first' | 'next'
     }
   /** @returns false if the id exists */
   | {

@@ -15,6 +15,7 @@ import {
   type ActionPublish,
   type ApplicationHost,
   type PartitionOffset,
+  type SharePartition,
   topicPartitionKey,
 } from '../../../application-api.ts'
 import {
@@ -71,9 +72,18 @@ export class Lifecycle {
     return true
   }
 
-  /** Whether a locked job may be in a handler. From `jobControlsLevel` on, workers need not say so first. */
-  mayHaveStarted({ isStarted }: JobRow): boolean {
-    return isStarted === true || this.host.level() >= jobControlsLevel
+  /** Whether a locked job may be in a handler. From `jobControlsLevel` on, workers with isolation need not say so. */
+  mayHaveStarted(topicId: number, { isStarted, position }: JobRow): boolean {
+    if (isStarted === true) return true
+    const delivery =
+      position && this.sharePartition(topicId, position.partition)?.records.get(position.offset)
+    return delivery?.stage !== undefined && this.host.level() >= jobControlsLevel
+  }
+
+  private sharePartition(topicId: number, partition: number): SharePartition | undefined {
+    const topic = this.host.topics.byId.get(topicId)
+    const group = topic && this.host.shares.byName.get(workersGroupName(topic.name))
+    return group?.partitions.get(topicPartitionKey(topicId, partition))
   }
 
   /** Where a record of the topic is, for the workers' group. */
@@ -81,8 +91,7 @@ export class Lifecycle {
     const topic = this.host.topics.byId.get(topicId)
     if (topic === undefined || offset < (topic.partitions[partition]?.start ?? Infinity))
       return 'gone'
-    const group = this.host.shares.byName.get(workersGroupName(topic.name))
-    const share = group?.partitions.get(topicPartitionKey(topicId, partition))
+    const share = this.sharePartition(topicId, partition)
     if (share === undefined || offset >= share.end) return 'waiting'
     const delivery = share.records.get(offset)
     if (delivery === undefined) return 'gone'
@@ -115,10 +124,21 @@ export class Lifecycle {
     time: number,
   ): readonly JobResult[] {
     let batch = 0
+    const lastPositions = new Map<number, Position>()
+    const append = ({ topicId, id, keepMs, shared }: Of<'append'>): boolean => {
+      const last = shared === 'next' ? lastPositions.get(topicId) : undefined
+      if (last === undefined) batch++
+      if (shared === undefined && id !== undefined && this.exists(topicId, id)) return false
+      const { partition, offset } = last ?? publish.append(batch - 1)
+      const position = { partition, offset: last === undefined ? offset : offset + 1 }
+      lastPositions.set(topicId, position)
+      if (id !== undefined) this.enqueue(topicId, id, keepMs, position, time)
+      return true
+    }
     return actions.map(action => {
       switch (action.type) {
         case 'append':
-          return this.append(action, publish, batch++, time)
+          return append(action)
         case 'schedule':
           return this.schedule(action)
         case 'replace':
@@ -249,19 +269,6 @@ export class Lifecycle {
     return row.state === 'scheduled' || row.state === 'completed' || this.isUnfinished(topicId, row)
   }
 
-  private append(
-    action: Of<'append'>,
-    publish: ActionPublish,
-    batch: number,
-    time: number,
-  ): boolean {
-    const { topicId, id, keepMs } = action
-    if (id !== undefined && this.exists(topicId, id)) return false
-    const { partition, offset } = publish.append(batch)
-    if (id !== undefined) this.enqueue(topicId, id, keepMs, { partition, offset }, time)
-    return true
-  }
-
   private schedule({ topicId, dueAt, keepMs, schedule }: Of<'schedule'>): boolean {
     if (schedule.id !== undefined && this.exists(topicId, schedule.id)) return false
     this.put(topicId, dueAt, schedule, keepMs)
@@ -367,7 +374,8 @@ export class Lifecycle {
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     else if (row?.position !== undefined) {
       const state = this.recordState(topicId, row.position)
-      if (state === 'gone' || (state === 'locked' && this.mayHaveStarted(row))) return false
+      if (state === 'gone' || (state === 'locked' && this.mayHaveStarted(topicId, row)))
+        return false
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false

@@ -179,6 +179,17 @@ export class JobMachine implements ApplicationMachine {
   ): PreparedAction | Rejection {
     const rejection = bytesMax === undefined ? undefined : checkByteLimit(this, actions, bytesMax)
     if (rejection !== undefined) return rejection
+    for (const action of actions) {
+      if (action.type !== 'append' || action.shared === undefined || action.id === undefined)
+        continue
+      const { topicId, id } = action
+      if (this.lifecycle.exists(topicId, id)) {
+        return {
+          ...rejected('CONFLICT', 'a concurrent request has added a job', { topicId }),
+          decided: false,
+        }
+      }
+    }
     return publish => ({ jobs: this.lifecycle.change(actions, publish, time) })
   }
 
