@@ -29,6 +29,7 @@ import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
+import { BatchSlicer } from '../service/share/batch-slicer.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { reservedTopic } from '../service/topic-hooks.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
@@ -161,6 +162,7 @@ export class Gateway {
       pushLoop: new PushLoop(this.clock),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,
+      slicer: new BatchSlicer(broker, this.clock),
       schemas:
         settings.schemaRegistryUrl === ''
           ? undefined

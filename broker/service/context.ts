@@ -31,6 +31,7 @@ import type { PushLoop } from './read/push-loop.ts'
 import type { SharedReads } from './read/shared-reads.ts'
 import type { Requests } from './requests.ts'
 import type { HandlerResponse } from './responses.ts'
+import type { BatchSlicer } from './share/batch-slicer.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
 
@@ -113,6 +114,7 @@ export interface ServiceContext extends ApplicationContext {
   readonly pushLoop: PushLoop
   readonly readAhead: ReadAheadBudget
   readonly converter: BatchConverter
+  readonly slicer: BatchSlicer
   /** Undefined without `schemaRegistryUrl`. */
   readonly schemas: SchemaDecoder | undefined
   readonly joins: JoinBatcher

@@ -41,6 +41,8 @@ export type ReadItem =
       /** Log append time, ms. */
       readonly timestamp: number
       readonly batch: Uint8Array
+      /** True if `batch` has only some of the `count` stored records. */
+      readonly isSlice?: true
     }
   | GapItem
 

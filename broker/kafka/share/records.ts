@@ -2,7 +2,7 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { readRange } from '../../engine/read/read-range.ts'
+import { type RangeSource, readRange } from '../../engine/read/read-range.ts'
 import { type ReadItem } from '../../engine/read/reader.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { PartitionRuns } from '../../service/share/share-delivery.ts'
@@ -17,7 +17,7 @@ export interface AcquiredRange {
 }
 
 export interface AcquiredRecords {
-  /** The batches that contain the ranges. Each is sent once and whole. */
+  /** The batches that contain the ranges. Each is sent once, and may lack its other records. */
   readonly chunks: readonly Uint8Array[]
   readonly ranges: readonly AcquiredRange[]
   /** The acquired offsets that are in no batch: deleted, compacted, aborted or lost. */
@@ -30,6 +30,7 @@ export async function readAcquired(
   runs: PartitionRuns,
   uncommitted: boolean,
 ): Promise<AcquiredRecords> {
+  const source = context.slicer.sourceFor(runs)
   const chunks: Uint8Array[] = []
   const ranges: AcquiredRange[] = []
   const gaps: OffsetRun[] = []
@@ -51,7 +52,7 @@ export async function readAcquired(
       next = Math.max(next, offset)
     }
     deliver()
-    for (const item of await readBatches(context, topicId, partition, next, end, uncommitted)) {
+    for (const item of await readBatches(source, topicId, partition, next, end, uncommitted)) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait
       const batch = isKafkaBatch(item.batch)
@@ -69,7 +70,7 @@ export async function readAcquired(
 
 /** The batches with records that overlap the offsets `[from, to)`. */
 async function readBatches(
-  { broker }: ServiceContext,
+  source: RangeSource,
   topicId: number,
   partition: number,
   from: number,
@@ -79,7 +80,7 @@ async function readBatches(
   const batches: BatchItem[] = []
   // The acquisition has already limited the size.
   const range = { topicId, partition, from, to, bytesMax: Infinity, uncommitted }
-  for await (const { items } of readRange(broker, range)) {
+  for await (const { items } of readRange(source, range)) {
     for (const item of items) if (item.kind === 'batch' && item.count > 0) batches.push(item)
   }
   return batches

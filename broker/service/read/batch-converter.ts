@@ -59,9 +59,10 @@ export class BatchConverter {
 
   private convert(
     partitionKey: string,
-    { batch, lsn, offset }: BatchItem,
+    { batch, isSlice, lsn, offset }: BatchItem,
     convert: (stored: Uint8Array) => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
+    if (isSlice) return convert(batch)
     // The length distinguishes a batch from its version after compaction.
     const key = `${partitionKey}/${offset}/${lsn}/${batch.length}/${readStoredHeader(batch).count}`
     const cached = this.cache.get(key)

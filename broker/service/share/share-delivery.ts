@@ -103,7 +103,8 @@ async function itemsOf(
   runs: PartitionRuns,
 ): Promise<{ readonly items: readonly Frame[]; readonly acquired: readonly Acquired[] }> {
   const [[topicId, partition]] = runs
-  const { broker, converter, stats } = context
+  const { broker, converter, slicer, stats } = context
+  const source = slicer.sourceFor(runs)
   const { call, undelivered, budget } = reply
   const format = forTopic(context, broker.topicById(topicId), reply.format)
   const items: Frame[] = []
@@ -127,7 +128,7 @@ async function itemsOf(
       await yieldIfNeeded()
       const recordsMax = Math.min(end - from, format.records ? budget.recordsLeft : end)
       const range = { topicId, partition, from, bytesMax: readBytesMax, recordsMax }
-      const read = before(await readPage(broker, range), end)
+      const read = before(await readPage(source, range), end)
       const result = format.records
         ? read
         : await converter.asNative(topicId, partition, read, format)

@@ -2,6 +2,7 @@
 
 export const boundedOwners: Readonly<Record<string, string>> = {
   'BatchConverter.cache': 'convertedBytesMax',
+  'BatchSlicer.cache': 'indexedBytesMax',
   'FetchSessionCache.sessions': 'sessionsMax',
   'FetchSessionCache.detached': 'sessionsMax',
   'HashChecks.samples': 'samplesMax',
