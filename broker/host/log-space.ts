@@ -1,6 +1,7 @@
-// How much space the log has left on local disks, from the reports of the log directories.
+// How much space the log has left in memory, or on local disks by the reports of the log directories.
 
 import type { Segment } from '../../loglets/chain.ts'
+import { leafSpecOf } from '../../loglets/durability.ts'
 import { dataDirId } from '../../loglets/file/log-dir.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import {
@@ -9,6 +10,7 @@ import {
   stateAvailableBytes,
   watermarkBytes,
 } from '../../loglets/file/watermarks.ts'
+import type { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { describeLogDirs } from './log-dir-status.ts'
@@ -34,6 +36,8 @@ export interface LogSpace {
   readonly budgetBytes?: number
   /** For a full bucket: how much the log has grown since it became full. */
   readonly growthBytes?: number
+  /** True for a `memory` loglet. */
+  readonly isMemory?: boolean
 }
 
 /**
@@ -93,6 +97,18 @@ export function bySpace(a: LogSpace, b: LogSpace): number {
 /** The space of a standalone broker's `file` segments. */
 export function standaloneSpace(dirs: LogDirs): SpaceSource {
   return open => (dirIdsOf(open).length === 0 ? undefined : spaceOf(describeLogDirs(dirs)))
+}
+
+/** The space of `memory` segments. With `dirs`, the state is on a disk, which limits them too. */
+export function memorySpace(provider: MemoryLogletProvider, dirs?: LogDirs): SpaceSource {
+  return ({ spec }) => {
+    if (leafSpecOf(spec) !== provider.kind) return undefined
+    const watermark = watermarkBytes(provider.bytesMax)
+    const available = provider.bytesMax - provider.bytesUsed - watermark
+    const space = { name: 'the memory loglet', watermark, available, isMemory: true }
+    const data = dirs && describeLogDirs(dirs).find(({ id }) => id === dataDirId)
+    return data === undefined ? space : limitByState(space, data)
+  }
 }
 
 /** For a cache, which must never be the reason why producers are rejected: it gets ENOSPC at twice the watermark. */

@@ -38,7 +38,6 @@ import { ephemeralDisk } from '../host/ephemeral-disk.ts'
 import type { Finding } from '../host/health.ts'
 import type { LogDirManager } from '../host/log-dir-manager.ts'
 import { describeLogDirs, logDirFindings } from '../host/log-dir-status.ts'
-import { standaloneSpace } from '../host/log-space.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { makeDirectory } from '../host/make-directory.ts'
@@ -145,7 +144,7 @@ export async function openCore(
     needsStoreCheck = true
   }
   const host = { settings, directory, logDirs, disk, applied, logger, onFatal }
-  const { log, probe, cordon, monitor, readOnly } = await (settings.readOnly
+  const { log, probe, cordon, monitor, readOnly, space } = await (settings.readOnly
     ? openReadOnlyLog(settings, backends, backendLoglets, logger, onCheckDeferred)
     : openLog({ ...host, cluster, backendLoglets, observer, onCheckDeferred }))
   cleanups.push(() => log.close())
@@ -189,7 +188,7 @@ export async function openCore(
       appended: (spec, bytes, records, ms) => logStats.appended(spec, bytes, records, ms),
       produced: (stage, ms, commands) => gatewayStats.stage(stage, ms / 1000, commands),
     },
-    space: readOnly ? undefined : (cluster?.space ?? (logDirs && standaloneSpace(logDirs.dirs))),
+    space: cluster?.space ?? space,
     dataDir: readOnly ? undefined : logDirs?.dirs.data,
     quotaStore: backends.quotaStore,
     needsStoreCheck,

@@ -35,6 +35,7 @@ import { asUnavailable } from '../engine/unavailable.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
 import type { LogDirManager } from '../host/log-dir-manager.ts'
+import { memorySpace, type SpaceSource, standaloneSpace } from '../host/log-space.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
@@ -71,6 +72,8 @@ export interface OpenLog {
   readonly cordon?: Cordon
   /** Keeps a standalone log on the right log directories until the signal is aborted. Never rejects. */
   readonly monitor?: (signal: AbortSignal) => Promise<void>
+  /** Present for a standalone log. */
+  readonly space?: SpaceSource
   /** Present if the log is a fork (read-only-log.ts). */
   readonly readOnly?: ReadOnlyMode
 }
@@ -139,8 +142,10 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
     log.requireOwnership(spec)
     await registry.prove(spec)
   }
-  if (logDirs === undefined) return { log, probe }
+  if (logDirs === undefined) return { log, probe, space: memorySpace(memory) }
   const { dirs } = logDirs
+  const [onDisk, inMemory] = [standaloneSpace(dirs), memorySpace(memory, dirs)]
+  const space: SpaceSource = (open, bytes) => onDisk(open, bytes) ?? inMemory(open, bytes)
   const cordon: Cordon = async (dir, node) => {
     if (node !== undefined)
       throw new LogloomError(
@@ -158,7 +163,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
     }
   }
   const monitored = { log, dirs, clock: nodeClock, logger }
-  return { log, probe, cordon, monitor: signal => monitorLogDirs(monitored, signal) }
+  return { log, probe, cordon, space, monitor: signal => monitorLogDirs(monitored, signal) }
 }
 
 async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Promise<OpenLog> {

@@ -122,6 +122,11 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       readonly action?: PublishAction
       /** Accepts it while the log is full, because it only deletes or a deletion waits for it. Not encoded. */
       readonly usesHeadroom?: true
+      /**
+       * Set if the batches are the dead letters of `ack`, which may use a part of a full log's headroom. `oldest` means
+       * that retention waits for one of the acknowledged records. Not encoded.
+       */
+      readonly deadLetters?: 'oldest' | 'later'
       /** As in a produce, for all its batches. */
       readonly inline?: true
     }

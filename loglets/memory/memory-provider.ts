@@ -27,6 +27,10 @@ export class MemoryLogletProvider implements LogletProvider {
     this.budget = { bytesMax: options.bytesMax ?? 256 << 20, used: 0 }
   }
 
+  get bytesMax(): number {
+    return this.budget.bytesMax
+  }
+
   /** Bytes in use, including overhead. */
   get bytesUsed(): number {
     return this.budget.used

@@ -2,8 +2,9 @@
 // rejected in this order as the storage fills:
 //
 //   1  new records, at the watermark; new rows also when the data directory lacks the space to store them
-//   2  commits, joins and the like, once they have used their part of the headroom
-//   3  never: the commands that free space or keep a broker running
+//   2  dead letters, at about half of the headroom; retention waits for the records that they replace
+//   3  commits, joins and the like, once they have used their part of the headroom
+//   4  never: the commands that free space or keep a broker running
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -41,10 +42,12 @@ const essential: ReadonlySet<Command['type']> = new Set([
   'correctTime',
   'expire',
 ])
+/** How much of the headroom may be in use after a dead letter. */
+const deadLetterFractions = { later: 3 / 8, oldest: 3 / 4 }
 const measureIntervalMs = 100
 /** What an entry with a single command takes on disk besides that command. */
 const entryOverheadBytes = 128
-/** A write that is larger than the available space makes the log count as full for this long. */
+/** A write above the available space makes the log count as full for this long; in memory, until another one fits. */
 const oversizeMs = 5000
 /** A row takes space in the log, in the state store and its journal, and in a checkpoint. Pages may be half full. */
 const rowAmplification = 5
@@ -78,7 +81,7 @@ export class SpaceGate {
   private measured: LogSpace | undefined
   private measuredAt = Number.NEGATIVE_INFINITY
   private measuredBytes = 0
-  /** What commands of the second kind have used since half of the headroom was last free, or a bucket became full. */
+  /** What commits and joins have used since half of the headroom was last free, or a bucket became full. */
   private usedHeadroom = 0
   private oversize = { bytes: 0, at: Number.NEGATIVE_INFINITY }
   private oversizeRows = { bytes: 0, at: Number.NEGATIVE_INFINITY }
@@ -117,17 +120,19 @@ export class SpaceGate {
     if (addsRecords(command)) {
       // The last writes may take a quarter of the headroom. The other brokers may have as much in flight as this one.
       const bytes = commandBytes(command) - watermark / 4
-      if (available > 0 && bytes + backlogBytes() * brokers() <= available)
+      const unclaimed = available - backlogBytes() * brokers()
+      if (available > 0 && bytes <= unclaimed) {
+        if (this.measured.isMemory) this.oversize.bytes = 0
         return this.admitRows(command)
+      }
+      if (this.admitsDeadLetters(command, this.measured, unclaimed)) {
+        return 'inline' in command ? this.admitRows(command) : undefined
+      }
       if (bytes > available) this.oversize = { bytes: Math.max(0, bytes), at: clock.now() }
     } else {
       if (hasHeadroom) return undefined
       const share = (budgetBytes ?? (available + watermark) / 4) / brokers()
-      const used = this.usedHeadroom + commandBytes(command) + entryOverheadBytes
-      if (used <= share) {
-        this.usedHeadroom = used
-        return undefined
-      }
+      if (this.useHeadroom(command, share)) return undefined
     }
     const details = { limit: watermark, actual: Math.max(0, available + watermark) }
     const message = `the log is full: its storage ${describe({ ...this.measured, available })}`
@@ -160,6 +165,25 @@ export class SpaceGate {
   private get isStateFull(): boolean {
     const { bytes, at } = this.oversizeRows
     return this.stateAvailable() <= (this.options.clock.now() - at < oversizeMs ? bytes : 0)
+  }
+
+  /** The oldest record gets more of the headroom, because no other dead letter frees space before it. */
+  private admitsDeadLetters(command: Command, space: LogSpace, available: number): boolean {
+    if (command.type !== 'publish' || command.deadLetters === undefined) return false
+    const { budgetBytes, watermark } = space
+    const fraction = deadLetterFractions[command.deadLetters]
+    if (budgetBytes !== undefined) {
+      return this.useHeadroom(command, (fraction * budgetBytes) / this.options.brokers())
+    }
+    // Only the last dead letter may end below half of the headroom, where acks and the cleaner need the space.
+    return available >= -watermark / 2 && available - commandBytes(command) >= -fraction * watermark
+  }
+
+  /** @returns false if the command would exceed `share` */
+  private useHeadroom(command: Command, share: number): boolean {
+    const used = this.usedHeadroom + commandBytes(command) + entryOverheadBytes
+    if (used <= share) this.usedHeadroom = used
+    return used <= share
   }
 
   private admitRows(command: Command): LogloomError | undefined {
@@ -216,10 +240,10 @@ export class SpaceGate {
   }
 }
 
-function describe({ available, watermark, reason, disk }: LogSpace): string {
+function describe({ available, watermark, reason, disk, isMemory }: LogSpace): string {
   return (
     reason ??
     `has ${disk?.free ?? Math.max(0, available + watermark)} bytes free, and its watermark is ${watermark}` +
-      describeReserved(disk?.reservedBytes)
+      (isMemory ? ' (memoryLogletBytesMax)' : describeReserved(disk?.reservedBytes))
   )
 }

@@ -22,6 +22,7 @@ import type { ServiceContext } from '../context.ts'
 import { commitOf } from '../groups/groups.ts'
 import { rejectionError } from '../propose.ts'
 import type { ProduceRequest, PublishedRecord, PublishRequest } from '../requests.ts'
+import { classifyDeadLetters } from '../share/dead-letters.ts'
 import { shareAckOf } from '../share/share.ts'
 import { applyDelayLimit, tooManyDelays } from '../share/share-delays.ts'
 import type { Creator } from '../topic-directory.ts'
@@ -130,6 +131,10 @@ async function publishInSlot(
     const [first] = applyDelayLimit(context, acknowledged).tooMany
     if (first !== undefined) throw tooManyDelays(context, first)
   }
+  const addsMore = added.length > 0 || action?.command.isBulk === true
+  const deadLetters = addsMore
+    ? undefined
+    : classifyDeadLetters(context, prepared.batches, acknowledged)
   const propose = (
     { batches: partitionBatches, maps }: PreparedPublish,
     proposedAction = action,
@@ -140,6 +145,7 @@ async function publishInSlot(
       action: proposedAction,
       ...(conditions === undefined ? {} : { conditions }),
       ...(onlyDeletes === true && partitionBatches.length === 0 ? { usesHeadroom: true } : {}),
+      ...(deadLetters === undefined ? {} : { deadLetters }),
       ...(producer === undefined ? {} : { producer }),
       ...(maps.length === 0 ? {} : { maps }),
       ...(consumed === undefined ? {} : { commit: consumed }),

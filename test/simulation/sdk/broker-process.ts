@@ -5,6 +5,7 @@ import { resolveSettings } from '../../../broker/applications/settings.ts'
 import { Broker } from '../../../broker/broker.ts'
 import type { Settings } from '../../../broker/config/settings.ts'
 import { Connection } from '../../../broker/gateway/connection.ts'
+import { memorySpace } from '../../../broker/host/log-space.ts'
 import type { BrokerLogger } from '../../../broker/host/logger.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts'
@@ -75,6 +76,7 @@ export class BrokerProcess {
       applications: applications.flatMap(({ state }) => state ?? []),
       checkpointsDir,
       nodeId: 'n1',
+      space: memorySpace(this.#loglets),
       settings,
       logger,
       onFatal,

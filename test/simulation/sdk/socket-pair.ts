@@ -16,6 +16,8 @@ export interface Network {
   stalledUntil: number
   bytesToBroker: number
   bytesToClient: number
+  /** Called when the broker sends a message, which may never arrive. */
+  onBrokerSend?: (message: Buffer) => void
 }
 
 /** One direction of a connection. Events arrive in order. */
@@ -111,6 +113,7 @@ export class SocketPair {
     const socket = new FakeSocket(bytes => {
       const copy = Buffer.from(bytes)
       network.bytesToClient += copy.length
+      network.onBrokerSend?.(copy)
       socket.bufferedAmount += copy.length
       this.toClient.push(() => {
         socket.bufferedAmount -= copy.length

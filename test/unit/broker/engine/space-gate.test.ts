@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { clusterSpace } from '../../../../broker/cluster/cluster-space.ts'
 import { SpaceGate } from '../../../../broker/engine/space/space-gate.ts'
 import { spaceOf } from '../../../../broker/host/log-space.ts'
-import type { Command } from '../../../../broker/state/commands.ts'
+import type { Command, PartitionBatch } from '../../../../broker/state/commands.ts'
 import type { Segment } from '../../../../loglets/chain.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import type { LogDirStatus } from '../../../../wire/responses/log.ts'
@@ -44,6 +44,19 @@ it('keeps the last of the headroom for deletions, however many commits arrive', 
   const errors = Array.from({ length: 10_000 }, () => gate.admit(commit)?.code)
   expect([errors[0], errors.at(-1)]).toEqual([undefined, 'STORAGE_FULL'])
   expect(gate.admit({ type: 'deleteTopic', topicId: 0 })).toBeUndefined()
+})
+
+it.each([
+  { freeMib: 9, admitted: ['later', 'oldest'] },
+  { freeMib: 6, admitted: ['oldest'] },
+  { freeMib: 4.9, admitted: [] },
+])('admits $admitted dead letters with $freeMib of 10 MiB of headroom', ({ freeMib, admitted }) => {
+  const gate = gateOn(dirs(freeMib * mib))
+  const publish = { type: 'publish', batches: [record as PartitionBatch], expect: [] } as const
+  const kinds = ['later', 'oldest'] as const
+  expect(kinds.filter(deadLetters => !gate.admit({ ...publish, deadLetters }))).toEqual(admitted)
+  expect(gate.admit(publish)?.code).toBe('STORAGE_FULL')
+  expect(gate.admit(commit)).toBeUndefined()
 })
 
 it('takes the space of the tightest quorum, less what was written since its report', () => {

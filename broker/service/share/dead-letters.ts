@@ -1,0 +1,26 @@
+// Recognizes a publish that only replaces queue records with their dead letters, which a full log still accepts.
+
+import type { PartitionBatch } from '../../state/commands.ts'
+import { isolationAckTypes, type ShareAck } from '../../state/share/commands.ts'
+import { topicPartitionKey } from '../../state/share/share-group.ts'
+import type { ServiceContext } from '../context.ts'
+
+/** The `deadLetters` field of the publish command. */
+export function classifyDeadLetters(
+  { broker }: ServiceContext,
+  batches: readonly PartitionBatch[],
+  ack: ShareAck | undefined,
+): 'oldest' | 'later' | undefined {
+  if (ack === undefined || batches.length === 0) return undefined
+  const partitions = broker.shareGroup(ack.group)?.partitions
+  let unmatched = batches.reduce((sum, { header }) => sum + header.count, 0)
+  let hasOldest = false
+  for (const [topicId, partition, first, count, type] of ack.acks) {
+    const share = partitions?.get(topicPartitionKey(topicId, partition))
+    if (type !== isolationAckTypes.deadLettered || share === undefined) continue
+    unmatched -= count
+    hasOldest ||= first === share.start
+  }
+  if (unmatched > 0) return undefined
+  return hasOldest ? 'oldest' : 'later'
+}
