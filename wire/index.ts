@@ -1,6 +1,6 @@
 // Exports of wire/. The broker uses ws through wire/transport/server.ts, which browsers never load.
 
-export { callHandler, heapBytes, isInHandler, nextLoopIteration, warn } from '#platform'
+export { callHandler, encodeUtf8, heapBytes, isInHandler, nextLoopIteration, warn } from '#platform'
 export { openSocket, probeHealth } from '#socket'
 export { onAbort } from './async/on-abort.ts'
 export {

@@ -91,7 +91,7 @@ export class JobClient {
     actions: readonly JobAction[],
     send: (actions: readonly JobAction[]) => Promise<R>,
   ): Promise<R> {
-    const topics = actions.flatMap(action => ('value' in action ? [action.topic] : []))
+    const topics = actions.filter(action => 'value' in action).map(({ topic }) => topic)
     const span =
       topics.length === 0 ? undefined : this.options.connection.tracing?.sendAtomic(topics)
     const headers = (
@@ -105,11 +105,11 @@ export class JobClient {
     return written
   }
 
-  /** Commits one action, and with `ack` the acknowledgment of its job. @returns its result */
-  async commit(action: JobAction, ack?: Frame): Promise<boolean> {
-    const request = { tables: [], jobs: [action], ...(ack && { ack }) }
-    const response = await this.options.committer.commit(request).catch(explainOldBroker)
-    return (response['jobs'] as readonly unknown[])[0] === true
+  /** Commits one action. @returns its result */
+  commit(action: JobAction): Promise<boolean> {
+    return this.options.committer
+      .commit({ tables: [], jobs: [action] })
+      .then(response => (response['jobs'] as readonly unknown[])[0] === true, explainOldBroker)
   }
 
   call(op: string, fields: Frame, options?: CallOptions): Promise<Frame> {

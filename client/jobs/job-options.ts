@@ -147,7 +147,7 @@ export function addFields(options: AddJobOptions): ActionFields {
     at: at === undefined ? at : timeOf(at),
     keepMs: duration('keepMs'),
   })
-  return { ...fields, type: ifExists === 'replace' ? ifExists : 'add' }
+  return { type: ifExists === 'replace' ? ifExists : 'add', ...fields }
 }
 
 /** The broker validates the values. @throws INVALID_REQUEST */

@@ -104,7 +104,7 @@ export function completion(id: string, record: PartitionOffset, value: unknown):
   try {
     const result = stringifyStrict(value)
     const { jobResultBytesMax: limit } = jobLimits
-    if (!isLonger(result, limit)) return { ...action, result }
+    if (!isLonger(result, limit)) return { result, ...action }
     return { ...action, error: `it has more than ${limit} bytes of JSON (jobResultBytesMax)` }
   } catch (error) {
     return { ...action, error: errorMessage(error) }

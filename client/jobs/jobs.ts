@@ -1,7 +1,7 @@
 // Background jobs (docs/reference/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { LogloomError } from '../../wire/index.ts'
+import { encodeUtf8, LogloomError } from '../../wire/index.ts'
 import {
   type JobCounts,
   type JobDescription,
@@ -57,7 +57,6 @@ export const jobAdders = new WeakMap<
   { client: JobClient; action(value: never, o: AddJobOptions): JobAction }
 >()
 
-const utf8 = new TextEncoder()
 const noJobs: JobCounts = { scheduled: 0, waiting: 0, running: 0, failed: 0 }
 
 /** A queue of jobs. Create one with {@link Client.jobs}. Jobs have the type `V`, and are added as `Input`. */
@@ -86,7 +85,7 @@ export class Jobs<V = unknown, Input = V> {
     client.options.committer.assertOpen()
     const action = options === undefined ? undefined : this.#addAction(value, options)
     if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined)
-      return client.write([action], ([traced]) => client.commit(traced as JobAction))
+      return await client.write([action], ([traced]) => client.commit(traced as JobAction))
     const record = {
       value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
     }
@@ -258,7 +257,7 @@ export class Jobs<V = unknown, Input = V> {
   }
 
   #addAction(value: Input, options: AddJobOptions): JobAction {
-    return { ...addFields(options), topic: this.name, value: this.#encode(value) }
+    return Object.assign(addFields(options), { topic: this.name, value: this.#encode(value) })
   }
 
   #commit(type: string, fields: object): Promise<boolean> {
@@ -284,7 +283,7 @@ export class Jobs<V = unknown, Input = V> {
 
   #encode(value: Input): Uint8Array {
     const serialized = this.#serialize(value)
-    return typeof serialized === 'string' ? utf8.encode(serialized) : serialized
+    return typeof serialized === 'string' ? encodeUtf8(serialized) : serialized
   }
 
   #tryDecode(bytes: Uint8Array | null): V | undefined {

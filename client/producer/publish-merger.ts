@@ -224,15 +224,18 @@ function mergeableCount(units: readonly Unit[]): number {
 function merged(units: readonly Unit[]): PublishFields {
   const all = units.map(({ fields }) => fields)
   const ack = all.find(fields => fields.ack !== undefined)?.ack
-  const batches = all.flatMap(fields => fields.batches ?? [])
-  const tables = all.flatMap(fields => fields.tables ?? [])
-  const jobs = all.flatMap(fields => fields.jobs ?? [])
+  // `flatMap` is several times slower.
+  const concat = <T>(read: (fields: PublishFields) => readonly T[] | undefined): T[] =>
+    ([] as T[]).concat(...all.map(fields => read(fields) ?? []))
+  const batches = concat(fields => fields.batches)
+  const tables = concat(fields => fields.tables)
+  const jobs = concat(fields => fields.jobs)
   return {
     ...all[0],
     ...(jobs.length > 0 && { jobs }),
     ...(batches.length > 0 && { batches }),
     ...(tables.length > 0 && { tables: mergeWrites(tables) }),
-    ...(ack && { ack: { ...ack, records: all.flatMap(ackRows) } }),
+    ...(ack && { ack: { ...ack, records: concat(ackRows) } }),
   }
 }
 
@@ -247,7 +250,7 @@ function split(request: PublishFields, response: Frame, units: readonly Unit[]):
     const results = jobs && {
       jobs: (response['jobs'] as readonly unknown[]).slice(jobAt, jobAt + jobs.length),
     }
-    resolve({ ...response, offsets: own, ...(tables && revisionsOf(tables)), ...results })
+    resolve(Object.assign({ ...response, offsets: own }, tables && revisionsOf(tables), results))
     at += batches.length
     jobAt += jobs?.length ?? 0
   }

@@ -41,11 +41,22 @@ let sizeBound = 0
  * @throws INVALID_REQUEST for values that the protocol does not support (dates, sets, functions, nesting deeper than 8)
  */
 export function packFrame(frame: Frame): Uint8Array {
+  return pack(frame, true)
+}
+
+/** Like {@link packFrame}, but the result is valid only until anything else is encoded. */
+export function packFrameView(frame: Frame): Uint8Array {
+  return pack(frame, false)
+}
+
+function pack(frame: Frame, isCopied: boolean): Uint8Array {
   sizeBound = 0
   const wire = toWire(frame, 1)
   // All users of msgpackr in this process share the packer's buffer, so copy the result and never keep the buffer.
-  if (sizeBound < packerHeadroomBytes - 64)
-    return Uint8Array.prototype.slice.call(packr.pack(wire, RESET_BUFFER_MODE))
+  if (sizeBound < packerHeadroomBytes - 64) {
+    const view = packr.pack(wire, RESET_BUFFER_MODE)
+    return isCopied ? Uint8Array.prototype.slice.call(view) : view
+  }
   // Use a dedicated buffer, with spare capacity for the small frames that follow.
   packr.useBuffer(allocate(sizeBound + 2 * packerHeadroomBytes))
   const packed = packr.pack(wire)

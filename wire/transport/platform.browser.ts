@@ -173,3 +173,5 @@ async function pipe(stream: ByteStream, bytes: Uint8Array, bytesMax: number): Pr
   await writing
   return joinBytes(chunks)
 }
+
+export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text)

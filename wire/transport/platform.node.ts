@@ -148,3 +148,6 @@ export function heapBytes(): { readonly used: number; readonly max: number } {
 export function nextLoopIteration(): Promise<void> {
   return new Promise(resolve => setImmediate(resolve))
 }
+
+/** The result may be a view of a shared buffer, which is much cheaper for a short text. */
+export const encodeUtf8 = (text: string): Uint8Array => Buffer.from(text)

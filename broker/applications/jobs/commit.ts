@@ -181,7 +181,15 @@ class ActionBuilder {
     if (job.type === 'start') return { type: 'start', ...held }
     if (job.type === 'progress') return { type: 'progress', progress: job.progress, ...held }
     this.requireAck(job)
-    if (job.type === 'complete') return { type: 'complete', ...held, ...this.outcomeOf(job) }
+    if (job.type === 'complete') {
+      return {
+        type: 'complete',
+        topicId,
+        id: job.id,
+        position: job.position,
+        ...this.outcomeOf(job),
+      }
+    }
     return { type: 'fail', error: job.error, deadLetter: this.nextDeadLetter(job), ...held }
   }
 

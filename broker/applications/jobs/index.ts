@@ -23,7 +23,7 @@ import { getJobsOperation } from './get-jobs.ts'
 import { describeJobsOperation, listJobsOperation } from './list.ts'
 import { jobMetrics } from './metrics.ts'
 import { checkReservedTopic, openJobsOperation, reservedTopic } from './open.ts'
-import { clearJobsOperation, removeFinishedOperation } from './remove.ts'
+import { clearJobsOperation, removeFinishedOperation, sweepDropped } from './remove.ts'
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
 import { Scheduler } from './scheduler.ts'
@@ -78,6 +78,12 @@ export const jobs: Application = {
           consequence: 'the rows of finished jobs are not deleted',
           intervalMs: 1000,
           run: signal => scheduler.expire(signal),
+        },
+        {
+          name: 'job-sweep',
+          consequence: 'the rows of dropped jobs are not deleted',
+          intervalMs: 1000,
+          run: sweepDropped(context),
         },
         {
           name: 'job-correction',

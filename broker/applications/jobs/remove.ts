@@ -19,10 +19,11 @@ import {
   topicRule,
 } from '../../application-api.ts'
 import { rowsPerJob } from './batches.ts'
-import { workersPartition } from './counts.ts'
+import { describeQueue, workersPartition } from './counts.ts'
 import { requireJobTopic } from './open.ts'
 import { optDuration, parseId } from './requests.ts'
 import { type JobCommand, jobControlsLevel, type RemovalFilter } from './state/commands.ts'
+import { recheckMs } from './state/lifecycle.ts'
 import { jobState } from './state/machine.ts'
 import {
   type RemovalResult,
@@ -110,6 +111,32 @@ export const removeFinishedOperation: ApplicationOperation<RemoveFinishedRequest
     return respond({ topicId: topic.id, bound, ends: [], from: sectionKey(sections.ids), count: 0 })
   },
   auditedFields: ['topic', 'jobId', 'olderThanMs'],
+}
+
+/**
+ * Returns the task that deletes the rows of jobs that have left the queue without a worker. That is rare, so they are
+ * not in the expiry index. A queue is scanned if it has more such rows than unfinished jobs.
+ */
+export function sweepDropped(context: ApplicationContext): (signal: AbortSignal) => Promise<void> {
+  const { broker } = context
+  const { store } = broker.machineOf(jobState)
+  let sweptAt = -Infinity
+  return async signal => {
+    const { now } = broker
+    if (!broker.isOldest || broker.clockGuard.doubtMs > 0 || Math.abs(now - sweptAt) < recheckMs)
+      return
+    const slicer = new TimeSlicer(broker.clock)
+    for (const topicId of store.topicIds()) {
+      const [topic, { unindexed = 0 }] = [broker.topicById(topicId), store.counters(topicId)]
+      if (topic === undefined || unindexed === 0) continue
+      const { waiting, running } = describeQueue(broker, topic)
+      const cursor = { topicId, bound: 0, ends: [], from: sectionKey(sections.ids), count: 0 }
+      for (let more = unindexed > waiting + running; more; await slicer.next(signal)) {
+        more = await removeRows(context, cursor, { isDropped: true })
+      }
+    }
+    sweptAt = now
+  }
 }
 
 const respond = (cursor: Cursor): Frame => ({ count: cursor.count, cursor })

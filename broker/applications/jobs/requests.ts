@@ -59,12 +59,20 @@ export function parseAction(row: Frame): RequestedAction {
         throw invalidField('at', 'use either at or delayMs')
       if (at !== undefined && at > timeMax)
         throw invalidField('at', `${at} is not a Unix time in ms`)
-      return { type, id, delayMs, at, ...parseNewJob(row) }
+      const { value, headers } = parseRecord(row)
+      return { type, topic, id, delayMs, at, value, headers, keepMs: parseKeepMs(row) }
     }
     case 'repeat':
     case 'repeatExclusive': {
       const repeat = parseRepeat(row, type === 'repeatExclusive')
-      return { type: 'repeat', id: parseId(row), repeat, ...parseNewJob(row) }
+      return {
+        type: 'repeat',
+        id: parseId(row),
+        repeat,
+        topic,
+        keepMs: parseKeepMs(row),
+        ...parseRecord(row),
+      }
     }
     case 'cancel':
       return { type, topic, id: parseId(row) }
@@ -146,10 +154,7 @@ export function checkJobLimit(actual: number, unit: string, name: keyof typeof j
   throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual }, { hint })
 }
 
-function parseNewJob(row: Frame): NewJob {
-  const keepMs = optDuration(row, 'keepMs') ?? keepMsDefault
-  return { topic: str(row, 'topic'), keepMs, ...parseRecord(row) }
-}
+const parseKeepMs = (row: Frame): number => optDuration(row, 'keepMs') ?? keepMsDefault
 
 function parseHeldJob(row: Frame): HeldJob {
   return { topic: str(row, 'topic'), id: parseId(row), position: parsePosition(row) }

@@ -121,7 +121,7 @@ function parseJobRow(row: Frame): Frame {
     previous: previous && parsePosition(previous),
     failedOffset: optUint(row, 'failedOffset'),
     finishedAt: optTime(row, 'finishedAt'),
-    expiresAt: optTime(row, 'expiresAt'),
+    expiresAt: optTime(row, 'expiresAt') ?? optTime(row, 'keptUntil'),
     progress: optText(row, 'progress', 'jobProgressBytesMax'),
     result: optText(row, 'result', 'jobResultBytesMax'),
     error: optStr(row, 'error')?.slice(0, errorLengthMax),

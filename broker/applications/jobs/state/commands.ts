@@ -70,6 +70,8 @@ export type JobResult = boolean | 'blocked'
 export type RemovalFilter =
   /** Schedules with a lower sequence that do not repeat, and the rows of records that have left the queue. */
   | { readonly beforeSequence: number }
+  /** The rows of records that have left the queue, once log time has passed their `keptUntil`. */
+  | { readonly isDropped: true }
   /**
    * The ids of jobs that had finished by this log time; with `id`, only that one. `isAnyAge` includes finish times in
    * the future, which a correction of log time leaves.

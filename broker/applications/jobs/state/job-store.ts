@@ -1,10 +1,17 @@
 // Stores the rows of rows.ts, and keeps what is derived from them: the expiry index and each topic's counters.
 //
-// Only the counters and two cached times per topic are in memory, so the heap does not grow with the number of jobs.
+// Only a small cache, and the counters and two times per topic, are in memory, so the heap does not grow with the number of jobs.
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
-import { type Frame, packFrame } from '../../../../wire/frames/frame.ts'
-import { type Rows, unpackTrusted } from '../../../application-api.ts'
+import { type Frame, packFrame, packFrameView } from '../../../../wire/frames/frame.ts'
+import {
+  type ApplicationHost,
+  latin1Bytes,
+  latin1Of,
+  type Rows,
+  unpackTrusted,
+} from '../../../application-api.ts'
+import { jobControlsLevel } from './commands.ts'
 import {
   type Counters,
   expiryKey,
@@ -24,6 +31,11 @@ export interface ScanRange extends KeyRange {
   readonly reverse?: boolean
 }
 
+interface DecodedRow {
+  readonly value: Uint8Array
+  readonly row: Frame
+}
+
 /** What a row costs beyond its key and value, including its entry in the expiry index. */
 export const rowOverheadBytes = 32
 
@@ -36,12 +48,17 @@ const noCounters: Readonly<Counters> = {
 }
 const noValue = new Uint8Array(0)
 const prefixBytes = 5
+const cachedRowsMax = 512
+const cachedRowBytesMax = 1024
 
 export class JobStore {
   /** The size of all topics' rows. */
   bytes = 0
   readonly listeners = new Set<RowListener>()
+  private readonly host: ApplicationHost
   private readonly rows: Rows
+  /** Recent reads, because a request and its command read a row up to three times. Null if there is no row. */
+  private readonly cache = new Map<string, DecodedRow | null>()
   private readonly byTopic = new Map<number, Counters>()
   private readonly changed = new Set<number>()
   /** For the two sections that are ordered by time, each topic's first time, if it is known. */
@@ -50,7 +67,9 @@ export class JobStore {
     [sections.expiry, new Map()],
   ])
 
-  constructor(rows: Rows) {
+  constructor(host: ApplicationHost) {
+    const { rows } = host
+    this.host = host
     this.rows = rows
     for (const [key, value] of rows.range({ ...rangeOfPrefix(Buffer.of(0)), limit: Infinity })) {
       const counters = unpackTrusted(value) as Counters
@@ -82,8 +101,7 @@ export class JobStore {
 
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the key decides the row's type
   get<Row extends Frame>(topicId: number, key: Buffer): Row | undefined {
-    const value = this.rows.get(fullKey(topicId, key))
-    return value && (unpackTrusted(value) as Row)
+    return this.read(textKey(topicId, key))?.row as Row | undefined
   }
 
   /** Without `to`, the range ends with the topic's rows. */
@@ -96,12 +114,13 @@ export class JobStore {
 
   /** Replaces the row, or deletes it if `row` is undefined. Call {@link flush} at the end of the command. */
   set(topicId: number, key: Buffer, row: Frame | undefined): void {
-    const stored = fullKey(topicId, key)
-    const old = this.rows.get(stored)
+    const stored = textKey(topicId, key)
+    const old = this.read(stored)
     if (old === undefined && row === undefined) return
-    for (const listener of this.listeners) listener(topicId, key, old)
-    const oldRow = old === undefined || key[0] === sections.due ? {} : unpackTrusted(old)
-    if (old !== undefined) this.account(topicId, key, old.length, oldRow, -1)
+    for (const listener of this.listeners) listener(topicId, key, old?.value)
+    this.cache.delete(stored)
+    const oldRow = old?.row ?? {}
+    if (old !== undefined) this.account(topicId, key, old.value.length, oldRow, -1)
     if (oldRow['expiresAt'] !== row?.['expiresAt']) {
       this.indexExpiry(topicId, key, oldRow['expiresAt'], -1)
       this.indexExpiry(topicId, key, row?.['expiresAt'], 1)
@@ -110,8 +129,8 @@ export class JobStore {
       this.rows.delete(stored)
       return
     }
-    const value = packFrame(row)
-    this.rows.put(stored, value)
+    const value = packFrameView(row)
+    this.put(stored, value)
     this.account(topicId, key, value.length, row, 1)
   }
 
@@ -133,9 +152,25 @@ export class JobStore {
     for (const listener of this.listeners) listener(topicId)
     this.bytes -= this.counters(topicId).bytes
     this.byTopic.delete(topicId)
+    this.cache.clear()
     for (const known of this.firstTimes.values()) known.delete(topicId)
     this.rows.delete(topicKey(0, topicId))
     this.rows.deleteRange(rangeOfPrefix(topicKey(1, topicId)))
+  }
+
+  private read(key: string): DecodedRow | undefined {
+    const cached = this.cache.get(key)
+    if (cached !== undefined) return cached ?? undefined
+    const value = this.rows.get(key)
+    const decoded = value && { value, row: unpackTrusted(value) }
+    if (this.cache.size >= cachedRowsMax) this.cache.clear()
+    if ((value?.length ?? 0) <= cachedRowBytesMax) this.cache.set(key, decoded ?? null)
+    return decoded
+  }
+
+  /** A key that is given as text is cheaper, but has another state hash. */
+  private put(key: string, value: Uint8Array): void {
+    this.rows.put(this.host.level() >= jobControlsLevel ? key : latin1Bytes(key), value)
   }
 
   private account(
@@ -159,6 +194,8 @@ export class JobStore {
       counters.cancelled += sign
       if (row['wasRunning'] === true)
         counters.cancelledRunning = (counters.cancelledRunning ?? 0) + sign
+    } else if (section === sections.ids && row['keptUntil'] !== undefined) {
+      counters.unindexed = (counters.unindexed ?? 0) + sign
     } else if (section === sections.resolved) {
       const { from, to } = row as ResolvedRange
       counters.resolved += sign * (to - from)
@@ -167,8 +204,8 @@ export class JobStore {
 
   private indexExpiry(topicId: number, key: Buffer, expiresAt: unknown, sign: 1 | -1): void {
     if (typeof expiresAt !== 'number') return
-    const indexKey = fullKey(topicId, expiryKey(expiresAt, key))
-    if (sign > 0) this.rows.put(indexKey, noValue)
+    const indexKey = textKey(topicId, expiryKey(expiresAt, key))
+    if (sign > 0) this.put(indexKey, noValue)
     else this.rows.delete(indexKey)
     this.timeChanged(topicId, sections.expiry, expiresAt, sign)
   }
@@ -194,6 +231,19 @@ function topicKey(kind: number, topicId: number, more = 0): Buffer {
   key[0] = kind
   key.writeUInt32BE(topicId, 1)
   return key
+}
+
+/** Like {@link fullKey}, with one character per byte. */
+function textKey(topicId: number, key: Buffer): string {
+  return (
+    String.fromCharCode(
+      1,
+      topicId >>> 24,
+      (topicId >>> 16) & 255,
+      (topicId >>> 8) & 255,
+      topicId & 255,
+    ) + latin1Of(key)
+  )
 }
 
 function fullKey(topicId: number, key: Uint8Array): Buffer {

@@ -45,7 +45,7 @@ import {
 type Of<T extends JobAction['type']> = Extract<JobAction, { readonly type: T }>
 
 /** The row of an unfinished job is checked this often, in case the job has left the queue without a worker. */
-const recheckMs = 3_600_000
+export const recheckMs = 3_600_000
 
 export class Lifecycle {
   private readonly host: ApplicationHost
@@ -406,6 +406,7 @@ export class Lifecycle {
         return { ...finished(row, 'failed', time), error: action.error, failedOffset: offset }
       }
       const { result } = action
+      if ((result ?? error) === undefined) return finished(row, 'completed', time)
       return {
         ...finished(row, 'completed', time),
         ...(result !== undefined && { result }),
@@ -452,7 +453,10 @@ export class Lifecycle {
     time: number,
   ): void {
     const expiresAt = time + Math.max(keepMs, recheckMs)
-    const row: JobRow = { state: 'queued', keepMs, position, expiresAt }
+    const row: JobRow =
+      this.host.level() >= jobControlsLevel
+        ? { state: 'queued', keepMs, position, keptUntil: expiresAt }
+        : { state: 'queued', keepMs, position, expiresAt }
     this.store.set(topicId, idKey(id), row)
   }
 }

@@ -113,7 +113,7 @@ export class JobMachine implements ApplicationMachine {
 
   constructor(host: ApplicationHost) {
     this.host = host
-    this.store = new JobStore(host.rows)
+    this.store = new JobStore(host)
     this.lifecycle = new Lifecycle(host, this.store)
     this.removal = new Removal(host, this.store, this.lifecycle)
   }

@@ -100,6 +100,10 @@ export class Removal {
       const latest = this.host.topics.timeCorrections.latest(finishedAt)
       return latest <= filter.finishedBy || (filter.isAnyAge && latest > time)
     }
+    if ('isDropped' in filter) {
+      const { keptUntil = Infinity } = row as JobRow
+      return keptUntil <= time && !this.lifecycle.isUnfinished(topicId, row as JobRow)
+    }
     if (key[0] === sections.due) {
       return (
         (row as Schedule).repeat === undefined && parseDueKey(key).sequence < filter.beforeSequence

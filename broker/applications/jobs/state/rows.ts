@@ -68,6 +68,8 @@ export type JobRow = {
   readonly finishedAt?: number
   /** When the row is deleted, unless the job is still unfinished. Absent while it is scheduled. */
   readonly expiresAt?: number
+  /** Replaces `expiresAt` while it is queued, from `jobControlsLevel` on. It is not indexed: see `sweepDropped`. */
+  readonly keptUntil?: number
   readonly progress?: string
   readonly result?: string
   readonly error?: string
@@ -91,6 +93,8 @@ export type Counters = {
   /** The number of offsets in the resolved ranges. */
   resolved: number
   nextSequence: number
+  /** The rows with `keptUntil`. */
+  unindexed?: number
 }
 
 export const sections = {
@@ -106,8 +110,7 @@ const numberBytes = 6
 
 export const sectionKey = (section: number): Buffer => Buffer.of(section)
 
-export const idKey = (id: string): Buffer =>
-  Buffer.concat([sectionKey(sections.ids), Buffer.from(id)])
+export const idKey = (id: string): Buffer => Buffer.from(String.fromCharCode(sections.ids) + id)
 
 export function dueKey({ dueAt, sequence }: Slot): Buffer {
   const key = Buffer.alloc(1 + 2 * numberBytes, sections.due)
@@ -134,7 +137,8 @@ export function resolvedKey(from: number): Buffer {
 }
 
 export function expiryKey(time: number, rowKey: Uint8Array = new Uint8Array(0)): Buffer {
-  const key = Buffer.alloc(1 + numberBytes + rowKey.length, sections.expiry)
+  const key = Buffer.allocUnsafe(1 + numberBytes + rowKey.length)
+  key[0] = sections.expiry
   key.writeUIntBE(time, 1, numberBytes)
   key.set(rowKey, 1 + numberBytes)
   return key
