@@ -143,7 +143,7 @@ function allowedRecords(
 function* refreshedSources(
   context: AcquireContext,
   group: ShareGroup,
-  { partitions, kafka }: AcquireCommand,
+  { partitions, kafka, isolation }: AcquireCommand,
   expired: ExpiredRun[],
 ): Generator<Source> {
   const { registry, topics, hash, time, now, countsExpired, skipperOf } = context
@@ -167,7 +167,8 @@ function* refreshedSources(
       next: uncommitted ? state.next : lastStableOffset(state),
       batchesFrom: offset =>
         uncommitted ? topics.entriesFrom(state, offset) : topics.stableEntriesFrom(state, offset),
-      skip: skipperOf(topicId, number),
+      // Other members get such records, and ask the application before they start one.
+      skip: (isolation ?? kafka) && skipperOf(topicId, number),
     }
     yield { partition, log }
   }

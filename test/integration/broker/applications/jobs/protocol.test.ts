@@ -1,6 +1,8 @@
 // Requests of jobs that the SDK does not send, or sends only in a race.
 
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { jobState } from '../../../../../broker/applications/jobs/state/machine.ts'
+import { listed } from '../../../../support/broker/applications/jobs/helpers.ts'
 import { type Frame, RawClient } from '../../../../support/broker/gateway/raw-client.ts'
 import { useSnapshotFixture } from '../../../../support/broker/snapshot/fixture.ts'
 
@@ -16,7 +18,7 @@ async function start() {
   await client.call('openJobs', { topic, worker: true })
   const commit = async (action: Frame, more: Frame = {}): Promise<unknown> =>
     (await client.call('commitJobs', { jobs: [{ topic, ...action }], ...more }))['jobs']
-  return { client, commit }
+  return { client, commit, broker: running.broker, url: running.url }
 }
 
 it('does not start a cancelled job for a worker that has lost it to another', async () => {
@@ -30,6 +32,30 @@ it('does not start a cancelled job for a worker that has lost it to another', as
   const ack = { group, memberId: 'fast', records: [{ ...record, type: 'accept' }] }
   await commit({ type: 'complete', id: 'a', ...record }, { ack })
   expect(await commit({ type: 'start', id: 'a', ...record })).toEqual([false])
+})
+
+it('shares a batch among new ids, and proposes again if a concurrent request adds one of them', async () => {
+  const { client, commit, broker, url } = await start()
+  const { producerId: id, producerEpoch: epoch } = await client.call('initProducer')
+  const add = async (sequence: number, ids: string): Promise<unknown> => {
+    const jobs = ids.split('').map(each => ({ type: 'add', topic, id: each, value }))
+    return (await client.call('commitJobs', { jobs, producer: { id, epoch, sequence } }))['jobs']
+  }
+  const propose = broker.propose.bind(broker)
+  const spy = vi.spyOn(broker, 'propose')
+  expect(await add(0, 'abcad')).toEqual([true, true, true, false, true])
+  expect(spy.mock.lastCall).toMatchObject([
+    { batches: [3, 1, 1].map(count => ({ header: { count } })) },
+  ])
+  spy.mockImplementationOnce(async command => {
+    await commit({ type: 'add', id: 'f', value })
+    return propose(command)
+  })
+  for (const _ of ['first', 'resent']) expect(await add(1, 'efg')).toEqual([true, false, true])
+  const jobs = await listed((await fixture.clientOf(url)).jobs(topic), 'waiting')
+  expect(jobs.map(job => job.id).join('')).toBe('abcdfeg')
+  const { lifecycle } = broker.machineOf(jobState)
+  for (const job of jobs) expect(lifecycle.row(1, job.id ?? '')?.position?.offset).toBe(job.offset)
 })
 
 it('rejects a sequence that another kind of command has used', async () => {

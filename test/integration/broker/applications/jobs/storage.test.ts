@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freePort } from '../../../../../bench/free-port.ts'
 import { jobState } from '../../../../../broker/applications/jobs/state/machine.ts'
 import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -219,6 +219,25 @@ describe('retention and trims', () => {
     expect(await result).toMatchObject({ code: 'JOB_FAILED', details: { state: 'dropped' } })
     await expectCounts(jobs)
     expect(await jobs.add(2, { id: 'a' })).toBe(true)
+  })
+
+  it('forget a dropped job after keepMs, but no waiting one', async () => {
+    const { client, running } = await start()
+    await client.admin().createTopic('work', { config: { 'retention.ms': '-1' } })
+    const jobs = client.jobs('work')
+    await jobs.add(1, { id: 'kept' })
+    for (const id of ['expired', 'waiting']) await jobs.add(1, { id, keepMs: 0 })
+    await client.admin().deleteRecords('work', 0, 2)
+    const { clock } = running.broker
+    const [wall, now] = [clock.wall.bind(clock), clock.now.bind(clock)]
+    onTestFinished(() => void vi.restoreAllMocks())
+    vi.spyOn(clock, 'wall').mockImplementation(() => wall() + 2 * hourMs)
+    vi.spyOn(clock, 'now').mockImplementation(() => now() + 2 * hourMs)
+    await until(async () => (await jobs.get('expired')) === undefined)
+    expect([await jobs.get('kept'), await jobs.get('waiting')]).toEqual([
+      { state: 'dropped' },
+      { state: 'waiting' },
+    ])
   })
 
   it('cannot be replaced by compaction', async () => {
