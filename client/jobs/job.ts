@@ -66,12 +66,14 @@ export class Job<V> {
   }
 
   /**
-   * Ends this attempt without counting it. The job runs again after `ms` (at most one day), so return from the handler.
+   * Runs the job again `ms` (at most one day) after the handler has ended. This attempt does not count.
    * @throws INVALID_REQUEST; UNSUPPORTED_VERSION while a broker is older than 0.12.0
    */
   readonly retryLater = (ms: number): Promise<void> => {
     const { member, held } = originOf(this.#record)
-    return member.settler.defer(held, ms)
+    // It throws synchronously, so that a handler that does not await it cannot complete the job.
+    member.settler.requestDefer(held, ms)
+    return Promise.resolve()
   }
 
   /** Lets the attempt run for `ms` from now (at most one hour), even beyond `maxProcessingMs`. */

@@ -22,6 +22,8 @@ export class HeldRecord {
   readonly fetched: Fetched
   /** The action that completes a job with an id. */
   completion: Frame | undefined
+  /** The delay after which its handler wants it again, in ms. */
+  deferMs: number | undefined
   /** A write that must end before the record is accepted. */
   pendingWrite: Promise<unknown> | undefined
   onRemoved: (() => void) | undefined

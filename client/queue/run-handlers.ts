@@ -49,8 +49,10 @@ async function work<V, K>(
       const record = decode(held)
       isDecoded = true
       await callHandler(handler, record)
+      settler.deferIfRequested(held)
       if (!held.isSettled) settler.ackInBackground(held)
     } catch (error) {
+      settler.deferIfRequested(held)
       // If it is settled, the handler has done so, it has timed out, or another member has acquired it.
       if (held.isSettled) member.reportLateError(held, error)
       // A closing client rejects some of the handler's calls, which is not the record's fault.

@@ -63,8 +63,8 @@ export class Settler {
       : this.#acknowledge(held, 'release', delayMs)
   }
 
-  /** Releases the record without counting the attempt. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
-  async defer(held: HeldRecord, requested: number): Promise<void> {
+  /** Has the record deferred when its handler ends. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
+  requestDefer(held: HeldRecord, requested: number): void {
     const ms = durationOf('ms', requested, 0, releaseDelayMsMax)
     if (!held.fetched.hasLevel25) {
       const hint = 'upgrade all brokers to 0.12.0 or newer'
@@ -75,9 +75,14 @@ export class Settler {
         { hint },
       )
     }
-    if (held.isSettled) return
+    held.deferMs = ms
+  }
+
+  /** Releases the record without counting the attempt, if its handler has requested that. */
+  deferIfRequested(held: HeldRecord): void {
+    if (held.deferMs === undefined || held.isSettled) return
     // If it fails, the record is redelivered when its lock expires.
-    await this.#acknowledge(held, 'defer', ms).catch((error: unknown) =>
+    this.#acknowledge(held, 'defer', held.deferMs).catch((error: unknown) =>
       this.#options.reporter.report(held, error, 'retry'),
     )
   }
@@ -180,6 +185,8 @@ export class Settler {
     acks.enqueue(ackOf(held, 'accept'), isUrgent, error => {
       if (error === undefined) return
       if (this.#reportIfTransient(error)) {
+        // Otherwise a release could overtake the retry.
+        records.add(held)
         this.#acceptAfter(held, sleep(clock, retryDelayMs))
         return
       }

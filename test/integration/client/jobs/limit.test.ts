@@ -87,7 +87,7 @@ describe('retryLater', () => {
     vi.spyOn(broker().broker.levels, 'has').mockImplementation(
       level => hasLevel || level < jobControlsLevel,
     )
-    void jobs.work(job => job.retryLater(ms), { attempts: 1, onError: () => {} })
+    void jobs.work(job => void job.retryLater(ms), { attempts: 1, onError: () => {} })
     await expect(jobs.result('0')).rejects.toThrow(message)
   })
 })
