@@ -1,8 +1,8 @@
-// Implements `logloom job retry`, `discard`, `cancel`, `pause` and `resume`.
+// Implements `logloom job retry`, `discard`, `cancel`, `clear`, `remove-finished`, `pause` and `resume`.
 //
 // Guarantees: a command that names one job fails unless it has changed that job.
 
-import { type JobQueueListing, type Jobs, LogloomError } from '../../../client/index.ts'
+import { type Jobs, LogloomError } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { canPrompt, confirm } from '../base/confirm.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -11,10 +11,19 @@ import { writeResult } from '../base/output.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatSelection, type OneJob, selectOne, unknownJob, withQueue } from './selection.ts'
 
-export interface ResolveOptions extends GlobalOptions {
+export interface ConfirmedOptions extends GlobalOptions {
+  readonly yes?: boolean
+}
+
+export interface RemoveFinishedOptions extends ConfirmedOptions {
+  /** In ms. */
+  readonly olderThan?: number
+  readonly all?: boolean
+}
+
+export interface ResolveOptions extends ConfirmedOptions {
   readonly offset?: number
   readonly all?: boolean
-  readonly yes?: boolean
 }
 
 const participles = { retry: 'retried', discard: 'discarded' } as const
@@ -33,7 +42,10 @@ export function resolve(
   return withQueue(o.url, topic, async (client, queue) => {
     const jobs = client.jobs(topic)
     const needsConfirmation = verb === 'discard' && selected === 'all' && o.yes !== true
-    if (needsConfirmation) await confirmDiscard(queue)
+    if (needsConfirmation) {
+      const failed = `all failed jobs of ${topic} (currently ${queue.failed})`
+      await confirmChange('Discard', failed, 'They cannot be retried afterwards.')
+    }
     const count = await jobs[verb](selected)
     if (count === 0 && selected !== 'all')
       throw await explainUnchanged(
@@ -64,11 +76,58 @@ export function setPaused(topic: string, paused: boolean, o: GlobalOptions): Pro
   })
 }
 
-async function confirmDiscard({ topic, failed }: JobQueueListing): Promise<void> {
-  const jobs = `all failed jobs of ${topic} (currently ${failed})`
-  if (!canPrompt()) throw new UsageError(`this would discard ${jobs}`, 'pass --yes to confirm')
-  if (!(await confirm(`Discard ${jobs}? They cannot be retried afterwards.`)))
-    throw new UsageError('not confirmed, so no job was discarded', '')
+export function clear(topic: string, o: ConfirmedOptions): Promise<void> {
+  return withQueue(o.url, topic, async (client, { waiting, scheduled }) => {
+    const jobs = `the waiting and scheduled jobs of ${topic} (currently up to ${waiting + scheduled})`
+    if (o.yes !== true) await confirmChange('Remove', jobs, 'They will not run.')
+    const removed = await client.jobs(topic).clear()
+    await writeResult(
+      o.format,
+      { topic, removed },
+      `removed ${pluralize(removed, 'job')} of ${topic}\n`,
+    )
+  })
+}
+
+/** @throws UNKNOWN_JOB, CONFLICT */
+export function removeFinished(
+  topic: string,
+  id: string | undefined,
+  o: RemoveFinishedOptions,
+): Promise<void> {
+  if ([id, o.olderThan, o.all].filter(each => each !== undefined).length !== 1) {
+    throw new UsageError(
+      'job remove-finished: specify exactly one of an id, --older-than and --all',
+    )
+  }
+  return withQueue(o.url, topic, async client => {
+    const jobs = client.jobs(topic)
+    if (id === undefined && o.yes !== true) {
+      await confirmChange(
+        'Remove',
+        `ids and results of finished jobs of ${topic}`,
+        'The ids can then be added again.',
+      )
+    }
+    const removed = await jobs.removeFinished(
+      id === undefined ? { olderThanMs: o.olderThan ?? 0 } : { id },
+    )
+    if (id !== undefined && removed === 0) {
+      throw await explainUnchanged(jobs, { id }, 'cancel or discard it first, or let it finish')
+    }
+    await writeResult(
+      o.format,
+      { topic, removed },
+      `removed ${pluralize(removed, 'finished id')} of ${topic}\n`,
+    )
+  })
+}
+
+async function confirmChange(verb: string, jobs: string, effect: string): Promise<void> {
+  if (!canPrompt())
+    throw new UsageError(`this would ${verb.toLowerCase()} ${jobs}`, 'pass --yes to confirm')
+  if (!(await confirm(`${verb} ${jobs}? ${effect}`)))
+    throw new UsageError('not confirmed, so no job was changed', '')
 }
 
 /** Distinguishes a job in another state from one that does not exist. */

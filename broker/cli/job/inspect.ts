@@ -4,6 +4,7 @@
 
 import type { Client, JobEntry, JobStatus, ListedState } from '../../../client/index.ts'
 import { listedStates } from '../../../wire/jobs.ts'
+import { formatLimit } from '../../../wire/text/job-limit.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'
@@ -32,10 +33,13 @@ export function listQueues(o: GlobalOptions): Promise<void> {
   return withBroker(o.url, async client => {
     const queues = await client.admin().listJobQueues()
     const header = ['TOPIC', ...listedStates.map(state => state.toUpperCase()), 'PAUSED']
+    const hasLimits = queues.some(({ limit }) => limit !== undefined)
+    if (hasLimits) header.push('LIMIT')
     const rows = queues.map(queue => [
       queue.topic,
       ...listedStates.map(state => queue[state]),
       queue.paused ? 'yes' : 'no',
+      ...(hasLimits ? [queue.limit ? formatLimit(queue.limit) : '-'] : []),
     ])
     await writeResult(o.format, { queues }, formatTable(header, rows))
   })

@@ -1,8 +1,8 @@
 // Declares `logloom job …`. The implementations in inspect.ts and change.ts are loaded on demand.
 
 import { type Command, Option } from 'commander'
-import { listedStates } from '../../../wire/jobs.ts'
-import { globalsOf, integer, subcommandFactory } from '../base/options.ts'
+import { jobLimits, listedStates } from '../../../wire/jobs.ts'
+import { duration, globalsOf, integer, subcommandFactory } from '../base/options.ts'
 
 const offsetHelp = 'select a failed job by its offset in `job list --state failed`'
 const jsonValuesHelp = 'with --format json, embed JSON values instead of quoting them'
@@ -73,6 +73,31 @@ export function addJobCommand(program: Command): void {
   ).action(async (topic: string, id: string, _, command: Command) =>
     (await change()).cancel(topic, id, globalsOf(command)),
   )
+  add(
+    'clear <topic>',
+    'remove the waiting and scheduled jobs; running, repeating and failed ones stay',
+    'clear emails --yes',
+  )
+    .option('--yes', 'do not ask for confirmation')
+    .action(async (topic: string, _, command: Command) =>
+      (await change()).clear(topic, command.optsWithGlobals()),
+    )
+  add(
+    'remove-finished <topic> [id]',
+    'remove the ids and results of finished jobs',
+    'remove-finished emails welcome-7',
+    'remove-finished emails --older-than 1h --yes',
+  )
+    .option(
+      '--older-than <duration>',
+      'select the jobs that finished at least this long ago',
+      duration(undefined, 0, jobLimits.jobDelayMsMax),
+    )
+    .option('--all', 'select all finished jobs')
+    .option('--yes', 'with --older-than or --all, do not ask for confirmation')
+    .action(async (topic: string, id: string | undefined, _, command: Command) =>
+      (await change()).removeFinished(topic, id, command.optsWithGlobals()),
+    )
   add(
     'pause <topic>',
     'stop workers from getting further jobs; jobs can still be added',

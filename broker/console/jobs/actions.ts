@@ -1,4 +1,4 @@
-// The buttons that change a job queue: retry, discard, cancel, pause and resume.
+// The buttons that change a job queue: retry, discard, cancel, clear, remove finished ids, pause and resume.
 
 import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
 import { type Child, h } from '../dom.ts'
@@ -62,6 +62,36 @@ export function cancelButton(context: QueueContext, id: string): HTMLElement {
     },
   })
   return actionButton(context, 'Cancel', describe, { subject: id })
+}
+
+export function removeButtons(context: QueueContext): readonly HTMLElement[] {
+  const { client, topic } = context
+  const clear = (): DialogAction => ({
+    title: `Clear ${topic}?`,
+    submit: 'Clear',
+    body: [
+      h(
+        'p',
+        {},
+        'This removes all waiting and scheduled jobs. Running, repeating and failed jobs stay.',
+      ),
+    ],
+    typed: topic,
+    run: async () => `Removed ${counted(await client.jobs(topic).clear(), 'job')}.`,
+  })
+  const removeFinished = (): DialogAction => ({
+    title: 'Remove the ids of finished jobs?',
+    submit: 'Remove',
+    body: [
+      h('p', {}, 'Their results are deleted, and jobs with these ids can be added and run again.'),
+    ],
+    typed: topic,
+    run: async () => `Removed ${counted(await client.jobs(topic).removeFinished(), 'id')}.`,
+  })
+  return [
+    actionButton(context, 'Clear', clear),
+    actionButton(context, 'Remove finished ids', removeFinished),
+  ]
 }
 
 export function pauseButton(

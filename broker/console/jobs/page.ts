@@ -2,12 +2,13 @@
 
 import type { JobQueueListing, ListedState } from '../../../client/index.ts'
 import { listedStates, workersGroupName } from '../../../wire/jobs.ts'
+import { formatLimit } from '../../../wire/text/job-limit.ts'
 import { type Column, pagedTable } from '../data-table.ts'
 import { badge, type Child, fill, h, heading, notice, panel, refill, tiles } from '../dom.ts'
 import { count } from '../format.ts'
 import { href, linkColumn, type Tab, tabs } from '../route.ts'
 import { polled, repeat, type View, type ViewContext } from '../view.ts'
-import { failedJobsButtons, pauseButton, type QueueContext } from './actions.ts'
+import { failedJobsButtons, pauseButton, type QueueContext, removeButtons } from './actions.ts'
 import { jobList } from './job-list.ts'
 
 const titles: Readonly<Record<ListedState, string>> = {
@@ -29,8 +30,8 @@ function queueList(context: ViewContext): HTMLElement {
       linkColumn('Queue', 'jobs', queue => queue.topic),
       {
         title: 'State',
-        value: ({ paused }) => (paused ? 'paused' : 'active'),
-        cell: ({ paused }) => (paused ? badge('paused', 'warn') : badge('active', 'good')),
+        value: stateOf,
+        cell: queue => badge(stateOf(queue), queue.paused ? 'warn' : 'good'),
       },
       ...listedStates.map(countColumn),
     ],
@@ -41,6 +42,11 @@ function queueList(context: ViewContext): HTMLElement {
   )
   const load = (): Promise<readonly JobQueueListing[]> => context.client.admin().listJobQueues()
   return polled(context, load, list.show, panel(list.element))
+}
+
+function stateOf({ paused, limit }: JobQueueListing): string {
+  if (paused) return 'paused'
+  return limit ? `limited to ${formatLimit(limit)}` : 'active'
 }
 
 function countColumn(state: ListedState): Column<JobQueueListing> {
@@ -55,7 +61,7 @@ function countColumn(state: ListedState): Column<JobQueueListing> {
 function queueView(context: QueueContext, state: ListedState): void {
   const { client, main, topic } = context
   const errors = h('div', {}, h('p', { class: 'dim' }, 'Loading…'))
-  const [pause, summary, body] = [h('div'), h('div'), h('div')]
+  const [actions, summary, body] = [h('div', { class: 'queue-actions' }), h('div'), h('div')]
   const bulkActions = h('div', { class: 'controls' })
   const tab = (each: ListedState): readonly [string, Tab] => [
     each,
@@ -67,7 +73,7 @@ function queueView(context: QueueContext, state: ListedState): void {
       ['Job queue ', h('code', {}, topic)],
       h('a', { href: href('topics', topic) }, 'Topic'),
       h('a', { href: href('groups', workersGroupName(topic)) }, 'Workers'),
-      pause,
+      actions,
     ),
     errors,
     summary,
@@ -76,7 +82,7 @@ function queueView(context: QueueContext, state: ListedState): void {
   repeat(context, 2000, errors, async () => {
     const queue = (await client.admin().listJobQueues()).find(each => each.topic === topic)
     // Pausing would create a missing topic, so the buttons need an existing queue.
-    refill(pause, queue && pauseButton(context, queue))
+    refill(actions, ...(queue ? [pauseButton(context, queue), ...removeButtons(context)] : []))
     refill(bulkActions, ...(queue && state === 'failed' ? failedJobsButtons(context, queue) : []))
     refill(summary, ...(queue ? summaryOf(queue) : []))
     body.hidden = queue === undefined
@@ -93,6 +99,7 @@ function queueView(context: QueueContext, state: ListedState): void {
 function summaryOf(queue: JobQueueListing): readonly Child[] {
   return [
     queue.paused && notice('This queue is paused: workers get no further jobs.'),
+    queue.limit && notice(`Jobs are limited to ${formatLimit(queue.limit)}, across all workers.`),
     tiles(listedStates.map(state => [titles[state], count(queue[state])])),
   ]
 }

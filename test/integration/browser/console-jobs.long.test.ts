@@ -124,6 +124,18 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     expect(await jobs.counts()).toMatchObject({ scheduled: 1, waiting: 0, paused: false })
   })
 
+  it('shows a limit, clears a queue, and removes finished ids', async () => {
+    const jobs = client.jobs('imports')
+    await jobs.limit({ rate: 100, perMs: 60_000, concurrency: 5 })
+    for (const id of ['a', 'b', 'c']) await jobs.add({}, { id })
+    await jobs.cancel('c')
+    await open('jobs/imports/waiting')
+    await browser.page.getByText('limited to 100 per 1 min, 5 at a time').waitFor()
+    await check('limit')
+    await ui.act('Clear…', { typed: 'imports' }, 'Removed 2 jobs.')
+    await ui.act('Remove finished ids…', { typed: 'imports' }, 'Removed 1 id.')
+  })
+
   it('pages across partitions', async () => {
     const config = { 'logloom.jobs': 'true' }
     await client.admin().createTopic({ topic: 'many', partitions: 4, config })

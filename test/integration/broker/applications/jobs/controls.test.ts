@@ -269,7 +269,7 @@ describe('clear', () => {
     const add = () =>
       raw.call('commitJobs', { jobs: [{ ...job, id: `${count}` }] }).then(() => true, String)
     while ((await add()) === true) count++
-    expect(await add()).toMatch(/the log is full/)
+    expect(await add()).toMatch(/the log is full|do not fit/)
     await repeat()
     expect(await jobs.clear()).toBe(count)
     await until(async () => (await add()) === true)

@@ -109,6 +109,24 @@ describe('logloom job', () => {
     expect(await jobs.counts()).toMatchObject({ scheduled: 1 })
   })
 
+  it('shows a limit, and clears a queue or removes finished ids once that is confirmed', async () => {
+    const jobs = (await client()).jobs('mail')
+    await jobs.limit({ rate: 10, concurrency: 2 })
+    for (const id of 'abc') await jobs.add(1, { id })
+    for (const id of 'ab') await jobs.cancel(id)
+    expect(await stdout('queues')).toMatch(/LIMIT\nmail .* 10 per 1 s, 2 at a time\n$/)
+    expect(await job('clear mail')).toMatchObject(failure(2, '--yes'))
+    expect(await job('remove-finished mail --all')).toMatchObject(failure(2, '--yes'))
+    expect(await job('remove-finished mail --yes')).toMatchObject(failure(2, 'exactly one'))
+    expect(await job('remove-finished mail c')).toMatchObject(failure(4, 'has the state waiting'))
+    expect(await stdout('clear mail --yes')).toBe('removed 1 job of mail\n')
+    expect(await stdout('remove-finished mail a')).toBe('removed 1 finished id of mail\n')
+    expect(await json('remove-finished mail --older-than 1h --yes')).toEqual([
+      { topic: 'mail', removed: 0 },
+    ])
+    expect(await json('remove-finished mail --all --yes')).toEqual([{ topic: 'mail', removed: 1 }])
+  })
+
   it('lists across partitions and pages, up to --limit', async () => {
     const connected = await client()
     const config = { 'logloom.jobs': 'true' }
