@@ -348,6 +348,10 @@ export const commandSeeds: SeedTable = {
       'switch',
     ],
   },
+  'job-controls': {
+    seeds: 3,
+    states: ['replaced while running', 'jobs were cleared', 'removeFinishedJobs ok'],
+  },
   streams: {
     seeds: 6,
     states: [

@@ -44,6 +44,7 @@ const probes: readonly (readonly [level: number, command: Command, rejection?: s
   [20, commandOf(zookeeperState, { type: 'zkSweep' })],
   [22, commandOf(jobState, { type: 'expireJobs', topicId: missingTopic })],
   [23, { type: 'revokeSubject', minter: 'User:probe', subject: 'probe', time: 1, keepMs: 1 }],
+  [25, commandOf(jobState, { type: 'skipJobs', topicId: missingTopic, partition: 0, before: 0 })],
 ]
 
 export class RollingUpgrade {

@@ -13,6 +13,7 @@ import { brokerScenario, fullDiskScenario, intervalScenario } from './broker-sce
 import { brokersIntervalScenario, brokersScenario, upgradeScenario } from './brokers-scenario.ts'
 import { bucketScenario } from './bucket-scenario.ts'
 import { clusterScenario } from './cluster-scenario.ts'
+import { jobControlsScenario } from './jobs/controls-scenario.ts'
 import { jobsScenario } from './jobs/jobs-scenario.ts'
 import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
@@ -51,6 +52,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   snapshots: snapshotsScenario,
   verifiable: verifiableScenario,
   jobs: jobsScenario,
+  'job-controls': jobControlsScenario,
   streams: streamsScenario,
   cluster: clusterScenario,
   operator: operatorScenario,

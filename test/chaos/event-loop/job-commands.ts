@@ -57,6 +57,23 @@ const resolveAll: readonly Case[] = [
   { fields: async world => ({ topic: await failedQueue(world), all: true }) },
 ]
 
+/** The second request of a removal, which does the work. */
+const removal = (op: string, what: string, prepare: (world: World) => Promise<string>): Case => ({
+  what,
+  async fields(world) {
+    const fields = { topic: await prepare(world), all: true }
+    return { ...fields, cursor: (await call(world, op, fields))['cursor'] }
+  },
+})
+
+async function cancelledQueue(world: World): Promise<string> {
+  const topic = await queue(world, later)
+  for (let first = 0; first < 500; first += jobActionsMax) {
+    await call(world, 'commitJobs', actions(topic, { type: 'cancel' }, first))
+  }
+  return topic
+}
+
 export const jobCommands: Readonly<Record<string, readonly Case[]>> = {
   openJobs: [{ fields: world => ({ topic: world.name('jobs'), worker: true }) }],
   commitJobs: [
@@ -64,6 +81,7 @@ export const jobCommands: Readonly<Record<string, readonly Case[]>> = {
     commit('scheduled jobs', later),
     commit('jobs that are due at once', { ...later, delayMs: 30 }),
     commit('repeating jobs', { type: 'repeat', value, cron: '0 9 1 1 *', timeZone: 'Asia/Tokyo' }),
+    commit('replacements', { type: 'replace', value }, { type: 'add', value }),
     commit('cancellations', { type: 'cancel' }, { type: 'add', value }),
     {
       what: 'a cron expression that matches no date',
@@ -97,4 +115,9 @@ export const jobCommands: Readonly<Record<string, readonly Case[]>> = {
   ],
   retryJobs: resolveAll,
   discardJobs: resolveAll,
+  clearJobs: [
+    removal('clearJobs', 'scheduled jobs', world => queue(world, later)),
+    removal('clearJobs', 'waiting jobs', world => queue(world, { type: 'add', value })),
+  ],
+  removeFinishedJobs: [removal('removeFinishedJobs', 'cancelled jobs', cancelledQueue)],
 }

@@ -18,7 +18,7 @@ import {
   topic,
 } from './job-model.ts'
 
-interface HeldRecord extends Position {
+export interface HeldRecord extends Position {
   readonly value: string
   readonly id: string | undefined
   readonly timestamp: number
@@ -174,7 +174,8 @@ export class JobWorker {
 
   private async handle(record: HeldRecord): Promise<void> {
     const { rng, count } = this.cluster
-    const mayRun = record.id === undefined || (await this.start(record))
+    // Only the workers of earlier releases send `start`.
+    const mayRun = record.id === undefined || rng.chance(0.3) || (await this.start(record))
     if (!mayRun) count('start rejected')
     const mayFail = mayRun && record.value !== tick
     if (mayFail && rng.chance(0.25)) await this.finish(record, 'fail')
@@ -229,7 +230,7 @@ export async function resolveFailures(cluster: ServiceCluster): Promise<void> {
   }
 }
 
-function parseRecord(partition: number, item: Frame): HeldRecord {
+export function parseRecord(partition: number, item: Frame): HeldRecord {
   const id = (item['headers'] as Readonly<Record<string, Uint8Array>>)[jobIdHeader]
   return {
     partition,

@@ -27,6 +27,13 @@ import {
 const hourMs = 3_600_000
 
 export function jobsScenario(seed: number): Promise<RunResult> {
+  return simulateJobs(seed, cluster => new Jobs(cluster))
+}
+
+export function simulateJobs(
+  seed: number,
+  workload: (cluster: ServiceCluster) => Workload,
+): Promise<RunResult> {
   return simulateServices(seed, {
     // Brokers follow each clock jump, which is the worst case for schedules.
     settings: { ...cleaningSettings, clockJumpMaxMs: 20 * hourMs },
@@ -35,8 +42,23 @@ export function jobsScenario(seed: number): Promise<RunResult> {
       'scheduled jobs were deleted with their topic': [],
     },
     hasLaggingBroker: seed % 4 < 2,
-    workload: cluster => new Jobs(cluster),
+    workload,
   })
+}
+
+/** Faults and clock jumps. All clocks agree afterwards. */
+export async function injectFaults(cluster: ServiceCluster): Promise<void> {
+  const { clock, machines, rng } = cluster
+  let highest = 0
+  for (let rounds = 4 + rng.int(4); rounds > 0; rounds--) {
+    await clock.sleep(50 + rng.next() * 600)
+    if (rng.chance(0.3)) rng.pick(machines.nodes).wallMs += rng.int(2000) - 1000
+    highest = Math.max(highest, ...machines.nodes.map(({ wallMs }) => wallMs))
+    await cluster.injectFault()
+    highest = Math.max(highest, ...machines.nodes.map(({ wallMs }) => wallMs))
+  }
+  // Log time never goes back, so it would stand still until the slowest clock has caught up.
+  for (const node of machines.nodes) node.wallMs = highest
 }
 
 class Jobs implements Workload {
@@ -80,18 +102,8 @@ class Jobs implements Workload {
     this.model.tickAt = listed.time
   }
 
-  async faults(): Promise<void> {
-    const { clock, machines, rng } = this.cluster
-    let highest = 0
-    for (let rounds = 4 + rng.int(4); rounds > 0; rounds--) {
-      await clock.sleep(50 + rng.next() * 600)
-      if (rng.chance(0.3)) rng.pick(machines.nodes).wallMs += rng.int(2000) - 1000
-      highest = Math.max(highest, ...machines.nodes.map(({ wallMs }) => wallMs))
-      await this.cluster.injectFault()
-      highest = Math.max(highest, ...machines.nodes.map(({ wallMs }) => wallMs))
-    }
-    // Log time never goes back, so it would stand still until the slowest clock has caught up.
-    for (const node of machines.nodes) node.wallMs = highest
+  faults(): Promise<void> {
+    return injectFaults(this.cluster)
   }
 
   async verify(): Promise<void> {

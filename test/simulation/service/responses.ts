@@ -56,6 +56,8 @@ interface Refined {
   getJobs: { jobs: (JobDescription | null)[] }
   listJobs: { jobs: JobEntry[]; cursor?: string }
   retryJobs: { count: number }
+  clearJobs: { count: number; cursor?: object }
+  removeFinishedJobs: { count: number; cursor?: object }
   discardJobs: { count: number }
 }
 

@@ -1,5 +1,6 @@
 // Tables, leases, streams, jobs, verifiable topics and ZooKeeper's protocol.
 
+import type { Job } from '../../../../client/index.ts'
 import { failedTopicName } from '../../../../wire/jobs.ts'
 import { verifiableConfigKey } from '../../../../wire/verifiable.ts'
 import { ZooKeeperClient } from '../../../support/broker/applications/zookeeper/client.ts'
@@ -59,18 +60,28 @@ export const streams: Activity = async ({ client, name }) => {
 export const jobs: Activity = async ({ client, name }) => {
   for (const topic of [name, permanent.jobs]) {
     const queue = client.jobs<string>(topic)
+    await queue.limit({ rate: 1000, concurrency: 10 })
+    if (topic === name) {
+      await queue.add('cleared', { id: name })
+      await queue.clear()
+    }
     await queue.add('later', { id: `${name}.later`, delayMs: dayMs })
     await queue.add('never', { id: `${name}.cancelled` })
     await queue.cancel(`${name}.cancelled`)
-    await queue.repeat(`${name}.repeating`, 'again', { everyMs: dayMs })
+    await queue.repeat(`${name}.repeating`, 'again', { everyMs: dayMs, overlap: false })
     await queue.add('fail', { id: `${name}.failing` })
-    await queue.add('now', { id: name })
-    const handle = ({ value }: { readonly value: string }): string => {
+    await queue.add('replaced', { id: name })
+    await queue.add('now', { id: name, ifExists: 'replace' })
+    let isDeferred = false
+    const handle = ({ value, retryLater }: Job<string>): unknown => {
       if (value === 'fail') throw new Error(name)
-      return value
+      if (isDeferred) return value
+      isDeferred = true
+      return retryLater(0)
     }
     const working = queue.work(handle, { attempts: 1, onError: () => {} })
     await queue.result(name)
+    await queue.removeFinished({ id: `${name}.cancelled` })
     await until(async () => (await queue.counts()).failed > 0)
     await queue.discard('all')
     await queue.close()
