@@ -18,6 +18,7 @@ import { ClusterOfProcesses } from '../../support/cluster.ts'
 import { until } from '../../support/until.ts'
 import { Clients } from './clients.ts'
 import { groupGate } from './group-gates.ts'
+import { JobControlsGate } from './job-control-gates.ts'
 import { jobs } from './job-gates.ts'
 import { draining, kafkaNodeIds } from './operations-gates.ts'
 import type { Release } from './release.ts'
@@ -52,6 +53,7 @@ export async function checkRollingUpgrade(
       })
       const client = await thisClient.connect(cluster.urls)
       const clients = new Clients(cluster.urls)
+      const jobControls = new JobControlsGate(before)
       try {
         const data = join(directory, 'cluster/n1/data')
         const gates = {
@@ -67,8 +69,8 @@ export async function checkRollingUpgrade(
             jobs,
           ],
           'level 21': [jobs, streams],
-          '0.10.0': [ungated(zookeeperSessions(cluster)), confirmedTime],
-          [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime)],
+          '0.10.0': [ungated(zookeeperSessions(cluster)), confirmedTime, jobControls],
+          [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime), jobControls],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
@@ -79,6 +81,7 @@ export async function checkRollingUpgrade(
         expect(dumps[2]).toEqual(dumps[0])
         await expectAgreement(cluster)
       } finally {
+        await jobControls.close()
         await clients.close()
         await client.close()
         await cluster.close()
@@ -116,6 +119,7 @@ async function upgrade(
     await client.admin().createTopic(topic, { partitions: 4 })
   await clients.begin(before.client, 'the earlier release', 0)
   await clients.begin(thisClient, 'this build', 1)
+  for (const gate of gates) await gate.start?.(cluster.urls)
   await clients.waitForProgress()
 
   await restart(0, cliPath, 'SIGTERM')
@@ -141,6 +145,8 @@ async function upgrade(
 
 /** A feature that waits for the last node. While it is closed, only the last of `urls` runs the earlier release. */
 interface Gate {
+  /** Called before the first node is upgraded. */
+  start?(urls: readonly string[]): Promise<void>
   expectClosed(urls: readonly string[]): Promise<void>
   expectOpen(urls: readonly string[]): Promise<void>
 }

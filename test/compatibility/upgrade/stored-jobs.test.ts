@@ -35,9 +35,24 @@ async function expectRuns(url: string, values: readonly string[]): Promise<void>
   expect(await drain(url, 'due', { scheduled: 1 })).toEqual(['interval', 'overdue', 'running'])
 }
 
+async function expectControls(url: string): Promise<void> {
+  const client = await scene.clientOf(url)
+  const queues = await client.admin().listJobQueues()
+  expect(queues.find(({ topic }) => topic === 'controls')?.limit).toEqual({
+    rate: 100,
+    perMs: 3_600_000,
+    concurrency: 5,
+  })
+  // This also cancels its one waiting run.
+  expect(await client.jobs('controls').cancel('exclusive')).toBe(true)
+  expect(await drain(url, 'controls', {})).toEqual(['deferred', 'successor'])
+  expect(await drain(url, 'cleared', {})).toEqual([])
+}
+
 describe.each(formats)('jobs of %s', format => {
   const pathOf = (suffix: string): string => join(fixtures, format, `jobs.${suffix}`)
   const expected = JSON.parse(readFileSync(pathOf('json'), 'utf8')) as JobFixture
+  const hasControls = Number(format.slice('format-'.length)) >= 14
 
   it.each(['with', 'without'])('open %s the state store, and run', async store => {
     const data = join(scene.directory, 'data')
@@ -47,6 +62,7 @@ describe.each(formats)('jobs of %s', format => {
     const { url } = await scene.broker({ data, ...afterDowntime })
     expect(await readJobState(url)).toEqual(expected.killed)
     await expectRuns(url, ['failed', 'late', 'plain', 'retried', 'waiting'])
+    if (hasControls) await expectControls(url)
   })
 
   it('are restored from their snapshot, and run', async () => {
@@ -54,5 +70,6 @@ describe.each(formats)('jobs of %s', format => {
     await connected(url, connection => restoreSnapshot(connection, pathOf('snapshot')))
     expect(await readJobState(url)).toEqual(expected.snapshot)
     await expectRuns(url, ['failed', 'plain', 'retried', 'waiting'])
+    if (hasControls) await expectControls(url)
   })
 })

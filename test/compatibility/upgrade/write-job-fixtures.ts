@@ -66,6 +66,21 @@ function startJob(url: string): Promise<unknown> {
   })
 }
 
+/** What feature level 25 added: a limit, a deferred job, the successor of a running job, and an exclusive repeat. */
+async function fillControls(sdk: Client, url: string): Promise<void> {
+  const jobs = sdk.jobs<string>('controls')
+  await jobs.limit({ rate: 100, perMs: hourMs, concurrency: 5 })
+  await jobs.add('deferred', { id: 'deferred' })
+  await new Promise(deferred => void jobs.work(job => job.retryLater(hourMs).then(deferred)))
+  await jobs.close()
+  await jobs.add('replaced', { id: 'a' })
+  const fetch = { group: 'controls.workers', memberId: 'm', recordLockDurationMs: hourMs }
+  await connected(url, connection => connection.call('shareFetch', fetch))
+  await jobs.add('successor', { id: 'a', ifExists: 'replace' })
+  await jobs.repeat('exclusive', 'exclusive', { everyMs: 1000, overlap: false })
+  await until(async () => (await jobs.counts()).waiting === 2)
+}
+
 await withDirectory(async directory => {
   const data = join(directory, 'data')
   const start = async (...args: string[]) => {
@@ -77,6 +92,7 @@ await withDirectory(async directory => {
   const { url } = first.broker
   await fill(first.sdk)
   await startJob(url)
+  await fillControls(first.sdk, url)
   const snapshot = await readJobState(url)
   execFileSync(process.execPath, [cli, 'snapshot', 'create', pathOf('snapshot'), '--url', url])
   await first.sdk.close()
@@ -86,6 +102,9 @@ await withDirectory(async directory => {
   const { broker, sdk } = await start('--state-commit-interval-ms', String(hourMs))
   const jobs = sdk.jobs<string>('work')
   await jobs.retry({ id: 'retried' })
+  const cleared = sdk.jobs('cleared')
+  for (const delayMs of [0, hourMs]) await cleared.add('cleared', { id: `${delayMs}`, delayMs })
+  await cleared.clear()
   await jobs.add('late', { id: 'late', delayMs: 100 })
   await jobs.add('expired', { id: 'expired', delayMs: hourMs, keepMs: 0 })
   await jobs.cancel('expired')
