@@ -57,7 +57,7 @@ export const jobLateness = graph(
 
 export const skippedRuns = eventGraph(
   'Skipped runs',
-  'Scheduled runs that were missed, denied by ACLs, or deleted with their topic.',
+  'Scheduled runs that were missed, denied by ACLs, deleted with their topic, or would have overlapped.',
   'ops',
   { '{{reason}}': rate(ofCluster('logloom_jobs_skipped_total'), 'reason') },
 )
