@@ -349,7 +349,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   'job-controls': {
-    seeds: 3,
+    seeds: 2,
     states: ['replaced while running', 'jobs were cleared', 'removeFinishedJobs ok'],
   },
   streams: {

@@ -29,8 +29,15 @@ export class ControlledQueue {
   private readonly cluster: ServiceCluster
   private readonly endings: readonly Ending[]
   private readonly group: string
+  private readonly fetchFields: Frame
 
-  constructor(cluster: ServiceCluster, topic: string, endings: readonly Ending[]) {
+  constructor(
+    cluster: ServiceCluster,
+    topic: string,
+    endings: readonly Ending[],
+    fetchFields: Frame = {},
+  ) {
+    this.fetchFields = fetchFields
     this.cluster = cluster
     this.topic = topic
     this.group = workersGroupName(topic)
@@ -73,7 +80,7 @@ export class ControlledQueue {
     const response = await client.once(
       connection,
       'shareFetch',
-      { group: this.group, memberId, ...options },
+      { group: this.group, memberId, ...options, ...this.fetchFields },
       writeErrors,
     )
     const attempts = (response?.records ?? []).flatMap(({ partition, items, acquired }) =>

@@ -40,15 +40,13 @@ class JobControls implements Workload {
 
   constructor(cluster: ServiceCluster) {
     this.cluster = cluster
-    this.replaced = new ControlledQueue(cluster, 'replaced', [
-      'complete',
-      'complete',
-      'fail',
-      'accept',
-      'release',
-      'defer',
-      'crash',
-    ])
+    // With isolation, the broker skips cancelled jobs. Without it, each delivery counts.
+    this.replaced = new ControlledQueue(
+      cluster,
+      'replaced',
+      ['complete', 'complete', 'fail', 'accept', 'release', 'defer', 'crash'],
+      { isolation: 'takeSuspect' },
+    )
     this.cleared = new ControlledQueue(cluster, 'cleared', ['complete', 'complete', 'release'])
   }
 

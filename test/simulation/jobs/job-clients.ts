@@ -174,8 +174,7 @@ export class JobWorker {
 
   private async handle(record: HeldRecord): Promise<void> {
     const { rng, count } = this.cluster
-    // Only the workers of earlier releases send `start`.
-    const mayRun = record.id === undefined || rng.chance(0.3) || (await this.start(record))
+    const mayRun = record.id === undefined || (await this.start(record))
     if (!mayRun) count('start rejected')
     const mayFail = mayRun && record.value !== tick
     if (mayFail && rng.chance(0.25)) await this.finish(record, 'fail')

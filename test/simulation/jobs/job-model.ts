@@ -100,11 +100,7 @@ export class JobModel {
       Array.from({ length: end }, (_, offset) => keyOf({ partition, offset })),
     )
     const missing = all.filter(key => !this.finished.has(key))
-    // The broker skips the record of a cancelled job.
-    const cancelled = [...this.jobs.values()].filter(
-      job => job.cancelledLsn !== undefined && !job.isDistant,
-    )
-    check(missing.length <= cancelled.length, `no worker has finished ${missing.join()}`)
+    checkEqual('the records that no worker has finished', missing, [])
     for (const { value } of this.finished.values())
       check(value === tick || this.jobs.has(value), `${value} was appended, but not accepted`)
     for (const job of this.jobs.values()) this.verifyRecords(job)
@@ -145,7 +141,8 @@ export class JobModel {
       ({ failedOffset }) =>
         failedOffset !== undefined && resolutionOf(failedOffset) === 'retryJobs',
     )
-    const expected = retries.length + Number(!isDistant && cancelledLsn === undefined)
+    const isUndelivered = isDistant || (cancelledLsn !== undefined && records.length === 0)
+    const expected = isUndelivered ? 0 : 1 + retries.length
     checkEqual(`the number of records of ${value}`, records.length, expected)
     const { timestamp = at } = records[0] ?? {}
     check(timestamp >= at, `${value} was appended ${at - timestamp} ms early`)

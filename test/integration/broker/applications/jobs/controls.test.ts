@@ -257,6 +257,7 @@ describe('clear', () => {
     const { jobs, running } = await start({
       memoryLogletBytesMax: 16 << 20,
       logRetentionMs: 100,
+      reclaimBytesMin: 1 << 20,
       retentionCheckIntervalMs: 100,
     })
     const repeat = () => jobs.repeat('r', 'tick', { everyMs: hourMs })
