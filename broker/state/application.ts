@@ -10,10 +10,10 @@ import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
 import type { RecordSkipper } from './share/acquisition.ts'
 import type { DeliveryLimit } from './share/delivery-limit.ts'
-import type { ShareMachine } from './share/share-machine.ts'
+import type { ShareGroup } from './share/share-group.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 import type { TimeCorrection, TimeCorrections } from './time/corrections.ts'
-import type { TopicState, TopicStatus } from './topics/topics.ts'
+import type { PartitionState, TopicState, TopicStatus } from './topics/topics.ts'
 
 export type { Rows }
 
@@ -47,8 +47,14 @@ export interface ApplicationHost {
   readonly managedTopics: ManagedTopics
   /** The share groups, which it must not change. */
   readonly shares: Pick<ShareRegistry, 'byName' | 'onTopic'>
-  /** Moves a share group past unlocked records. A later rejection of the command does not undo this. */
-  readonly skipRecords: ShareMachine['skip']
+  /** See `ShareMachine.skip`. A later rejection of the command does not undo this. */
+  skipRecords(
+    group: ShareGroup,
+    partition: PartitionState,
+    before: number,
+    limit: number,
+    time: number,
+  ): { readonly delivered: number; readonly from: number; readonly to: number }
   /** The log's finalized feature level. */
   level(): number
   /** Whether a snapshot is running at this log time. It may read the topics that existed at its start. */

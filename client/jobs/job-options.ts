@@ -20,8 +20,8 @@ export interface AddJobOptions {
   /** Adds the job only if no job has this id, and gives it a state, progress and a result. At most 256 bytes. */
   readonly id?: string
   /**
-   * What happens if a job has this id. `replace` with `delayMs` debounces. A running job finishes its attempt before the
-   * new one starts. Default: `ignore`.
+   * What happens if a job has this id. `replace` with `delayMs` debounces. A running job finishes its attempt before
+   * the new one starts. Default: `ignore`.
    */
   readonly ifExists?: 'ignore' | 'replace'
   /** Runs the job no earlier than this many ms from now, by the broker's clock. */

@@ -221,7 +221,7 @@ export class Jobs<V = unknown, Input = V> {
     return this.#remove('clearJobs', {})
   }
 
-  /** Removes the ids and results of finished jobs before their `keepMs`. Discard failed jobs first. @returns how many */
+  /** Removes the ids and results of finished jobs. Discard failed jobs first. @returns how many */
   async removeFinished(jobs: FinishedJobs = 'all'): Promise<number> {
     return this.#remove('removeFinishedJobs', finishedFields(jobs))
   }

@@ -308,6 +308,12 @@ describe('the audit log', () => {
     ])
   })
 
+  it.each(['clearJobs', 'removeFinishedJobs'])('has the queue of %s', async op => {
+    await admin.call('openJobs', { topic: 'mails' })
+    await admin.call(op, { topic: 'mails', all: true })
+    expect(lines(op)).toMatchObject([{ subject: expect.stringContaining('mails'), outcome: 'ok' }])
+  })
+
   it('does not report closing a connection that does not exist', async () => {
     const close = (connection: unknown): Promise<Frame> =>
       admin.call('closeConnection', { connection })
