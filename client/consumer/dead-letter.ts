@@ -31,7 +31,8 @@ export interface FailureInfo {
   readonly error: unknown
 }
 
-export const messageLengthMax = 1024
+const messageLengthMax = 1024
+const causesMax = 8
 const stackLengthMax = 4096
 
 /** The ways to send a dead letter, tried in this order until it fits. */
@@ -142,7 +143,7 @@ function originHeaders(
     ...(deliveryCount === undefined
       ? []
       : [['__dlq.errors.delivery.count', String(deliveryCount)] as const]),
-    ['__dlq.errors.message', errorMessage(error).slice(0, messageLengthMax)],
+    ['__dlq.errors.message', messageWithCauses(error)],
     ...(stack === undefined
       ? []
       : [['__dlq.errors.stack', stack.slice(0, stackLengthMax)] as const]),
@@ -157,15 +158,51 @@ export function errorMessage(error: unknown): string {
   return json ?? textOf(() => String(error)) ?? Object.prototype.toString.call(error)
 }
 
+/** The message, followed by those of its causes and of the members of an AggregateError. Its length is bounded. */
+export function messageWithCauses(error: unknown): string {
+  const message = errorMessage(error)
+  const chain = new Set([error])
+  let causes = ''
+  for (const each of chain) {
+    const { cause, errors, code } = tryRead(() => linksOf(each)) ?? {}
+    for (const next of [cause, ...(errors ?? [])]) {
+      if (next !== undefined && next !== null && chain.size <= causesMax) chain.add(next)
+    }
+    if (each === error) continue
+    let text = errorMessage(each).slice(0, messageLengthMax / 4)
+    if (code && !text.includes(code)) text = `${text} (${code})`.trimStart()
+    // Wrappers often repeat the message of their cause.
+    if (!(message + causes).includes(text)) causes += `; caused by: ${text}`
+  }
+  const kept = Math.max(messageLengthMax - causes.length, messageLengthMax / 4)
+  return (message === '' ? causes.slice(2) : message.slice(0, kept) + causes).slice(
+    0,
+    messageLengthMax,
+  )
+}
+
+function linksOf(error: unknown) {
+  const { cause, errors, code } = error as Readonly<Record<string, unknown>>
+  return {
+    cause,
+    errors: Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [],
+    code: typeof code === 'string' || typeof code === 'number' ? `${code}` : '',
+  }
+}
+
 export function errorStack(error: unknown): string | undefined {
   return textOf(() => (error as Error).stack) || undefined
 }
 
-/** Getters and conversions of a thrown value can throw too. The caller then describes it in another way. */
 function textOf(read: () => unknown): string | undefined {
+  const text = tryRead(read)
+  return typeof text === 'string' ? text : undefined
+}
+
+/** Getters and conversions of a thrown value can throw too. The caller then describes it in another way. */
+function tryRead<T>(read: () => T): T | undefined {
   try {
-    const text = read()
-    return typeof text === 'string' ? text : undefined
+    return read()
   } catch {
     return undefined
   }
