@@ -1,6 +1,6 @@
 // Builds and recognizes the SDK's errors. wire/failure-kind.ts decides which are retried.
 
-import { defaultHint, LogloomError } from '../../wire/errors.ts'
+import { defaultHint, type ErrorCode, LogloomError } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
 
 /** True if retrying a read-only request may help. */
@@ -45,6 +45,25 @@ export function notStarted(error: LogloomError): LogloomError {
     { ...details, outcome: 'not-written' },
     { hint, cause: error },
   )
+}
+
+/** Adds the outcome of each record to the first error of a non-atomic batch. `results` holds acks and errors. */
+export function partialFailure(cause: LogloomError, results: readonly unknown[]): LogloomError {
+  const [written, notWritten, unknown]: [number[], number[], number[]] = [[], [], []]
+  results.forEach((result, i) => {
+    if (!(result instanceof LogloomError)) written.push(i)
+    else if (result.code === 'OUTCOME_UNKNOWN' || result.details['outcome'] === 'unknown')
+      unknown.push(i)
+    else notWritten.push(i)
+  })
+  const isPartial = notWritten.length < results.length
+  const details: Record<string, unknown> = { ...cause.details, written, notWritten, unknown }
+  if (isPartial && details['outcome']) details['outcome'] = 'unknown'
+  return new LogloomError(cause.code as ErrorCode, cause.message, details, {
+    cause: cause.cause,
+    hint: cause.hint,
+    retriable: cause.retriable && !isPartial,
+  })
 }
 
 /** A timeout that expired before anything was written. The message includes the broker's last error, if any. */

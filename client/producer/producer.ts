@@ -21,6 +21,7 @@ import {
   isTransient,
   notSentError,
   notStarted,
+  partialFailure,
 } from '../base/failures.ts'
 import {
   type Ack,
@@ -272,6 +273,8 @@ export class Producer {
   /**
    * Sends several records, to any topics. With `atomic`, readers see either all of them or none.
    * @returns one ack per record, in order
+   * @throws without `atomic`, the first error, once all records have settled. Its `details` list the indexes of the
+   * records that were `written` and `notWritten`, and of those whose outcome is `unknown`.
    */
   async sendBatch<const E extends readonly unknown[]>(
     entries: { readonly [I in keyof E]: BatchEntry<E[I], unknown> },
@@ -293,30 +296,37 @@ export class Producer {
     return this.sendAtomic(list, expect ? { ...options, expect } : options)
   }
 
-  /** Like `Promise.all` over {@link send}, but usually without a promise per record. */
+  /** Calls {@link send} for each record, but usually without a promise per record. */
   #sendEach(list: readonly BatchEntry<unknown>[], signal?: AbortSignal): Promise<readonly Ack[]> {
     return new Promise((resolve, reject) => {
-      const acks = list.map((): Ack | undefined => undefined) as Ack[]
+      const results = list.map((): unknown => undefined)
       const common = signal ? { signal } : {}
-      let pending = 0
+      // The loop counts too, because an invalid record fails synchronously.
+      let pending = 1
+      let firstError: LogloomError | undefined
+      const finish = (): void =>
+        firstError ? reject(partialFailure(firstError, results)) : resolve(results as Ack[])
       list.forEach((entry, i) => {
         pending++
         const { topic, partition } = entry
         const options = partition === undefined ? common : { partition, ...common }
-        const record = recordOf(entry)
-        const onAck = (ack: Ack): void => {
-          acks[i] = ack
-          if (--pending === 0) resolve(acks)
+        const onSettled = (result: unknown): void => {
+          results[i] = result
+          if (result instanceof Error) firstError ??= result as LogloomError
+          if (--pending === 0) finish()
         }
+        const record = recordOf(entry)
         if (signal || this.#tracing || this.#closing || this.#closedBy || this.#window.isBusy) {
-          this.send(topic, record, options).then(onAck, reject)
+          this.send(topic, record, options).then(onSettled, (error: unknown) =>
+            signal?.aborted ? reject(error) : onSettled(asLogloomError(error)),
+          )
           return
         }
         const ticket = new PendingTicket()
-        ticket.listen(onAck, reject)
+        ticket.listen(onSettled, onSettled)
         this.#enqueue(topic, record, options, ticket, sentRecordBytes)
       })
-      if (pending === 0) resolve(acks)
+      if (--pending === 0) finish()
     })
   }
 
