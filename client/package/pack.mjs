@@ -8,13 +8,16 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const logloom = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const { types, default: entryPoint } = logloom.exports['./client']
-const entryPoints = { '.': { types, default: entryPoint }, './react': logloom.exports['./react'] }
+const { require: commonJs, types, default: entryPoint } = logloom.exports['./client']
+const entryPoints = {
+  '.': { require: { ...commonJs, bun: entryPoint }, types, default: entryPoint },
+  './react': logloom.exports['./react'],
+}
 const peers = {
   '@node-rs/crc32': logloom.optionalDependencies['@node-rs/crc32'],
   '@opentelemetry/api': logloom.peerDependencies['@opentelemetry/api'],
@@ -28,6 +31,11 @@ const staging = mkdtempSync(join(tmpdir(), 'logloom-client-'))
 try {
   const packages = copyModules()
   const msgpackrVersion = copyMsgpackr()
+  const isSdk = path => !basename(path).startsWith('broker.')
+  cpSync(join(root, 'dist/commonjs'), join(staging, 'dist/commonjs'), {
+    recursive: true,
+    filter: isSdk,
+  })
   cpSync(join(root, 'LICENSE'), join(staging, 'LICENSE'))
   cpSync(join(root, 'client/package/README.md'), join(staging, 'README.md'))
   write('package.json', `${JSON.stringify(manifest(packages, msgpackrVersion), undefined, 2)}\n`)
@@ -42,7 +50,7 @@ try {
 function copyModules() {
   const files = new Set(
     Object.values(entryPoints)
-      .flatMap(Object.values)
+      .flatMap(entry => [entry.types, entry.default])
       .map(path => join(path)),
   )
   const packages = new Set()
@@ -94,6 +102,9 @@ function manifest(packages, msgpackrVersion) {
     sideEffects: false,
     imports: logloom.imports,
     exports: { ...entryPoints, './package.json': './package.json' },
+    // For TypeScript's `node10` resolution, which ignores `exports`.
+    types,
+    typesVersions: { '*': { react: logloom.typesVersions['*'].react } },
     dependencies: Object.fromEntries(packages.map(name => [name, logloom.dependencies[name]])),
     peerDependencies: peers,
     peerDependenciesMeta: Object.fromEntries(

@@ -169,6 +169,7 @@ class NodeSocket implements FrameSocket {
   close(code = 1000, reason = ''): void {
     this.ws.close(code, closeReason(reason))
     // Do not let a peer that ignores the close frame keep the process alive.
-    setTimeout(() => this.ws.terminate(), closeTimeoutMs).unref()
+    // In jsdom, a timer is a number.
+    setTimeout(() => this.ws.terminate(), closeTimeoutMs).unref?.()
   }
 }

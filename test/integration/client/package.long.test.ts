@@ -8,13 +8,14 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { packageVersion } from '../../../broker/host/package-version.ts'
 import * as sdk from '../../../client/index.ts'
 import * as hooks from '../../../client/react/index.ts'
@@ -32,12 +33,16 @@ beforeAll(async () => {
   kafka = await startKafkaBroker()
   writeFileSync(join(project, 'package.json'), '{"private":true,"type":"module"}')
   await execute(process.execPath, [join(rootDirectory, 'client/package/pack.mjs'), project])
-  const tarball = `./logloom-client-${packageVersion()}.tgz`
+  await install(project)
+})
+
+async function install(cwd: string, ...others: readonly string[]): Promise<void> {
+  const tarball = join(project, `logloom-client-${packageVersion()}.tgz`)
   // vitest.config.ts renames the variable.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env['REGISTRY_CA_CERTS'] }
   const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
-  await execute('npm', ['install', tarball, ...options], { cwd: project, env })
-})
+  await execute('npm', ['install', tarball, ...others, ...options], { cwd, env })
+}
 
 afterAll(async () => {
   await kafka.close()
@@ -73,7 +78,7 @@ describe('the installed package', () => {
     const blockBytes = 4096
     const blocks = files.reduce((sum, path) => sum + Math.ceil(statSync(path).size / blockBytes), 0)
     expect(blocks * blockBytes).toBeLessThan(6_000_000)
-    expect(files.filter(path => !/(\.([cm]?js|ts|json|md)|\/LICENSE)$/.test(path))).toEqual([])
+    expect(files.filter(path => !/(\.([cm]?js|c?ts|json|md)|\/LICENSE)$/.test(path))).toEqual([])
   })
 
   it('has its license and that of msgpackr', () => {
@@ -90,6 +95,16 @@ describe('the installed package', () => {
       const required = (await import('node:module')).createRequire(process.cwd() + '/')('logloom-client')
       console.log(JSON.stringify([await import('logloom-client'), required].map(Object.keys)))`)
     expect(names).toEqual([Object.keys(sdk).sort(), Object.keys(sdk).sort()])
+  })
+
+  it('gives require and import the same classes, in Node and in a bundle', async () => {
+    const isSame = await run(`
+      const required = (await import('node:module')).createRequire(process.cwd() + '/')('logloom-client')
+      console.log(required.LogloomError === (await import('logloom-client')).LogloomError)`)
+    expect(isSame).toBe(true)
+    const stdin = { contents: "require('logloom-client')", resolveDir: project }
+    const { metafile } = await build({ stdin, bundle: true, write: false, metafile: true })
+    expect(Object.keys(metafile.inputs).filter(path => path.includes('commonjs'))).toEqual([])
   })
 
   it.each([
@@ -128,18 +143,21 @@ describe('the installed package', () => {
     expect(results).toEqual({ offset: 0, isSameClass: false, isInstance: true })
   })
 
-  it('has types that need no other package', async () => {
+  it.each([
+    ['app.ts', 'nodenext'],
+    ['app.cts', 'node16'],
+  ])('has types for %s that need no other package', async (file, module) => {
     const code = `
       import { connectWriter, LogloomError, topic } from 'logloom-client'
-      const producer = (await connectWriter('localhost:5640')).producer()
+      declare const client: Awaited<ReturnType<typeof connectWriter>>
       // @ts-expect-error
-      await producer.send(topic<number>('t'), { value: 'text' })
+      void client.producer().send(topic<number>('t'), { value: 'text' })
       export const codeOf = (error: unknown) => (error instanceof LogloomError ? error.code : undefined)`
-    const compilerOptions = { strict: true, noEmit: true, module: 'nodenext', types: [] }
-    writeFileSync(join(project, 'app.ts'), code)
+    const compilerOptions = { strict: true, noEmit: true, module, target: 'esnext', types: [] }
+    writeFileSync(join(project, file), code)
     writeFileSync(
       join(project, 'tsconfig.json'),
-      JSON.stringify({ compilerOptions, files: ['app.ts'] }),
+      JSON.stringify({ compilerOptions, files: [file] }),
     )
     const compiler = join(rootDirectory, 'node_modules/typescript/bin/tsc')
     const { stdout } = await execute(process.execPath, [compiler, '-p', project]).catch(
@@ -172,6 +190,28 @@ describe('the installed package', () => {
     })
     expect(warnings).toEqual([])
   })
+})
+
+it('works in a CommonJS project with the default configuration of Jest', async () => {
+  const cwd = mkdtempSync(join(tmpdir(), 'logloom-jest-'))
+  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  writeFileSync(join(cwd, 'package.json'), '{"private":true}')
+  await install(cwd, 'jest@30.5.2', 'react@19.3.1')
+  symlinkSync(rootDirectory, join(cwd, 'node_modules/logloom'))
+  cpSync(join(import.meta.dirname, 'jest-suite.cjs'), join(cwd, 'app.test.js'))
+  const side = sideOf(kafka)
+  const topic = await topicWith(side, 'jest', [framings.lz4, framings.snappy, framings.zstd], 1)
+  side.close()
+  const given = { url: kafka.broker.url, topic, sdk: Object.keys(sdk), hooks: Object.keys(hooks) }
+  const env = { ...process.env, NODE_OPTIONS: '', GIVEN: JSON.stringify(given) }
+  const { stdout, stderr } = await execute(
+    process.execPath,
+    ['node_modules/jest/bin/jest.js', '--json'],
+    { cwd, env },
+  )
+  expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 4 })
+  // A chunk that cannot be loaded has a fallback, and only warns.
+  expect(stderr).not.toContain('LogloomWarning')
 })
 
 describe("Bun's entry point of logloom/client", () => {
