@@ -10,21 +10,24 @@ export {
   rangeOfPrefix,
 } from './bytes/key-range.ts'
 
-const kib = 1024
+/**
+ * It is separate so that a bundle that only reads can drop {@link tableLimits}, which must be all literals for that.
+ */
+export const rowKeyBytesMax = 1024
 
 /** Apply decides by most of these, so raising one needs a feature level. */
 export const tableLimits = {
-  rowKeyBytesMax: kib,
-  rowValueBytesMax: 256 * kib,
+  rowKeyBytesMax,
+  rowValueBytesMax: 262_144 as number,
   /** Per batch, after decompression. */
-  tableBatchBytesMax: 1024 * kib,
+  tableBatchBytesMax: 1_048_576 as number,
   tableBatchRecordsMax: 10_000,
   commitWritesMax: 1000,
   /** A check counts the rows that it covers, and at least one. */
   commitCheckedRowsMax: 1000,
   commitTablesMax: 100,
   pageRowsMax: 1000,
-  pageBytesMax: 1024 * kib,
+  pageBytesMax: 1_048_576 as number,
   leaseTtlMsMin: 2000,
   leaseTtlMsMax: 3_600_000,
   leasesMax: 100_000,

@@ -27,8 +27,8 @@ export type Unsupported = readonly (readonly [names: RegExp, remedy: string])[]
 
 export const errorOrSkip = ['error', 'skip']
 
-/** The `retry` option of `run`, for consumers and queues. */
-export interface RetryOptions {
+/** The `retry` option of `run`, for queues. */
+interface RetryOptions {
   readonly attempts: number
   readonly backoffMs?: number
   readonly maxBackoffMs?: number
@@ -87,14 +87,19 @@ export function rejectUnsupported(
 }
 
 /** Like {@link checkOptions}, for calls that take a handler. @throws INVALID_REQUEST if the handler is missing */
-export function checkRun(known: KnownOptions, handler: unknown, options: unknown): void {
+export function checkRun(
+  known: KnownOptions,
+  handler: unknown,
+  options: unknown,
+  knownRetry: KnownOptions = retryOptions,
+): void {
   if (typeof handler !== 'function')
     throw invalidRequest(`${known.call} expects a function, not ${typeName(handler)}`, {
       hint: `write ${known.call}(async record => { … })`,
     })
   checkOptions(known, options)
   const { retry } = options as { readonly retry?: unknown }
-  if (retry !== undefined) checkOptions(retryOptions, retry)
+  if (retry !== undefined) checkOptions(knownRetry, retry)
 }
 
 /** @throws INVALID_REQUEST */

@@ -10,6 +10,7 @@ import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError, isMissingTopic } from '../base/failures.ts'
+import { yieldCheckFor } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
 import { partitionKey } from '../base/positions.ts'
@@ -55,7 +56,8 @@ import { HeldPartition } from './held-partition.ts'
 import { LoopBody } from './loop-body.ts'
 import { OffsetCommitter } from './offset-committer.ts'
 import { type AnyBatch, PartitionReader } from './partition-reader.ts'
-import { type Handler, Runner, type RunOptions, runOptions } from './runner.ts'
+import { type Handler, Runner, type RunOptions, runOptions, runRetryOptions } from './runner.ts'
+import { separateSlowMembers } from './slow-partitions.ts'
 import { StallCheck } from './stall-check.ts'
 
 /** Maximum number of unassigned topics that are checked for existence. */
@@ -104,7 +106,7 @@ export class Consumer<V = string, K = string> {
     onClosed: (consumer: Consumer<never, never>) => void,
   ) {
     this.#connection = connection
-    this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings)
+    this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings, connection)
     this.#settings = settings
     this.#onClosed = onClosed
     this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
@@ -192,6 +194,7 @@ export class Consumer<V = string, K = string> {
   ): AsyncGenerator<T, void, void> {
     this.#claim()
     const { tracing } = this.#connection
+    const yieldIfNeeded = yieldCheckFor(this.#connection.clock)
     const group = this.groupId
     /** Ends the span that covers the application's processing. */
     let endSpan: (() => void) | undefined
@@ -211,6 +214,8 @@ export class Consumer<V = string, K = string> {
           endSpan = undefined
           for (const { offset } of records) held.finish(offset, seekEpoch)
           this.#body.end()
+          const nextSlice = yieldIfNeeded()
+          if (nextSlice !== undefined) await nextSlice
         }
       }
     } finally {
@@ -250,8 +255,12 @@ export class Consumer<V = string, K = string> {
     return state === 'ready'
   }
 
-  #deliverWhole({ held, records, source }: TakenBatch): void {
-    for (const { offset } of records) held.deliver(offset, source.next)
+  /** Takes the partition's next batch, and marks all its records as delivered. */
+  #takeWhole(held: HeldPartition): TakenBatch | undefined {
+    const source = held.take(this.#connection.clock.nowMs())
+    if (source === undefined) return undefined
+    for (const { offset } of source.records) held.deliver(offset, source.next)
+    return this.#open(held, source)
   }
 
   /**
@@ -273,17 +282,17 @@ export class Consumer<V = string, K = string> {
    * @throws the handler's error if retries are exhausted and there is no `deadLetter`; that record is not committed
    */
   async run(handler: Handler<V, K>, options: RunOptions = {}): Promise<void> {
-    checkRun(runOptions, handler, options)
+    checkRun(runOptions, handler, options, runRetryOptions)
     const onFailure = this.#deadLetterPolicy.forHandler(options.deadLetter, [...this.#typed.keys()])
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler
     const runner = new Runner<V, K>(traced, options, {
       onFailure,
       changed: this.#changed,
-      poll: () => {
-        const taken = this.#poll()
-        if (taken !== undefined) this.#deliverWhole(taken)
-        return taken
-      },
+      ready: this.#ready,
+      take: held => this.#takeWhole(held),
+      inputError: () => this.#failure,
+      onStarved: () => this.#set.suspendBlocked(),
+      maxBytes: this.#settings.maxBytes,
       clock: this.#connection.clock,
       isEnding: () => this.#closing !== undefined,
     })
@@ -292,7 +301,8 @@ export class Consumer<V = string, K = string> {
     // If `join` was called earlier, partitions of the dead-letter topic may already be assigned.
     for (const held of this.#held.values())
       if (this.#deadLetterPolicy.isDeadLetterTopic(held.topic)) held.stop()
-    this.#isByKey = runner.concurrency > 1 && options.order !== 'partition'
+    this.#isByKey = runner.isByKey
+    this.#set.onBacklog = separateSlowMembers(this.#connection.clock, () => runner.isFast)
     const running = runner.run()
     // One failure ends the run, but other handlers may still be running.
     this.#drained = running.catch(() => runner.drained())
@@ -558,7 +568,7 @@ export class Consumer<V = string, K = string> {
   }
 
   #fail(error: Error): void {
-    this.#failure ??= error
+    if (this.#closing === undefined) this.#failure ??= error
     this.#changed.notify()
   }
 

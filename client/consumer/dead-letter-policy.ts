@@ -3,8 +3,12 @@
 //
 // A consumer never reads its own dead-letter topics, even if its pattern matches them.
 
-import type { LogloomError } from '../../wire/index.ts'
+import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { type LogloomError, warn } from '../../wire/index.ts'
+import { sleep } from '../base/clock.ts'
+import { isTransient } from '../base/failures.ts'
 import { unwrapTopic } from '../base/topic.ts'
+import type { Connection } from '../connection/connection.ts'
 import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
@@ -14,12 +18,16 @@ import type { GiveUp, RunOptions } from './runner.ts'
 export class DeadLetterPolicy {
   readonly #deadLetters: DeadLetters
   readonly #settings: ConsumerSettings
+  readonly #connection: Connection
+  /** True from a warning until a dead letter is written. */
+  #hasWarned = false
   /** This consumer's dead-letter topics. */
   readonly #topics = new Set<string>()
   /** The dead-letter handler of `run`. Records are decoded only once the application consumes, so it is set by then. */
   onFailure: GiveUp | undefined
 
-  constructor(deadLetters: DeadLetters, settings: ConsumerSettings) {
+  constructor(deadLetters: DeadLetters, settings: ConsumerSettings, connection: Connection) {
+    this.#connection = connection
     this.#deadLetters = deadLetters
     this.#settings = settings
     const { onInvalid } = settings
@@ -38,7 +46,10 @@ export class DeadLetterPolicy {
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)
     const { groupId: group } = this.#settings
-    return (record, error) => this.#deadLetters.forward(deadLetter, record, { group, error })
+    return (record, error) =>
+      this.#withRetry(deadLetter, record.signal, () =>
+        this.#deadLetters.forward(deadLetter, record, { group, error }),
+      )
   }
 
   /** The reader's policy for undecodable records: `onInvalid` if set, otherwise the dead-letter handler of `run`. */
@@ -46,12 +57,36 @@ export class DeadLetterPolicy {
     const { onInvalid, groupId: group } = this.#settings
     if (typeof onInvalid === 'object')
       return (record, error) =>
-        this.#deadLetters.send(onInvalid.deadLetter, record, { group, error })
+        this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
+          this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
+        )
     if (onInvalid !== undefined) return onInvalid
     return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
       await this.onFailure(new ConsumerRecord(record, abort.signal, undefined), error)
+    }
+  }
+
+  /** Outlasts any outage. @throws a permanent error, or the last transient one once `signal` has aborted */
+  async #withRetry(topic: string, signal: AbortSignal, write: () => Promise<void>): Promise<void> {
+    const { backoff, clock } = this.#connection
+    for (let attempt = 0; ; attempt++) {
+      try {
+        await write()
+        this.#hasWarned = false
+        return
+      } catch (error) {
+        if (!isTransient(error)) throw error
+        await sleep(clock, fullJitterMs(attempt, backoff, clock), signal)
+        if (signal.aborted) throw error
+        if (this.#hasWarned) continue
+        this.#hasWarned = true
+        warn(
+          `cannot write a dead letter to ${topic}, retrying: ${String(error)}`,
+          'LOGLOOM_CONNECTION',
+        )
+      }
     }
   }
 }

@@ -120,6 +120,11 @@ export class HeldPartition implements OwnedPartition {
     return this.#rest !== undefined || this.#reader?.isReadable === true
   }
 
+  /** The size of the records that have not been taken yet. */
+  get bufferedBytes(): number {
+    return this.#reader?.bufferedBytes ?? 0
+  }
+
   /** Increases with each {@link seek}. */
   get seekEpoch(): number {
     return this.#seekEpoch
@@ -200,8 +205,7 @@ export class HeldPartition implements OwnedPartition {
 
   /** Puts back the records of a batch from index `from` on, so that they are taken next. */
   putBack(batch: AnyBatch, from: number): void {
-    const { topic, partition, next, end } = batch
-    this.#rest = { topic, partition, records: batch.records.slice(from), next, end }
+    this.#rest = { ...batch, records: batch.records.slice(from) }
   }
 
   /** Stops processing a record without finishing it, so that the partition's next owner receives it again. */

@@ -18,7 +18,8 @@ import { type FeedOptions, PartitionFeed } from '../reader/partition-feed.ts'
 import { ReadPositions } from '../reader/read-positions.ts'
 import type { ReadBatch } from '../reader/read-record.ts'
 
-export type AnyBatch = Omit<ReadBatch<unknown, unknown>, 'resumeToken'>
+export type AnyBatch = Omit<ReadBatch<unknown, unknown>, 'resumeToken'> &
+  Pick<Decoded<unknown, unknown>, 'bytes'>
 
 /** How far the group and the application allow the partition to be read. */
 export interface Gate extends TopicPartition {
@@ -84,6 +85,10 @@ export class PartitionReader {
     return (this.#feed.head ?? Number.POSITIVE_INFINITY) < this.#gate.limit
   }
 
+  get bufferedBytes(): number {
+    return this.#feed.queuedBytes + (this.#decoded?.bytes ?? 0)
+  }
+
   /** The next batch, if there is one now. It has no records if its offsets are a gap. */
   take(): AnyBatch | undefined {
     const wasPrefetched = this.#decoded !== undefined
@@ -122,11 +127,11 @@ export class PartitionReader {
     })
   }
 
-  #store({ records, next, failure }: Decoded<unknown, unknown>, end: number): void {
+  #store({ records, bytes, next, failure }: Decoded<unknown, unknown>, end: number): void {
     const { topic, partition } = this.#gate
     this.#failure = failure
     if (failure === undefined || records.length > 0)
-      this.#decoded = { topic, partition, records, next, end: end as AnyBatch['end'] }
+      this.#decoded = { topic, partition, records, bytes, next, end: end as AnyBatch['end'] }
   }
 
   #onChange(feed: PartitionFeed): void {

@@ -28,6 +28,8 @@ export const decodeBytesMax = 64 << 10
 /** The records of a delivery. */
 export interface Decoded<V, K> {
   readonly records: readonly ReadRecord<V, K>[]
+  /** The uncompressed size of their keys, values and header values. */
+  readonly bytes: number
   /** The next offset to read. */
   readonly next: Offset
   /** Why decoding stopped early. The records before that are valid, and should be delivered first. */
@@ -71,6 +73,7 @@ class DeliveryDecoder<V, K> {
   /** The index of the current item, and the offset after the previous one. */
   #at = 0
   #cursor: number
+  #bytes = 0
   #needsConversion = false
 
   constructor(feed: PartitionFeed, delivery: Delivery, context: DecodeContext, limit: number) {
@@ -110,7 +113,7 @@ class DeliveryDecoder<V, K> {
     if (failure) next = (records.at(-1)?.offset ?? (feed.cursor as number) - 1) + 1
     feed.cursor = next
     if (this.#needsConversion) feed.convertFrom(next)
-    return { records, next: next as Offset, failure }
+    return { records, bytes: this.#bytes, next: next as Offset, failure }
   }
 
   /** Decodes items until it has to wait. Call it again afterwards. */
@@ -185,6 +188,8 @@ class DeliveryDecoder<V, K> {
       const rawValue = record.value && plainBytes(record.value)
       // Avoid `map`: this runs for every record, and most have no headers.
       const headers = record.headers.length === 0 ? [] : record.headers.map(plainHeader)
+      this.#bytes += (rawKey?.length ?? 0) + (rawValue?.length ?? 0)
+      for (const [, value] of headers) this.#bytes += value?.length ?? 0
       try {
         const key = rawKey && (this.#decoder.key(rawKey) as K)
         const value = rawValue && (this.#decoder.value(rawValue) as V)

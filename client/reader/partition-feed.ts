@@ -66,6 +66,8 @@ export interface FeedOptions extends TopicPartition {
 /** The most that one `take` coalesces after a pause of `pauseMsMin`. It is also capped at a quarter of the window. */
 const coalescedBytesMax = 256 << 10
 const pauseMsMin = 20
+/** After this many, a separate window is what limits the partition, so it returns to the set's larger one. */
+const fastTakesMin = 8
 const smallPushBytes = 8 << 10
 
 export class PartitionFeed implements SetMember {
@@ -73,6 +75,9 @@ export class PartitionFeed implements SetMember {
   readonly partition: number
   readonly label: string
   isSuspended = false
+  isSeparate = false
+  isBehind = false
+  queuedSinceMs = 0
   /** The next offset to deliver, or undefined until the broker has resolved the start position. */
   cursor: number | undefined
   /** The partition's end offset when the feed started, or `until` if that is lower. */
@@ -94,10 +99,14 @@ export class PartitionFeed implements SetMember {
   #generation = 0
   /** True once the broker has been asked to convert Kafka batches. */
   #isConverted = false
+  /** False once the broker has had no capacity for a separate subscription. */
+  #maySeparate = true
   readonly #window: ReceiveWindow
   #queuedBatches = 0
   #queuedGaps = 0
   #takenMs: number | undefined
+  /** How often in a row the queue was emptied without a pause. */
+  #fastTakes = 0
   #attempt = 0
   /** Undefined without a token function, and while it subscribes again after a denial. */
   #onDenial: DenialHandler | undefined
@@ -158,7 +167,10 @@ export class PartitionFeed implements SetMember {
     const delivery = this.#coalesce(limit, bytesMax, hasPaused)
     if (this.#queue.length === 0) {
       this.#window.size.emptied()
+      this.#fastTakes = nowMs - this.queuedSinceMs < pauseMsMin ? this.#fastTakes + 1 : 0
+      const keepsUp = !this.isBehind || this.#fastTakes >= fastTakesMin
       if (this.isSuspended) this.#resubscribe()
+      else if (this.isSeparate && keepsUp) this.#setSeparate(false)
     }
     this.#returnCredit()
     return delivery
@@ -219,7 +231,7 @@ export class PartitionFeed implements SetMember {
     this.#queuedBatches += batches
     this.#queuedGaps += gaps
     const { set } = this.#options
-    if (set === undefined) return
+    if (set === undefined || this.isSeparate) return
     set.window.queuedBytes += bytes
     if (this.isSuspended) set.window.suspendedBytes += bytes
   }
@@ -267,6 +279,24 @@ export class PartitionFeed implements SetMember {
     this.#options.onChange(this)
   }
 
+  separate(window: WindowBounds): void {
+    if (this.#slot === undefined || !this.#maySeparate) return
+    this.resize(window)
+    this.#truncate(Math.max(window.bytesMax, this.#queue[0]?.bytes ?? 0))
+    this.detach()
+    this.#setSeparate(true)
+  }
+
+  #setSeparate(isSeparate: boolean): void {
+    const { window } = this.#options.set as SubscriptionSet
+    this.#unsubscribe()
+    this.isSeparate = isSeparate
+    this.#fastTakes = 0
+    window.queuedBytes += isSeparate ? -this.queuedBytes : this.queuedBytes
+    // The set first gives up the slot, which counts toward the broker's `subscriptionsMax`.
+    queueMicrotask(() => this.#resubscribe())
+  }
+
   #setSuspended(isSuspended: boolean): void {
     const { set } = this.#options
     if (set === undefined || isSuspended === this.isSuspended) return
@@ -279,6 +309,7 @@ export class PartitionFeed implements SetMember {
     while (this.#queue.length > 0 && this.queuedBytes > bytesMax) {
       const { items, from, bytes, batches, gaps } = this.#queue.pop() as QueuedDelivery
       this.#count(-bytes, -batches, -gaps)
+      this.isBehind = true
       // The first batch may start before the offset that was requested.
       this.#from = Math.max(
         items[from]?.['offset'] as number,
@@ -318,7 +349,7 @@ export class PartitionFeed implements SetMember {
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
     if (until !== undefined) fields['until'] = until
-    if (set !== undefined && link.features.has('subscribeMany')) {
+    if (set !== undefined && !this.isSeparate && link.features.has('subscribeMany')) {
       this.#slot = set.join(link, this, fields)
       return
     }
@@ -387,6 +418,8 @@ export class PartitionFeed implements SetMember {
     const items = frame['items'] as readonly Frame[]
     const next = frame['next'] as number
     const compacted = frame['compacted'] === true
+    this.isBehind = next < end
+    if (this.#queue.length === 0) this.queuedSinceMs = this.#connection.clock.nowMs()
     this.#queue.push({
       items,
       from: 0,
@@ -421,6 +454,11 @@ export class PartitionFeed implements SetMember {
   onError(link: Link, error: LogloomError): void {
     this.#sub = undefined
     this.#slot = undefined
+    if (this.isSeparate && error.code === 'LIMIT_EXCEEDED') {
+      this.#maySeparate = false
+      this.#setSeparate(false)
+      return
+    }
     const start = error.details['start']
     const isAfterPosition =
       typeof this.#from !== 'number' || (typeof start === 'number' && start > this.#from)

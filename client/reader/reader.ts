@@ -13,6 +13,7 @@ import { isStreamTopic } from '../../wire/streams.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isMissingTopic } from '../base/failures.ts'
+import { yieldCheckFor } from '../base/handler-slice.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { Offset, Position, TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -209,15 +210,21 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       throw invalidRequest('a reader can only be iterated once; call read() again')
     this.#iterated = true
     let loading: Promise<unknown> = Promise.resolve()
+    const yieldIfNeeded = yieldCheckFor(this.#connection.clock)
+    let loads = 0
+    const onLoaded = (): void => void loads--
     const resultOf = (value: T | undefined): IteratorResult<T> =>
       value === undefined ? { done: true, value } : { done: false, value }
     const iterator: AsyncIterableIterator<T> = {
       next: () => {
-        const value = buffered?.()
+        const nextSlice = yieldIfNeeded()
+        const value = nextSlice || loads > 0 ? undefined : buffered?.()
         if (value !== undefined) return Promise.resolve({ done: false, value })
         // Run one load at a time, even if `next` is called again before it has settled.
+        if (nextSlice) loading = loading.then(() => nextSlice)
+        loads++
         const next = loading.then(load).then(resultOf)
-        loading = next.catch(() => {})
+        loading = next.then(onLoaded, onLoaded)
         return next
       },
       return: () => this.close().then(() => resultOf(undefined)),

@@ -21,6 +21,14 @@ export interface SetMember {
   readonly isSuspended: boolean
   /** True if it cannot be read now. */
   readonly isBlocked: boolean
+  /** When its queue last became non-empty, in ms. */
+  readonly queuedSinceMs: number
+  /** True if the broker had more records at its last delivery. */
+  readonly isBehind: boolean
+  /** True while it has its own subscription and window. Its queue then does not count toward the set's. */
+  readonly isSeparate: boolean
+  /** Moves to its own subscription until the application keeps up with it. */
+  separate(window: WindowBounds): void
   /** Copies its queued batches. Views would retain whole messages, which are mostly about other partitions. */
   detach(): void
   /** Leaves the set, and drops the end of its queue down to `keepBytes`. */
@@ -47,6 +55,8 @@ const rowBytesMax = 400
 
 export class SubscriptionSet {
   readonly window: ReceiveWindow
+  /** Called periodically and after each push, while at least half of the window is queued. */
+  onBacklog: ((members: ReadonlySet<SetMember>, share: WindowBounds) => void) | undefined
   readonly #connection: Connection
   readonly #boundsOf: (members: number) => WindowBounds
   readonly #asOf: number | undefined
@@ -110,7 +120,9 @@ export class SubscriptionSet {
   suspendBlocked(): void {
     const { activeBytes, bytes, size } = this.window
     if (this.#sub === undefined || activeBytes * 4 <= bytes) return
-    const blocked = [...this.#members].filter(member => member.isSuspended || member.isBlocked)
+    const blocked = [...this.#members].filter(
+      member => !member.isSeparate && (member.isSuspended || member.isBlocked),
+    )
     const blockedBytes = blocked.reduce((sum, member) => sum + member.queuedBytes, 0)
     const isNeeded = (blockedBytes - this.window.suspendedBytes) * 4 > bytes
     // If all are blocked, none is waiting for the window.
@@ -222,8 +234,14 @@ export class SubscriptionSet {
         slot?.member.onError(link, LogloomError.fromWire(delivery['error'] as WireError))
       }
     })
+    this.#reportBacklog()
     this.#returnCredit()
     this.#scheduleCheck()
+  }
+
+  #reportBacklog(): void {
+    if (this.#sub === undefined || this.window.activeBytes * 2 < this.window.bytes) return
+    this.onBacklog?.(this.#members, this.#boundsOf(this.#members.size))
   }
 
   #scheduleCheck(): void {
@@ -233,6 +251,7 @@ export class SubscriptionSet {
       this.#cancelCheck = undefined
       if (this.window.activeBytes === 0) return
       this.suspendBlocked()
+      this.#reportBacklog()
       for (const member of this.#members)
         if (member.queuedBytes > 0 && member.isBlocked) member.detach()
       // A slow application takes long for half a window. Until then, no other partition would get a record.

@@ -99,7 +99,7 @@ const handlerFrame = {
 const searchedFramesMax = 100
 
 /** Runs a record handler so that {@link isInHandler} can detect calls made from it. */
-export const callHandler = handlerFrame.logloomHandler
+export const callHandler = /* @__PURE__ */ (() => handlerFrame.logloomHandler)()
 
 /**
  * True if a handler is awaiting the caller. Browsers have no async context, so this searches the stack trace, where V8
@@ -145,6 +145,9 @@ export function nextLoopIteration(): Promise<void> {
     port2.postMessage(null)
   })
 }
+
+/** Fake timers do not replace message channels. */
+export const nextRealLoopIteration = nextLoopIteration
 
 function checkCodec(codec: string): string {
   if (codec === 'gzip') return codec

@@ -4,6 +4,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setMaxListeners } from 'node:events'
 import type { Transform } from 'node:stream'
+import * as timers from 'node:timers'
 import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import * as zlib from 'node:zlib'
@@ -151,3 +152,10 @@ export function nextLoopIteration(): Promise<void> {
 
 /** The result may be a view of a shared buffer, which is much cheaper for a short text. */
 export const encodeUtf8 = (text: string): Uint8Array => Buffer.from(text)
+
+const { setImmediate: realSetImmediate } = timers
+
+/** Like {@link nextLoopIteration}, even after an application's tests have installed fake timers. */
+export function nextRealLoopIteration(): Promise<void> {
+  return new Promise(resolve => realSetImmediate(resolve))
+}

@@ -5,6 +5,7 @@
 
 import { vi } from 'vitest'
 import type { Settings } from '../../../broker/config/settings.ts'
+import * as platform from '../../../wire/transport/platform.node.ts'
 import * as transport from '../../../wire/transport/socket.node.ts'
 import { check } from '../service/checks.ts'
 import { type Rng, World } from '../world.ts'
@@ -27,6 +28,9 @@ export async function simulate(
     check(process !== undefined, `no simulated process uses ${url}`)
     return process.openSocket(options)
   })
+  const yields = vi
+    .spyOn(platform, 'nextRealLoopIteration')
+    .mockImplementation(platform.nextLoopIteration)
   try {
     await runInVirtualTime(world, driver, async () => {
       await broker.start()
@@ -34,6 +38,7 @@ export async function simulate(
     })
   } finally {
     spy.mockRestore()
+    yields.mockRestore()
   }
 }
 
