@@ -125,6 +125,7 @@ const fixedParts: TestList = {
       'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
         sql/query table/reconnect`,
       'integration/grafana': 'dashboards',
+      'simulation/sdk/consumer': 'model',
     }),
   },
   faults: {

@@ -1,7 +1,7 @@
 // The batches of the jobs that one request appends. Jobs of a topic share a batch if their ids are expected to be new.
 //
-// Apply cannot split a batch. If such an id exists by then, it rejects the command without using up its sequence number,
-// and the request is proposed again with a batch per job.
+// Apply cannot split a batch. If such an id exists by then, it rejects the command without using up its sequence
+// number, and the request is proposed again with a batch per job.
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import {

@@ -21,8 +21,8 @@ export type JobAction =
       readonly id?: string
       readonly keepMs: number
       /**
-       * From `jobControlsLevel` on. The job is the first record of its batch, or the next one of the topic's last batch.
-       * The command is rejected if its id exists (request-batches.ts).
+       * From `jobControlsLevel` on. The job is the first record of its batch, or the next one of the topic's last
+       * batch. The command is rejected if its id exists (request-batches.ts).
        */
       readonly shared?: 'first' | 'next'
     }

@@ -1,6 +1,7 @@
 // Stores the rows of rows.ts, and keeps what is derived from them: the expiry index and each topic's counters.
 //
-// Only a small cache, and the counters and two times per topic, are in memory, so the heap does not grow with the number of jobs.
+// Only a small cache, and the counters and two times per topic, are in memory, so the heap does not grow with the
+// number of jobs.
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
 import { type Frame, packFrame, packFrameView } from '../../../../wire/frames/frame.ts'

@@ -1,0 +1,7 @@
+import { it } from 'vitest'
+import { testSeed } from '../../../support/seed.ts'
+import { runConsumerModel } from './model.ts'
+
+const seeds = Array.from({ length: 60 }, (_, i) => testSeed + i)
+
+it.each(seeds)('consumer.run is safe and makes progress with seed %i', runConsumerModel)
