@@ -161,7 +161,9 @@ export function errorMessage(error: unknown): string {
 /** The message, followed by those of its causes and of the members of an AggregateError. Its length is bounded. */
 export function messageWithCauses(error: unknown): string {
   const message = errorMessage(error)
-  const chain = new Set([error])
+  // The message for an undecodable record is stable, and its cause may quote the value.
+  const isUndecodable = tryRead(() => error instanceof LogloomError && 'offset' in error.details)
+  const chain = new Set(isUndecodable ? [] : [error])
   let causes = ''
   for (const each of chain) {
     const { cause, errors, code } = tryRead(() => linksOf(each)) ?? {}

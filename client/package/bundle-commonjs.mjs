@@ -59,7 +59,8 @@ writeEntryPoint('broker', 'broker', `${nodeModule}.createRequire(__filename)('..
 function writeEntryPoint(name, folder, expression) {
   writeFileSync(
     `${dist}/commonjs/${name}.cjs`,
-    `'use strict'\nObject.defineProperty(exports, '__esModule', { value: true })\nObject.assign(exports, ${expression})\n`,
+    `'use strict'\nObject.defineProperty(exports, '__esModule', { value: true })\n` +
+      `Object.assign(exports, ${expression})\n`,
   )
   writeFileSync(
     `${dist}/commonjs/${name}.d.cts`,
