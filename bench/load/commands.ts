@@ -1,6 +1,7 @@
 // The commands of a load generator process. Each method is one command, whose arguments and result are JSON. Commands
 // other than `produce` and `start` use the first target.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Counter } from './counter.ts'
 import type { Driver, Sender } from './drivers/driver.ts'
 import type { Limit, Load, LoadResult, Subscribers } from './load.ts'
@@ -75,11 +76,27 @@ export class Commands {
   }
 
   /** See {@link Driver.work}. The jobs are events. */
-  async work(topic: string, jobs: number, concurrency: number): Promise<LoadResult> {
+  async work(
+    topic: string,
+    jobs: number,
+    concurrency: number,
+    handlerMs: number,
+  ): Promise<LoadResult> {
     const meter = new Meter()
-    await this.#operation('work')(topic, jobs, concurrency, checkEvent)
+    await this.#operation('work')(topic, jobs, concurrency, jobHandler(handlerMs))
     meter.ack(jobs)
     return meter.take()
+  }
+
+  /** Works on jobs until the process ends. `sample` counts them. */
+  async startWork(topic: string, concurrency: number, handlerMs: number): Promise<void> {
+    const meter = new Meter()
+    const handle = jobHandler(handlerMs)
+    const done = this.#operation('work')(topic, Infinity, concurrency, async value => {
+      await handle(value)
+      meter.ack(1)
+    })
+    this.#background = { meter, done }
   }
 
   /** Joins a new consumer group, and waits until it has handled `records` events. It runs until `leave`. */
@@ -145,6 +162,13 @@ export class Commands {
         return Promise.all([sender.send(), deliveries.counter.reached(deliveries.expected)])
       },
     }
+  }
+}
+
+function jobHandler(ms: number): (value: unknown) => Promise<void> | undefined {
+  return value => {
+    checkEvent(value)
+    return ms === 0 ? undefined : sleep(ms)
   }
 }
 

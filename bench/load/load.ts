@@ -11,7 +11,12 @@ export type Target =
       readonly driver: 'kafka' | 'nats' | 'nats-websocket' | 'redis' | 'bullmq'
       readonly url: string
     }
-  | { readonly driver: 'jobs'; readonly url: string; readonly hasIds: boolean }
+  | {
+      readonly driver: 'jobs'
+      readonly url: string
+      readonly hasIds: boolean
+      readonly lockMs?: number
+    }
   | FramesTarget
 
 /** Receives pre-encoded produce requests, so that the client costs as little as possible. */

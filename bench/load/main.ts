@@ -23,7 +23,7 @@ async function connectDriver(target: Target): Promise<Driver> {
   if (target.driver === 'kafka') return (await import('./drivers/kafka.ts')).kafkaDriver(target.url)
   if (target.driver === 'redis') return (await import('./drivers/redis.ts')).redisDriver(target.url)
   if (target.driver === 'jobs')
-    return (await import('./drivers/jobs.ts')).jobsDriver(target.url, target.hasIds)
+    return (await import('./drivers/jobs.ts')).jobsDriver(target.url, target.hasIds, target.lockMs)
   if (target.driver === 'bullmq')
     return (await import('./drivers/bullmq.ts')).bullmqDriver(target.url)
   if (target.driver === 'nats') return (await import('./drivers/nats.ts')).natsDriver(target.url)

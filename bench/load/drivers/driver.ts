@@ -25,7 +25,7 @@ export interface Driver {
     topic: string,
     jobs: number,
     concurrency: number,
-    handle: (value: unknown) => void,
+    handle: (value: unknown) => Promise<void> | undefined,
   ): Promise<void>
 }
 

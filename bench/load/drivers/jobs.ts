@@ -5,7 +5,7 @@ import { Counter } from '../counter.ts'
 import { recordSource } from '../records.ts'
 import type { Driver } from './driver.ts'
 
-export async function jobsDriver(url: string, hasIds: boolean): Promise<Driver> {
+export async function jobsDriver(url: string, hasIds: boolean, lockMs?: number): Promise<Driver> {
   const client = await connect(url)
   let serial = 0
   return {
@@ -23,10 +23,10 @@ export async function jobsDriver(url: string, hasIds: boolean): Promise<Driver> 
       const handled = new Counter()
       const working = jobs.work(
         async ({ value }) => {
-          handle(value)
+          await handle(value)
           handled.add()
         },
-        { concurrency },
+        { concurrency, ...(lockMs && { recordLockDurationMs: lockMs }) },
       )
       await Promise.race([handled.reached(count), working])
       // This waits for the last acks.
