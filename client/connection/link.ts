@@ -25,6 +25,7 @@ export interface BrokerLimits {
   readonly batchBytesMax: number
   readonly topicBatchBytesMax: number
   readonly producerInFlightMax: number
+  readonly requestsInFlightMax: number
   /** Maximum credit of a subscription. */
   readonly creditBytesMax: number
 }
@@ -104,6 +105,7 @@ export class Link {
       batchBytesMax,
       topicBatchBytesMax: limit('topicBatchBytesMax', batchBytesMax),
       producerInFlightMax: Math.min(limit('producerInFlightMax', laneDepthMax), laneDepthMax),
+      requestsInFlightMax: limit('requestsInFlightMax', Infinity),
       creditBytesMax: limit('creditBytesMax', Number.MAX_SAFE_INTEGER),
     }
     channel.frameBytesMax = frameBytesMax

@@ -40,6 +40,7 @@ export class JobClient {
     this.results = new JobResults(
       fields => this.call('getJobs', fields),
       error => this.isOutage(error),
+      options.connection,
     )
   }
 

@@ -3,6 +3,7 @@
 
 import { type Frame, nextLoopIteration, onAbort } from '../../wire/index.ts'
 import { isFinished, type JobDescription, jobLimits } from '../../wire/jobs.ts'
+import type { Connection } from '../connection/connection.ts'
 
 interface Waiter {
   readonly topic: string
@@ -18,12 +19,18 @@ const pollMs = 1000
 export class JobResults {
   readonly #getJobs: (fields: Frame) => Promise<Frame>
   readonly #isOutage: (error: unknown) => boolean
+  readonly #connection: Connection
   /** The waiters that are in no poll, by topic. A topic and a waiter go to the end after their poll. */
   readonly #queued = new Map<string, Waiter[]>()
   #polls = 0
   #isScheduled = false
 
-  constructor(getJobs: (fields: Frame) => Promise<Frame>, isOutage: (error: unknown) => boolean) {
+  constructor(
+    getJobs: (fields: Frame) => Promise<Frame>,
+    isOutage: (error: unknown) => boolean,
+    connection: Connection,
+  ) {
+    this.#connection = connection
     this.#isOutage = isOutage
     this.#getJobs = getJobs
   }
@@ -36,6 +43,12 @@ export class JobResults {
       onAbort(signal, abort)
       this.#enqueue({ topic, id, signal, resolve, reject })
     }).finally(() => signal?.removeEventListener('abort', abort))
+  }
+
+  /** Once a broker has stopped reading requests, it resumes at half of its limit. Without a link, that is unknown. */
+  get #pollsMax(): number {
+    const requestsMax = this.#connection.link?.limits.requestsInFlightMax ?? 1
+    return Math.min(pollsMax, Math.ceil(requestsMax / 4))
   }
 
   #enqueue(waiter: Waiter): void {
@@ -51,7 +64,7 @@ export class JobResults {
     void nextLoopIteration().then(() => {
       this.#isScheduled = false
       for (const [topic, waiters] of this.#queued) {
-        if (this.#polls === pollsMax) return
+        if (this.#polls >= this.#pollsMax) return
         this.#queued.delete(topic)
         void this.#poll(topic, waiters.splice(0, jobLimits.jobIdsPerRequestMax))
         if (waiters.length > 0) this.#queued.set(topic, waiters)
@@ -63,7 +76,7 @@ export class JobResults {
   async #poll(topic: string, waiters: readonly Waiter[]): Promise<void> {
     this.#polls++
     // The last poll is short, so that new waiters do not wait for a long one to end.
-    const maxWaitMs = this.#polls === pollsMax ? pollMs / 20 : pollMs
+    const maxWaitMs = this.#polls >= this.#pollsMax ? pollMs / 20 : pollMs
     try {
       const response = await this.#getJobs({ topic, ids: waiters.map(({ id }) => id), maxWaitMs })
       const jobs = response['jobs'] as readonly (JobDescription | null)[]

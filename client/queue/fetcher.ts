@@ -155,6 +155,8 @@ export class Fetcher {
     const { group, maxBytes, recordLockDurationMs } = settings
     const { clock, requestTimeoutMs: timeoutMs } = connection
     const link = await connection.waitForLink({ signal })
+    // A late release would end the next delivery of its record, which would cost an attempt.
+    if (acks.hasLateOutcome(clock.nowMs(), clock.nowMs())) await acks.flush()
     const sentMs = clock.nowMs()
     const maxRecords = Math.min(this.#capacity(), recordsPerFetchMax)
     if (maxRecords < 1 || signal.aborted) return
