@@ -4,6 +4,7 @@
 // event. This lets the few timers that bypass the clock interfaces be replaced globally, and still stop with a process.
 
 import { setImmediate as realIteration } from 'node:timers/promises'
+import { sliceClock } from '../../../wire/async/time-slice.ts'
 import { Process, type World } from '../world.ts'
 
 const runMsMax = 4 * 3_600_000
@@ -11,6 +12,8 @@ const runMsMax = 4 * 3_600_000
 const iterationMs = 0.01
 
 let current: EventLoop
+/** The synchronous work of all processes. They share the time slices, which therefore need a common clock. */
+let cpuMs = 0
 
 /** A process whose code can block its event loop, while other processes continue. */
 export class EventLoop extends Process {
@@ -21,6 +24,8 @@ export class EventLoop extends Process {
   readonly #world: World
   readonly #overdue: (() => void)[] = []
   #blockedUntil = 0
+  /** The synchronous work in the latest event that had any. */
+  #work = { events: 0, ms: 0 }
 
   constructor(world: World) {
     super(world)
@@ -43,7 +48,10 @@ export class EventLoop extends Process {
   /** Simulates synchronous work: this process's clock advances, and its timers and messages wait. */
   block(ms: number): void {
     this.#blockedUntil = this.now() + ms
-    this.blockedMsMax = Math.max(this.blockedMsMax, this.blockedMs)
+    cpuMs += ms
+    const { events } = this.#world
+    this.#work = { events, ms: ms + (this.#work.events === events ? this.#work.ms : 0) }
+    this.blockedMsMax = Math.max(this.blockedMsMax, this.#work.ms)
   }
 
   /** Like `setTimeout`. @returns a function that cancels the call */
@@ -83,11 +91,13 @@ export async function runInVirtualTime(
 ): Promise<void> {
   await realIteration()
   current = driver
+  cpuMs = 0
   const immediates = new Immediates(world)
   const restores = [
     replace(globalThis, 'setImmediate', (run: () => void) => immediates.add(current, run)),
     replace(globalThis, 'setInterval', (run: () => void, ms: number) => repeat(current, ms, run)),
     replace(globalThis, 'clearInterval', (cancel?: () => void) => cancel?.()),
+    replace(sliceClock, 'now', () => cpuMs),
     replace(performance, 'now', () => current.now()),
     replace(globalThis.crypto, 'getRandomValues', (bytes: Uint8Array) => {
       bytes.set(bytes.map(() => world.rng.int(256)))
