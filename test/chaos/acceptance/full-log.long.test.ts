@@ -74,6 +74,21 @@ describe.skipIf(!canMount)('a full log', () => {
     await expectRecovery(running, kept)
   })
 
+  it('drains a backlog of jobs whose dead letters exceed the headroom', async () => {
+    const running = await start({ data: mountDisk(24), logRetentionMs: 1000 })
+    await using client = await connect(running.url)
+    const jobs = client.jobs<number[]>('imports')
+    await jobs.add([0], { id: 'first' })
+    let added = 1
+    while ((await post(running, 'imports', `[${added}${' '.repeat(100_000)}]`)) < 300) added++
+    const handler = ({ value: [index = 0] }: { readonly value: number[] }): void => {
+      if (index % 4 === 0) throw new Error('bad file')
+    }
+    void jobs.work(handler, { concurrency: 4, attempts: 2, backoffMs: 100, onError: () => {} })
+    await until(async () => (await jobs.counts()).failed === Math.ceil(added / 4), 120_000)
+    expect(await jobs.add([1])).toBe(true)
+  })
+
   it('restarts and recovers after another program has taken the headroom', async () => {
     const data = mountDisk(32)
     const first = await start({ data })

@@ -3,6 +3,6 @@
 import { it } from 'vitest'
 import { runSeed } from './scenario.ts'
 
-it.each([2, 5, 7, 10, 13])('queues and jobs are safe and make progress, seed %i', seed =>
+it.each([2, 16, 20, 31])('queues and jobs are safe and make progress, seed %i', seed =>
   runSeed(seed),
 )

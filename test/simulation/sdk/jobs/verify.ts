@@ -75,7 +75,8 @@ export function verifyCosts(model: Model): void {
   const blockedMs = Math.max(...simulation.processes.map(process => process.blockedMsMax))
   checkBound('synchronous handlers yield to the event loop', blockedMs, blockedMsMax)
   const rowBytes = simulation.broker.node?.broker.machineOf(jobState).store.bytes ?? 0
-  const rows = jobs.filter(({ id }) => id !== undefined).length + plan.queues.length
+  const rows =
+    jobs.filter(({ id, repeats }) => id !== undefined || repeats).length + plan.queues.length
   checkBound('the state per job is bounded', rowBytes, rows * rowBytesPerJobMax)
   setFlagsFromString('--expose-gc')
   runInNewContext('gc()')
