@@ -147,6 +147,12 @@ export class PartitionFeed implements SetMember {
     return this.isSuspended && !this.error ? (this.#from as number) : undefined
   }
 
+  /** The queue would have run empty if the reader had not yielded to the event loop, so its window may grow. */
+  onYield(): void {
+    const window = this.#options.set?.window ?? this.#window
+    window.size.emptied()
+  }
+
   /** Changes the bounds on the bytes queued and in flight. */
   resize(window: WindowBounds): void {
     this.#window.size.resize(window)

@@ -221,7 +221,10 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         const value = nextSlice || loads > 0 ? undefined : buffered?.()
         if (value !== undefined) return Promise.resolve({ done: false, value })
         // Run one load at a time, even if `next` is called again before it has settled.
-        if (nextSlice) loading = loading.then(() => nextSlice)
+        if (nextSlice) {
+          loading = loading.then(() => nextSlice)
+          this.#feeds[0]?.onYield()
+        }
         loads++
         const next = loading.then(load).then(resultOf)
         loading = next.then(onLoaded, onLoaded)

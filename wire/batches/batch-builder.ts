@@ -53,7 +53,7 @@ const bodyStart = batchHeaderBytes + 5
 /** Explicit timestamps may be out of order. This slack keeps them in one batch, at four more bytes per record. */
 const timestampSlackMs = 86_400_000
 const recordOverheadMax = 64
-const utf8 = new TextEncoder()
+const utf8 = /* @__PURE__ */ new TextEncoder()
 const noProducer: BatchProducer = { producerId: 0, producerEpoch: 0, baseSequence: 0 }
 
 /** A batch being filled. Call `tryAppend` until it returns false, then `build` once. */

@@ -278,7 +278,7 @@ function bytesOf({ key, value, headers }: BatchRecord): number {
   return bytes
 }
 
-const utf8 = new TextEncoder()
+const utf8 = /* @__PURE__ */ new TextEncoder()
 
 /**
  * Finds the first record without a key in a batch whose header was already validated. Memory use stays low regardless
