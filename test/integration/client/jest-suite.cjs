@@ -9,6 +9,7 @@ let client
 
 jest.setTimeout(60_000)
 
+describe('the SDK', () => {
 beforeAll(async () => {
   broker = await startBroker({ loglet: 'memory', port: 0 })
   client = await sdk.connect(broker.url)
@@ -58,4 +59,5 @@ test('consumes a backlog under fake timers', async () => {
     void consumer.close()
   })
   expect(handled).toBe(50)
+})
 })
