@@ -29,7 +29,8 @@ export function classifyFailure(error: LogloomError, isInDoubt = false): Failure
   if (error.code === 'STALE_PARTITIONS') return 'outdated'
   // A retry would be harmless, but the caller needs to know that it lost a race.
   if (error.code === 'RECONFIGURE_CONFLICT') return 'refused'
-  return error.retriable ? 'retry' : 'refused'
+  // A queue retries its dead letters itself, the oldest first.
+  return error.retriable && !error.details['deadLetter'] ? 'retry' : 'refused'
 }
 
 /** Upper bound on a broker's `retryAfterMs`. */

@@ -16,6 +16,7 @@ import { isLost } from './ack-requests.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { FailureReporter } from './failure-reporter.ts'
 import { Fetcher } from './fetcher.ts'
+import { FullLogRetries } from './full-log-retries.ts'
 import type { HeldRecord } from './held-record.ts'
 import { HeldRecords } from './held-records.ts'
 import { Isolation } from './isolation.ts'
@@ -74,6 +75,7 @@ export class QueueMember {
     const parts = { ...options, clock, memberId, signal, acks, isolation, reporter, records }
     const dispatcher = new Dispatcher({ ...parts, onSlotFreed: wake })
     const settler = new Settler({
+      fullLog: new FullLogRetries(connection),
       ...parts,
       isClosed: () => this.#hasLeft || connection.closedBy !== undefined,
       onFailure: error => dispatcher.fail(error),

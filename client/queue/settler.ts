@@ -12,6 +12,7 @@ import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { type AckKind, ackOf, isLost, notHeld, rangesOf } from './ack-requests.ts'
 import type { FailureReporter } from './failure-reporter.ts'
+import type { FullLogRetries } from './full-log-retries.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
 import { type QueueSettings, recordLockDurationMsMax, releaseDelayMsMax } from './queue-options.ts'
@@ -24,6 +25,7 @@ export interface SettlerOptions {
   readonly acks: AckBatcher
   readonly records: HeldRecords
   readonly deadLetters: Pick<DeadLetters, 'send'>
+  readonly fullLog: FullLogRetries
   readonly reporter: FailureReporter
   /** True once nothing can be sent any more. */
   readonly isClosed: () => boolean
@@ -89,13 +91,16 @@ export class Settler {
 
   /** Dead-letters the record, or drops it if there is no dead-letter topic. */
   async reject(held: HeldRecord, error: unknown, isRetried = false): Promise<void> {
-    const { deadLetters, reporter, settings } = this.#options
+    const { clock, deadLetters, fullLog, reporter, settings } = this.#options
     const { deadLetter, group } = settings
     const { raw, deliveryCount } = held
     if (deadLetter === undefined) await this.#acknowledge(held, 'reject', 0)
     else {
+      const failure = { group, deliveryCount, error }
+      const mayWait = (cause: unknown) =>
+        (isRetried || clock.nowMs() < held.deadlineMs) && this.#reportIfTransient(cause)
       const write = (ack: Frame) =>
-        deadLetters.send(deadLetter, raw, { group, deliveryCount, error }, ack)
+        fullLog.send(raw, () => deadLetters.send(deadLetter, raw, failure, ack), mayWait)
       const send = isRetried ? (ack: Frame) => this.#retryTransient(() => write(ack)) : write
       await this.acknowledgeWith(
         [held],
@@ -214,7 +219,8 @@ export class Settler {
 
   #reportIfTransient(error: unknown): boolean {
     const { isClosed, reporter } = this.#options
-    if (isClosed() || !isTransient(error) || isMissingTopic(error)) return false
+    const mayPass = isTransient(error) || asLogloomError(error).code === 'STORAGE_FULL'
+    if (isClosed() || !mayPass || isMissingTopic(error)) return false
     reporter.warn(
       'unavailable',
       () => `cannot store the outcome of a record yet: ${asLogloomError(error).message}`,

@@ -134,7 +134,11 @@ export class SpaceGate {
       const share = (budgetBytes ?? (available + watermark) / 4) / brokers()
       if (this.useHeadroom(command, share)) return undefined
     }
-    const details = { limit: watermark, actual: Math.max(0, available + watermark) }
+    const details = {
+      limit: watermark,
+      actual: Math.max(0, available + watermark),
+      ...('deadLetters' in command && { deadLetter: true }),
+    }
     const message = `the log is full: its storage ${describe({ ...this.measured, available })}`
     return new LogloomError('STORAGE_FULL', message, details, {
       hint: this.describeRemedy(this.measured),
