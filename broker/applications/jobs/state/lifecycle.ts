@@ -286,9 +286,7 @@ export class Lifecycle {
     const running = this.runningRecord(topicId, row)
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     if (row?.position !== undefined) this.cancelRecord(topicId, row.position, time)
-    // A retry of the failure would run the old value.
-    const letter = row && this.unresolvedFailure(topicId, row)
-    if (letter !== undefined) resolve(this.store, letter.topicId, letter.offset)
+    if (row !== undefined) this.discardFailure(topicId, row)
     if (batch === undefined) this.put(topicId, dueAt, schedule, keepMs, running)
     else if (running === undefined) {
       const { partition, offset } = publish.append(batch)
@@ -298,6 +296,17 @@ export class Lifecycle {
       return 'blocked'
     }
     return true
+  }
+
+  /** A retry of a replaced job's failure would run the old value. */
+  private discardFailure(topicId: number, row: JobRow): void {
+    const letter = this.unresolvedFailure(topicId, row)
+    if (letter === undefined) return
+    const { byId, timeCorrections } = this.host.topics
+    // In a topic that was deleted and created again, the offset is another job's.
+    if ((byId.get(letter.topicId)?.createdAt ?? 0) > timeCorrections.latest(row.finishedAt ?? 0))
+      return
+    resolve(this.store, letter.topicId, letter.offset)
   }
 
   /** Prevents further attempts of a record. */

@@ -34,7 +34,7 @@ async function start(options: StartBrokerOptions = {}) {
     client,
     jobs: client.jobs<string>('work'),
     store: running.broker.machineOf(jobState).store,
-    async awaitSkips(): Promise<void> {
+    awaitSkips: async (): Promise<void> => {
       const before = await skips()
       await until(async () => (await skips()) > before + 2)
     },
@@ -143,6 +143,20 @@ describe("ifExists: 'replace'", () => {
     expect([await jobs.retry('all'), await jobs.result('a')]).toEqual([0, 'new'])
     await jobs.repeat('a', 'tick', { everyMs: hourMs })
     expect(await jobs.add('new', replace)).toBe(false)
+  })
+
+  it('keeps the failure that has the same offset in a newer topic', async () => {
+    const { client, jobs } = await start()
+    void jobs.work(fail, { ...quiet, attempts: 1 })
+    await jobs.add('old', replace)
+    await expectCounts(jobs, { failed: 1 })
+    const failedBy = Date.now()
+    await until(() => Date.now() > failedBy + 1)
+    await client.admin().deleteTopic('work.failed')
+    await jobs.add('other')
+    await expectCounts(jobs, { failed: 1 })
+    await jobs.add('new', { ...replace, delayMs: hourMs })
+    expect(await listed(jobs, 'failed')).toMatchObject([{ value: 'other' }])
   })
 
   it('takes the largest jobs in one transaction, and rejects bad options', async () => {
