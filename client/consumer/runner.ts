@@ -22,7 +22,8 @@ import { TaskScheduler } from './task-scheduler.ts'
 /** Processes one record for {@link Consumer.run}. It may be async; throwing marks the attempt as failed. */
 export type Handler<V, K> = (record: GroupRecord<V, K>) => unknown
 
-export interface RunOptions {
+/** Options of {@link Consumer.run}. For a variable with `maxRetries`, use `RunOptions<{ maxRetries: number }>`. */
+export interface RunOptions<Retry = { readonly attempts: number }> {
   /** The maximum number of handlers running in parallel. Default: 1. */
   readonly concurrency?: number
   /**
@@ -31,7 +32,7 @@ export interface RunOptions {
    */
   readonly order?: 'key' | 'partition'
   /** Retries a failed handler, with jittered exponential backoff. Default: no retries. */
-  readonly retry?: RetryOptions
+  readonly retry?: RetryOptions & Retry
   /**
    * A topic or function for records whose handler still fails after all retries. They then count as processed. Default:
    * none, so the run ends with the error.
@@ -111,7 +112,7 @@ export class Runner<V, K> {
   #failure: { readonly error: unknown } | undefined
 
   /** @throws INVALID_REQUEST for invalid numbers */
-  constructor(handler: Handler<V, K>, options: RunOptions, context: RunnerContext) {
+  constructor(handler: Handler<V, K>, options: RunOptions<unknown>, context: RunnerContext) {
     this.#handler = handler
     this.#context = context
     this.#yieldIfNeeded = yieldCheckFor(context.clock)
