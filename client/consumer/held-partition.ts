@@ -11,6 +11,7 @@
 import { Notifier } from '../base/notifier.ts'
 import { partitionKey } from '../base/positions.ts'
 import type { AssignedPartition, OwnedPartition } from './group-member.ts'
+import { OffsetSet } from './offset-set.ts'
 import type { AnyBatch, PartitionReader } from './partition-reader.ts'
 
 export class HeldPartition implements OwnedPartition {
@@ -39,7 +40,7 @@ export class HeldPartition implements OwnedPartition {
   #next: number | undefined
   /** The offset of the first abandoned record, which caps the committable offset. */
   #limit = Number.POSITIVE_INFINITY
-  readonly #inFlight = new Set<number>()
+  #inFlight = new OffsetSet()
   #reader: PartitionReader | undefined
   readonly #idle = new Notifier()
   /** The group allows reading up to this offset, provided that the topic has `#partitions` partitions. */
@@ -144,13 +145,7 @@ export class HeldPartition implements OwnedPartition {
   /** Every record before this offset has been processed. */
   get processed(): number | undefined {
     if (this.#next === undefined) return undefined
-    return Math.min(this.#next, this.#limit, this.#first)
-  }
-
-  /** The first in-flight offset. Records are delivered in order, and a Set preserves insertion order. */
-  get #first(): number {
-    for (const offset of this.#inFlight) return offset
-    return Number.POSITIVE_INFINITY
+    return Math.min(this.#next, this.#limit, this.#inFlight.first)
   }
 
   /** The offset to commit; undefined if there is nothing new. */
@@ -161,7 +156,7 @@ export class HeldPartition implements OwnedPartition {
 
   /** True if no record before `offset` is in flight. */
   isFirst(offset: number): boolean {
-    return this.#first >= offset
+    return this.#inFlight.first >= offset
   }
 
   get isIdle(): boolean {
@@ -230,7 +225,7 @@ export class HeldPartition implements OwnedPartition {
   seek(offset: number): void {
     this.#closeReader()
     this.#seekEpoch++
-    this.#inFlight.clear()
+    this.#inFlight = new OffsetSet()
     this.#idle.notify()
     this.#limit = Number.POSITIVE_INFINITY
     this.#next = offset
