@@ -94,7 +94,11 @@ export class PartitionTasks {
     this.#batch = batch
     this.#at = 0
     this.#seekEpoch = batch.seekEpoch
-    this.#recordBytes = Math.ceil(batch.source.bytes / length) + recordOverheadBytes
+    let { bytes } = batch.source
+    for (const { headers } of batch.records) {
+      for (const [name, value] of headers) bytes += name.length + (value?.length ?? 0)
+    }
+    this.#recordBytes = Math.ceil(bytes / length) + recordOverheadBytes
     this.#count(length, length * this.#recordBytes)
   }
 

@@ -28,7 +28,7 @@ export const decodeBytesMax = 64 << 10
 /** The records of a delivery. */
 export interface Decoded<V, K> {
   readonly records: readonly ReadRecord<V, K>[]
-  /** The uncompressed size of their keys, values and header values. */
+  /** The uncompressed size of their keys and values. */
   readonly bytes: number
   /** The next offset to read. */
   readonly next: Offset
@@ -189,7 +189,6 @@ class DeliveryDecoder<V, K> {
       // Avoid `map`: this runs for every record, and most have no headers.
       const headers = record.headers.length === 0 ? [] : record.headers.map(plainHeader)
       this.#bytes += (rawKey?.length ?? 0) + (rawValue?.length ?? 0)
-      for (const [, value] of headers) this.#bytes += value?.length ?? 0
       try {
         const key = rawKey && (this.#decoder.key(rawKey) as K)
         const value = rawValue && (this.#decoder.value(rawValue) as V)

@@ -126,7 +126,7 @@ export function heapBytes(): { readonly used: number; readonly max: number } {
     : { used: memory.usedJSHeapSize, max: memory.jsHeapSizeLimit }
 }
 
-const defaultHeapBytes = 2 ** 31
+const defaultHeapBytes = 0x8000_0000
 
 /** Resolves in the next event loop iteration. A timer would take 4 ms, and a second or more in a background tab. */
 export function nextLoopIteration(): Promise<void> {
