@@ -42,7 +42,7 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
   checkLoglet?(spec: string): void | Promise<void>
   /** The settings that a new topic gets unless `given` has them. */
   defaultConfig?(given: TopicState['config']): TopicState['config']
-  /** The defaults of a topic that does not exist yet, if the application has reserved its name. */
+  /** The settings of an auto-created topic, if the application has reserved its name. */
   reservedTopic?(name: string): TopicServiceHooks['defaults'] | undefined
   /** Its restrictions on an end user who writes to this topic, if it has any. */
   forEndUser?(topic: TopicState, access: Access): EndUserRules | undefined

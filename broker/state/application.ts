@@ -156,7 +156,7 @@ export interface TopicRules extends Pick<TopicHooks, 'checkChange' | 'deleted'> 
   recordSkipper?(topic: TopicState, partition: number, group: string): RecordSkipper | undefined
   /** Whether this share group of the topic never expires. */
   keepsGroup?(topic: TopicState, group: string): boolean
-  /** The topic for whose share group this name is reserved. That group starts at the topic's first record. */
+  /** The topic for whose share group this name is reserved. */
   reservesGroup?(group: string): TopicState | undefined
 }
 

@@ -85,7 +85,7 @@ export class Jobs<V = unknown, Input = V> {
     client.options.committer.assertOpen()
     const action = options === undefined ? undefined : this.#addAction(value, options)
     if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined)
-      return await client.write([action], ([traced]) => client.commit(traced as JobAction))
+      return client.write([action], ([traced]) => client.commit(traced as JobAction))
     const record = {
       value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
     }

@@ -22,7 +22,7 @@ import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'
 import { describeJobsOperation, listJobsOperation } from './list.ts'
 import { jobMetrics } from './metrics.ts'
-import { checkReservedTopic, openJobsOperation, reservedTopic } from './open.ts'
+import { openJobsOperation, reservedTopic } from './open.ts'
 import { clearJobsOperation, removeFinishedOperation, sweepDropped } from './remove.ts'
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
@@ -128,7 +128,6 @@ function rulesOf(context: ApplicationContext): ServiceRules {
           key in limitSettings ? jobControlsLevel : jobsLevel,
         )
       }
-      if (command.type === 'createTopic') checkReservedTopic(context, command.topic, command.config)
       const rejection = broker.machineOf(jobState).topicRules.checkChange?.(command, topic)
       // It is not in the log, so it has not used up the producer's sequence number.
       if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false })

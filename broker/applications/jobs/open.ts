@@ -91,7 +91,7 @@ function failedTopicConfig(
   }
 }
 
-/** A queue's missing topic of failed jobs gets these settings from any client, or else no worker could start. */
+/** An auto-created topic of failed jobs gets these settings, or else no worker could start. */
 export function reservedTopic(context: ApplicationContext, name: string) {
   const { broker } = context
   const suffix = failedTopicName('')
@@ -99,21 +99,6 @@ export function reservedTopic(context: ApplicationContext, name: string) {
   const source = broker.topicByName(name.slice(0, -suffix.length))
   if (source?.config[jobsConfigKey] !== 'true' || !broker.levels.has(jobsLevel)) return undefined
   return { partitions: 1, config: failedTopicConfig(context, source) }
-}
-
-/** @throws INVALID_CONFIG if a new topic has a reserved name, and another role */
-export function checkReservedTopic(
-  context: ApplicationContext,
-  topic: string,
-  config: TopicState['config'],
-): void {
-  if (config[jobsConfigKey] === 'failed' || reservedTopic(context, topic) === undefined) return
-  throw new LogloomError(
-    'INVALID_CONFIG',
-    `the name ${topic} is reserved for the failed jobs of a queue`,
-    { topic, key: jobsConfigKey },
-    { hint: 'use another name' },
-  )
 }
 
 /** A consumer group can have had the name before the queue existed. @throws INCONSISTENT_GROUP_PROTOCOL */

@@ -1,5 +1,5 @@
 // `clearJobs` and `removeFinishedJobs` (protocol.md 17.6). The first request changes nothing, and returns a cursor with
-// the bounds of the removal. A request that is resent or delayed therefore cannot remove a job that was added later.
+// the bounds of the removal. A request that is resent or delayed therefore cannot remove a job added after the call.
 
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { invalidField } from '../../../wire/errors.ts'
@@ -42,6 +42,8 @@ type Cursor = {
   /** The key of the next row. */
   from: Uint8Array
   count: number
+  /** True if a second pass must follow. */
+  readonly hasSchedules?: boolean
 }
 
 interface ClearRequest {
@@ -64,17 +66,20 @@ export const clearJobsOperation: ApplicationOperation<ClearRequest> = {
   rule: topicRule('delete'),
   async handle(context, { topic: name, cursor }) {
     const topic = await findQueue(context, name, 'clearing a job queue')
-    if (cursor !== undefined)
-      return remove(context, topic, cursor, { beforeSequence: cursor.bound })
-    const { nextSequence } = context.broker.machineOf(jobState).store.counters(topic.id)
-    const ends = topic.partitions.map(({ next }) => next)
-    return respond({
-      topicId: topic.id,
-      bound: nextSequence,
-      ends,
-      from: sectionKey(sections.cancelled),
-      count: 0,
-    })
+    const { broker } = context
+    const startPass = (bound: number, count: number): Cursor => {
+      const ends = topic.partitions.map(({ next }) => next)
+      return { topicId: topic.id, bound, ends, from: sectionKey(sections.cancelled), count }
+    }
+    if (cursor === undefined) {
+      const { nextSequence, scheduled } = broker.machineOf(jobState).store.counters(topic.id)
+      return respond({ ...startPass(nextSequence, 0), hasSchedules: scheduled > 0 })
+    }
+    const response = await remove(context, topic, cursor, { beforeSequence: cursor.bound })
+    if ('cursor' in response || !cursor.hasSchedules || topic.id !== cursor.topicId) return response
+    // Schedules that became due before their removal are now records beyond the first pass's end offsets.
+    await broker.fresh()
+    return respond(startPass(cursor.bound, cursor.count))
   },
   auditedFields: ['topic'],
 }
@@ -154,6 +159,7 @@ function parseCursor(frame: Frame): Cursor | undefined {
     ends: ends.map(end => uint({ end }, 'end')),
     from,
     count: uint(cursor, 'count'),
+    hasSchedules: optBool(cursor, 'hasSchedules') ?? false,
   }
 }
 

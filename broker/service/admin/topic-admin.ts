@@ -30,7 +30,7 @@ import type {
   Requests,
 } from '../requests.ts'
 import type { HandlerResponse } from '../responses.ts'
-import { checkTopicChange, defaultConfigOf, hooksOf, reservedTopic } from '../topic-hooks.ts'
+import { checkTopicChange, defaultConfigOf, hooksOf } from '../topic-hooks.ts'
 import { checkMemberId } from '../validation.ts'
 import { resultOf } from '../write/duplicates.ts'
 import { checkPartitions } from '../write/produce.ts'
@@ -61,14 +61,8 @@ export async function createTopic(
   const source = request.fromKafka === true ? 'kafka' : 'native'
   const given = topicConfigOf(context, request.config, source)
   checkCompactionLags(given)
-  const reserved = reservedTopic(context.applications, topic)
-  const defaults = reserved ?? hooksOf(context, { config: given })?.defaults
-  const config = {
-    ...defaultConfigOf(context, given),
-    ...reserved?.config,
-    ...given,
-    ...ownership(principal),
-  }
+  const defaults = hooksOf(context, { config: given })?.defaults
+  const config = { ...defaultConfigOf(context, given), ...given, ...ownership(principal) }
   const partitions = checkPartitions(
     context,
     request.partitions ?? defaults?.partitions ?? context.settings.numPartitions,

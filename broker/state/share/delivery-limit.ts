@@ -3,7 +3,7 @@
 // The rate has a sliding window, because a token bucket would allow twice the rate in the first period. Deliveries that
 // are close in time share one entry with the latest of their times, so the window has a bounded size.
 
-import type { ShareGroup } from './share-group.ts'
+import type { RateWindow, ShareGroup } from './share-group.ts'
 
 export interface DeliveryLimit {
   /** The deliveries per `perMs`, or Infinity. */
@@ -12,9 +12,6 @@ export interface DeliveryLimit {
   /** The locked records, or Infinity. */
   readonly concurrency: number
 }
-
-/** Recent deliveries, the oldest first. */
-export type RateWindow = readonly (readonly [time: number, count: number])[]
 
 export interface Allowance {
   /** How many records the group may acquire now. */

@@ -1,8 +1,10 @@
 // The state of a share group: its topics, rules and partitions.
 
 import type { DeliveryRules } from './delivery.ts'
-import type { RateWindow } from './delivery-limit.ts'
 import type { SharePartition } from './share-partition.ts'
+
+/** Recent deliveries, the oldest first. */
+export type RateWindow = readonly (readonly [time: number, count: number])[]
 
 export interface ShareGroup extends DeliveryRules {
   readonly id: number

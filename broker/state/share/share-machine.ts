@@ -226,11 +226,10 @@ export class ShareMachine {
     for (const id of topics) {
       if (group.topics.has(id)) continue
       this.registry.subscribe(group, id)
-      const isOwnTopic = this.isReserved(name) && this.reservedFor(name)?.id === id
       for (const state of this.topics.byId.get(id)?.partitions ?? []) {
         const end =
           command.offsets?.[state.partition] ??
-          (reset === 'earliest' || isOwnTopic ? state.start : lastStableOffset(state))
+          (reset === 'earliest' ? state.start : lastStableOffset(state))
         this.registry.add(group, new SharePartition(id, state.partition, end))
         this.hash.number(end)
       }

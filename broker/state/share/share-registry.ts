@@ -17,8 +17,7 @@ import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { ShareCounters } from './commands.ts'
 import type { Delivery, Stage } from './delivery.ts'
-import type { RateWindow } from './delivery-limit.ts'
-import { type ShareGroup, topicPartitionKey } from './share-group.ts'
+import { type RateWindow, type ShareGroup, topicPartitionKey } from './share-group.ts'
 import { offsetsPerPage, recordLocksMax, SharePartition } from './share-partition.ts'
 
 /** Maximum share groups in the cluster. */

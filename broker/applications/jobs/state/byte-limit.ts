@@ -51,7 +51,8 @@ export function estimateGrowth(rows: JobRows, actions: readonly JobAction[]): nu
     else if (type === 'repeat' || (type === 'replace' ? !old.repeats : !old.exists)) {
       const isAppended = type === 'replace' && action.isDue && !old.isRunning
       const bytes = isAppended ? rowBytes(id) : addedBytes(action)
-      growth += bytes - old.bytes
+      // A repeat may be refused, and then frees nothing.
+      growth += Math.max(bytes - old.bytes, type === 'repeat' ? 0 : -Infinity)
       ids.set(key, { ...old, bytes, exists: true })
     }
   }
@@ -62,7 +63,8 @@ function storedJob({ store, lifecycle }: JobRows, topicId: number, id: string) {
   const row = lifecycle.row(topicId, id)
   const schedule = lifecycle.scheduleOf(topicId, row)
   const leavesRow =
-    row?.position !== undefined && store.counters(topicId).cancelled >= freeCancellationsMax
+    (row?.position !== undefined || row?.state === 'cancelled') &&
+    store.counters(topicId).cancelled >= freeCancellationsMax
   const valueBytes = schedule === undefined ? (row?.result?.length ?? 0) : recordBytes(schedule)
   return {
     /** What replacing the job frees. */

@@ -247,6 +247,19 @@ describe('clear', () => {
     expect(seen).toEqual(['new'])
   })
 
+  it('removes the jobs that become due after its first request', async () => {
+    const { jobs, running } = await start()
+    const raw = await RawClient.connect(running.url)
+    fixture.open.push(raw)
+    await jobs.add('soon', { id: 'a', delayMs: 300 })
+    let response = await raw.call('clearJobs', { topic: 'work' })
+    await expectCounts(jobs, { waiting: 1 })
+    while (response['cursor'])
+      response = await raw.call('clearJobs', { topic: 'work', cursor: response['cursor'] })
+    expect([response['count'], await jobs.get('a')]).toEqual([1, undefined])
+    await expectCounts(jobs)
+  })
+
   it('removes jobs in backoff and successors, and keeps running and repeating ones', async () => {
     const { jobs } = await start()
     await jobs.add('backoff')
@@ -359,11 +372,6 @@ describe('before the first worker', () => {
     for (const each of [jobs, other]) await each.add('x', { id: 'a' })
     const consuming = client.consumer({ groupId: 'work.workers', topics: ['work'] }).run(() => {})
     await expect(consuming).rejects.toMatchObject({ code: 'INCONSISTENT_GROUP_PROTOCOL' })
-    await expect(client.jobs('work.failed').add('x')).rejects.toThrow(/reserved/)
-    await expect(client.admin().createTable('work.failed')).rejects.toMatchObject({
-      code: 'INVALID_CONFIG',
-    })
-    await client.admin().createTopic('work.failed')
     await client.producer().send('other.failed', { value: 'x' })
     for (const each of [jobs, other]) {
       record(each)
@@ -382,5 +390,29 @@ describe('before the first worker', () => {
     await expect(jobs.work(() => {})).rejects.toMatchObject({
       hint: expect.stringContaining('group delete work.workers'),
     })
+  })
+})
+
+describe('jobsBytesMax', () => {
+  it('gives no credit for a repeat that is refused', async () => {
+    const { jobs, running } = await start({ jobsBytesMax: 64 << 10 })
+    const raw = await RawClient.connect(running.url)
+    fixture.open.push(raw)
+    await jobs.add('x'.repeat(50_000), { id: 'a', delayMs: hourMs })
+    const actions = [
+      { type: 'repeat', topic: 'work', id: 'a', value: Buffer.alloc(1), everyMs: hourMs },
+      { type: 'add', topic: 'work', value: Buffer.alloc(40_000), delayMs: hourMs },
+    ]
+    expect(await raw.errorOf('commitJobs', { jobs: actions })).toMatchObject({
+      code: 'LIMIT_EXCEEDED',
+    })
+  })
+
+  it('bounds the cancellations of one id', async () => {
+    const { jobs, store } = await start({ jobsBytesMax: 64 << 10 })
+    await Promise.allSettled(
+      range(1300).flatMap(() => [jobs.add('x', { id: 'a' }), jobs.cancel('a')]),
+    )
+    expect(store.counters(1).cancelled).toBeLessThanOrEqual(1100)
   })
 })
