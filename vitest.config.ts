@@ -7,6 +7,7 @@ export default defineConfig({
   resolve: {
     alias: {
       '#hints': fileURLToPath(new URL('./wire/hints/all-hints.ts', import.meta.url)),
+      '#queue-member': fileURLToPath(new URL('./client/queue/load-member.ts', import.meta.url)),
       '#kafka-parser': fileURLToPath(
         new URL('./client/reader/kafka-batch-parser.ts', import.meta.url),
       ),

@@ -21,6 +21,17 @@ export function yieldCheckFor(clock: ClientClock): YieldCheck {
   return checks.get(clock) as YieldCheck
 }
 
+const lastWaiters = new WeakMap<YieldCheck, Promise<void>>()
+
+/** Like calling `check`, but waiters resume in order, and only while the slice has time left. For many busy loops. */
+export function yieldInOrder(check: YieldCheck): Promise<void> | undefined {
+  const sliceEnd = check()
+  if (sliceEnd === undefined) return undefined
+  const resumed = (lastWaiters.get(check) ?? sliceEnd).then(check)
+  lastWaiters.set(check, resumed)
+  return resumed
+}
+
 function createYieldCheck(): YieldCheck {
   let sliceEnd: Promise<void> | undefined
   let startedMs = 0

@@ -14,6 +14,7 @@ import type { AckBatcher } from './ack-batcher.ts'
 import { ackOf, rangesOf } from './ack-requests.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import { FetchWindow } from './fetch-window.ts'
+import type { FullLogRetries } from './full-log-retries.ts'
 import { GroupTopics } from './group-topics.ts'
 import type { HeldRecords } from './held-records.ts'
 import { type Isolation, suspectLocksMin } from './isolation.ts'
@@ -34,6 +35,7 @@ export interface FetcherOptions {
   readonly dispatcher: Dispatcher
   readonly receiver: Receiver
   readonly isolation: Isolation
+  readonly fullLog: FullLogRetries
   /** Aborts when the queue starts to close. */
   readonly signal: AbortSignal
 }
@@ -134,7 +136,7 @@ export class Fetcher {
 
   #capacity(): number {
     const { dispatcher, records, settings } = this.#options
-    const free = this.#window.records - records.size
+    const free = this.#window.records + this.#options.fullLog.extraRecords - records.size
     if (settings.maxRecords !== undefined) return free
     return Math.min(free, dispatcher.unfilledSlots + dispatcher.prefetch.records)
   }

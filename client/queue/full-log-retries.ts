@@ -13,12 +13,19 @@ const retryDelayMs = 1000
 const retryQueues = new WeakMap<Connection, SerialQueue>()
 
 export class FullLogRetries {
+  /**
+   * How many records the member may hold beyond its window: one more per retry. The waiting dead letters could otherwise
+   * fill the window while the oldest record is in backoff.
+   */
+  extraRecords = 0
   readonly #connection: Connection
+  readonly #onRetry: () => void
   readonly #retries: SerialQueue
   readonly #waiting = new Set<PartitionOffset>()
   readonly #changed = new Notifier()
 
-  constructor(connection: Connection) {
+  constructor(connection: Connection, onRetry: () => void) {
+    this.#onRetry = onRetry
     this.#connection = connection
     this.#retries = retryQueues.get(connection) ?? new SerialQueue()
     retryQueues.set(connection, this.#retries)
@@ -42,9 +49,12 @@ export class FullLogRetries {
         this.#waiting.add(record)
         await sleep(this.#connection.clock, retryDelayMs)
         while ([...this.#waiting].some(isOlder)) await this.#changed.wait()
+        this.extraRecords = Math.min(this.extraRecords + 1, this.#waiting.size)
+        this.#onRetry()
       }
     } finally {
       if (this.#waiting.delete(record)) this.#changed.notify()
+      this.extraRecords = Math.min(this.extraRecords, this.#waiting.size)
     }
   }
 }

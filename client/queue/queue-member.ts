@@ -9,8 +9,7 @@ import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
-import { CommandLane } from '../producer/command-lane.ts'
-import { ProducerIdSource } from '../producer/producer-id.ts'
+import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
 import { isLost } from './ack-requests.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -21,7 +20,7 @@ import type { HeldRecord } from './held-record.ts'
 import { HeldRecords } from './held-records.ts'
 import { Isolation } from './isolation.ts'
 import type { RunSettings } from './queue-options.ts'
-import { Receiver } from './receiver.ts'
+import { Receiver, type ReceiverOptions } from './receiver.ts'
 import { Settler } from './settler.ts'
 
 /** The interval between checks of the held records, while there are any. */
@@ -33,6 +32,9 @@ export interface QueueMemberOptions extends RunSettings {
   readonly connection: Connection
   readonly deadLetters: Pick<DeadLetters, 'send'>
   readonly deliveryTimeoutMs: number
+  /** These two are passed in, so that the browser's chunk does not duplicate their code. The member closes the lane. */
+  readonly lane: CommandLane
+  readonly recordsIn: ReceiverOptions['recordsIn']
 }
 
 export class QueueMember {
@@ -42,7 +44,6 @@ export class QueueMember {
   readonly #options: QueueMemberOptions
   readonly #memberId: string = randomId()
   readonly #stop = new AbortController()
-  readonly #lane: CommandLane
   readonly #isolation: Isolation
   readonly #reporter: FailureReporter
   readonly #fetcher: Fetcher
@@ -54,10 +55,9 @@ export class QueueMember {
 
   constructor(options: QueueMemberOptions) {
     this.#options = options
-    const { connection, settings } = options
+    const { connection, lane, settings } = options
     const { clock, tracing } = connection
     const [memberId, signal] = [this.#memberId, this.#stop.signal]
-    const lane = new CommandLane(connection, new ProducerIdSource(connection), 'shareAcknowledge')
     const acks = new AckBatcher({
       clock,
       lane,
@@ -72,10 +72,20 @@ export class QueueMember {
     const reporter = new FailureReporter(clock, settings)
     const wake = (): void => this.#fetcher.wake()
     const records = new HeldRecords({ clock, settings, acks, isolation, reporter, onRemoved: wake })
-    const parts = { ...options, clock, memberId, signal, acks, isolation, reporter, records }
+    const fullLog = new FullLogRetries(connection, wake)
+    const parts = {
+      ...options,
+      fullLog,
+      clock,
+      memberId,
+      signal,
+      acks,
+      isolation,
+      reporter,
+      records,
+    }
     const dispatcher = new Dispatcher({ ...parts, onSlotFreed: wake })
     const settler = new Settler({
-      fullLog: new FullLogRetries(connection),
       ...parts,
       isClosed: () => this.#hasLeft || connection.closedBy !== undefined,
       onFailure: error => dispatcher.fail(error),
@@ -87,7 +97,6 @@ export class QueueMember {
       onReceived: () => this.#scheduleCheck(),
     })
     this.#fetcher = new Fetcher({ ...parts, dispatcher, receiver })
-    this.#lane = lane
     this.#isolation = isolation
     this.#reporter = reporter
     this.records = records
@@ -157,7 +166,7 @@ export class QueueMember {
     this.#unsubscribe?.()
     for (const held of records) records.lose(held, error)
     for (const held of dispatcher.running) dispatcher.detach(held)
-    this.#lane.close(error)
+    this.#options.lane.close(error)
     this.#reporter.close()
   }
 

@@ -8,21 +8,24 @@
 // limit is dead-lettered atomically with its acknowledgment, or archived. Order is not guaranteed, although older
 // records are delivered first.
 
-import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { loadQueueMember } from '#queue-member'
 import { invalidRequest } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/index.ts'
 import { checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError } from '../base/failures.ts'
+import { yieldCheckFor, yieldInOrder } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import { LoopBody } from '../consumer/loop-body.ts'
+import { CommandLane } from '../producer/command-lane.ts'
+import { ProducerIdSource } from '../producer/producer-id.ts'
 import { type Decoder, decoderOf, undecodable } from '../reader/decoder.ts'
 import { DeliveredRecord, type RecordOrigin, type RecordOwner } from './delivered-record.ts'
 import type { HeldRecord } from './held-record.ts'
-import { QueueMember } from './queue-member.ts'
+import type { QueueMember } from './queue-member.ts'
 import {
   defaultBackoff,
   type QueueRunOptions,
@@ -31,7 +34,7 @@ import {
   type RunSettings,
   runSettings,
 } from './queue-options.ts'
-import type { QueueHandler, QueueRecord } from './queue-record.ts'
+import { type QueueHandler, type QueueRecord, recordsIn } from './queue-record.ts'
 import { runHandlers } from './run-handlers.ts'
 
 /**
@@ -52,6 +55,7 @@ export class Queue<V = string, K = string> {
   #closing: Promise<void> | undefined
   /** True if {@link run} is used instead of a loop. */
   #hasHandler = false
+  #isUsed = false
   readonly #owner: RecordOwner = {
     queue: this,
     member: () => this.#member as QueueMember,
@@ -109,13 +113,15 @@ export class Queue<V = string, K = string> {
   }
 
   async *#records(): AsyncGenerator<QueueRecord<V, K>, void, void> {
-    const member = this.#start({
+    const member = await this.#start({
       settings: this.#settings,
       concurrency: undefined,
       backoff: defaultBackoff,
     })
+    if (member === undefined) return
     try {
       for (;;) {
+        await yieldInOrder(yieldCheckFor(this.#connection.clock))
         const received = this.#connection.tracing?.startReceive()
         const held = await take(member)
         if (held === undefined) return
@@ -142,12 +148,13 @@ export class Queue<V = string, K = string> {
    */
   async run(handler: QueueHandler<V, K>, options: QueueRunOptions = {}): Promise<void> {
     checkRun(queueRunOptions, handler, options)
-    const member = this.#start(runSettings(this.#settings, options))
-    this.#hasHandler = true
+    const member = await this.#start(runSettings(this.#settings, options))
+    if (member === undefined) return
     try {
       await runHandlers(member, {
         handler: this.#connection.tracing?.wrapHandler(this.group, handler) ?? handler,
         decode: held => this.#decode(held),
+        yieldIfNeeded: yieldCheckFor(this.#connection.clock),
         hasDeadLetter: this.#settings.deadLetter !== undefined,
       })
     } finally {
@@ -196,15 +203,22 @@ export class Queue<V = string, K = string> {
     return (this.#member as QueueMember).settler
   }
 
-  #start(settings: RunSettings): QueueMember {
+  /** @returns undefined if the queue was closed meanwhile */
+  async #start(settings: RunSettings): Promise<QueueMember | undefined> {
     if (this.#closing !== undefined) throw closedError('queue')
-    if (this.#member !== undefined)
-      throw invalidRequest('a queue can only be used once: create another one')
-    this.#member = new QueueMember({
+    if (this.#isUsed) throw invalidRequest('a queue can only be used once: create another one')
+    this.#isUsed = true
+    this.#hasHandler = settings.concurrency !== undefined
+    const Member = await loadQueueMember()
+    if (this.isClosing) return undefined
+    const connection = this.#connection
+    this.#member = new Member({
       ...settings,
-      connection: this.#connection,
+      connection,
       deadLetters: this.#deadLetters,
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
+      lane: new CommandLane(connection, new ProducerIdSource(connection), 'shareAcknowledge'),
+      recordsIn,
     })
     this.#member.start()
     return this.#member
@@ -259,7 +273,6 @@ export class Queue<V = string, K = string> {
 
 /** The next record, or undefined once the queue is closing. @throws the error that stopped the queue */
 async function take(member: QueueMember): Promise<HeldRecord | undefined> {
-  await yieldIfNeeded()
   for (;;) {
     const held = member.dispatcher.poll()
     if (held !== undefined || member.isClosing) return held

@@ -14,7 +14,7 @@ import { type Fetched, HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'
 import { suspectLocksMin } from './isolation.ts'
 import type { QueueSettings } from './queue-options.ts'
-import { recordsIn } from './queue-record.ts'
+import type { recordsIn } from './queue-record.ts'
 import type { Settler } from './settler.ts'
 
 export interface ReceiverOptions {
@@ -25,6 +25,7 @@ export interface ReceiverOptions {
   readonly dispatcher: Dispatcher
   readonly settler: Settler
   readonly reporter: FailureReporter
+  readonly recordsIn: typeof recordsIn
   readonly onReceived: () => void
 }
 
@@ -72,7 +73,7 @@ export class Receiver {
     const fetched = { ...locks, topicId }
     const { suspect } = locks
     const expiredLocks = suspect?.expiredLocks ?? 0
-    const found = await recordsIn(row)
+    const found = await this.#options.recordsIn(row)
     if (found === undefined) return false
     const lost = new Set<ReadGap>()
     for (const item of row.items)

@@ -1,7 +1,7 @@
 // The loop behind `queue.run`: it calls the handler for each record, and settles the record with the result.
 
-import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { callHandler, LogloomError } from '../../wire/index.ts'
+import { type YieldCheck, yieldInOrder } from '../base/handler-slice.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueMember } from './queue-member.ts'
 import type { QueueHandler, QueueRecord } from './queue-record.ts'
@@ -10,6 +10,7 @@ export interface HandlerOptions<V, K> {
   readonly handler: QueueHandler<V, K>
   /** @throws INVALID_REQUEST if the record cannot be decoded */
   readonly decode: (held: HeldRecord) => QueueRecord<V, K>
+  readonly yieldIfNeeded: YieldCheck
   readonly hasDeadLetter: boolean
 }
 
@@ -23,24 +24,22 @@ export async function runHandlers<V, K>(
 ): Promise<void> {
   const { dispatcher, settler } = member
   while (!member.isClosing) {
+    const wait = yieldInOrder(options.yieldIfNeeded)
+    if (wait !== undefined) await wait
     const held = dispatcher.poll()
-    if (held === undefined) await dispatcher.changed.wait()
-    else {
-      work(member, held, options).catch(member.fail)
-      const wait = yieldIfNeeded()
-      if (wait !== undefined) await wait
-    }
+    if (held !== undefined) work(member, held, options).catch(member.fail)
+    else if (!member.isClosing) await dispatcher.changed.wait()
   }
   await dispatcher.whenIdle()
   await settler.flush()
   if (dispatcher.failure !== undefined) throw dispatcher.failure
 }
 
-/** Handles records until none can start. It yields between time slices, because handlers may be synchronous. */
+/** Handles records until none can start, or the time slice ends, because handlers may be synchronous. */
 async function work<V, K>(
   member: QueueMember,
   first: HeldRecord,
-  { handler, decode, hasDeadLetter }: HandlerOptions<V, K>,
+  { handler, decode, hasDeadLetter, yieldIfNeeded }: HandlerOptions<V, K>,
 ): Promise<void> {
   const { dispatcher, records, settler } = member
   for (let held: HeldRecord | undefined = first; held !== undefined; held = dispatcher.poll()) {
@@ -61,8 +60,7 @@ async function work<V, K>(
       else settler.failInBackground(held, error, !isDecoded && hasDeadLetter)
     }
     dispatcher.finish(held)
-    const wait = yieldIfNeeded()
-    if (wait !== undefined) await wait
+    if (yieldIfNeeded() !== undefined) return dispatcher.changed.notify()
   }
 }
 

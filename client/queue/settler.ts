@@ -4,6 +4,7 @@
 // Outcomes that the application does not await outlast an outage, so only a permanent error stops the queue.
 
 import { type Backoff, backoffMs } from '../../wire/async/backoff.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
@@ -22,6 +23,7 @@ export interface SettlerOptions {
   readonly settings: QueueSettings
   readonly memberId: string
   readonly backoff: Backoff
+  readonly concurrency: number | undefined
   readonly acks: AckBatcher
   readonly records: HeldRecords
   readonly deadLetters: Pick<DeadLetters, 'send'>
@@ -41,9 +43,12 @@ export class Settler {
   readonly #options: SettlerOptions
   /** Work in progress that settles records. */
   readonly #sending = new Set<Promise<unknown>>()
+  /** With one handler, dead letters keep the order of their failures. */
+  readonly #inOrder: SerialQueue | undefined
 
   constructor(options: SettlerOptions) {
     this.#options = options
+    this.#inOrder = options.concurrency === 1 ? new SerialQueue() : undefined
   }
 
   ack(held: HeldRecord): Promise<void> {
@@ -99,8 +104,10 @@ export class Settler {
       const failure = { group, deliveryCount, error }
       const mayWait = (cause: unknown) =>
         (isRetried || clock.nowMs() < held.deadlineMs) && this.#reportIfTransient(cause)
-      const write = (ack: Frame) =>
-        fullLog.send(raw, () => deadLetters.send(deadLetter, raw, failure, ack), mayWait)
+      const write = (ack: Frame) => {
+        const once = () => deadLetters.send(deadLetter, raw, failure, ack)
+        return fullLog.send(raw, () => this.#inOrder?.run(once) ?? once(), mayWait)
+      }
       const send = isRetried ? (ack: Frame) => this.#retryTransient(() => write(ack)) : write
       await this.acknowledgeWith(
         [held],
