@@ -105,7 +105,7 @@ export class Link {
       batchBytesMax,
       topicBatchBytesMax: limit('topicBatchBytesMax', batchBytesMax),
       producerInFlightMax: Math.min(limit('producerInFlightMax', laneDepthMax), laneDepthMax),
-      requestsInFlightMax: limit('requestsInFlightMax', Infinity),
+      requestsInFlightMax: limit('requestsInFlightMax', Number.MAX_SAFE_INTEGER),
       creditBytesMax: limit('creditBytesMax', Number.MAX_SAFE_INTEGER),
     }
     channel.frameBytesMax = frameBytesMax

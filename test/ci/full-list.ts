@@ -35,7 +35,7 @@ function sqlQueries(...seeds: readonly number[]): Stage {
 
 const fixedParts: TestList = {
   mutations: { programs: [['simulation/mutations/run'], ['simulation/coverage']] },
-  sdk: { files: longFiles({ 'simulation/sdk': 'jobs/model' }) },
+  sdk: { files: longFiles({ 'simulation/sdk': 'consumer/model jobs/model' }) },
   aging: {
     programs: [['simulation/aging/run']],
     files: longFiles({ simulation: 'limits', 'simulation/aging': 'planted-leaks' }),
@@ -126,7 +126,6 @@ const fixedParts: TestList = {
       'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
         sql/query table/reconnect`,
       'integration/grafana': 'dashboards',
-      'simulation/sdk/consumer': 'model',
     }),
   },
   faults: {

@@ -48,7 +48,11 @@ async function cancel(application: Application, queue: ModelQueue): Promise<void
   if (result !== false) return
   job.presence = 'required'
   const wasDelivered = [job, ...job.predecessors].some(each => each.holder ?? each.attempts[0])
-  const isDisrupted = model.simulation.now < model.disruptedUntil
+  // The last fetch of a dead worker may have locked it without a response.
+  const { now } = model.simulation
+  const isDisrupted =
+    now < model.disruptedUntil ||
+    queue.jobs.some(each => each.interruptions > 0 && each.dueAt > now)
   model.check('a waiting job can be cancelled', wasDelivered || isDisrupted, () => job)
 }
 

@@ -3,6 +3,7 @@
 
 import type { ClientProcess } from '../client-process.ts'
 import type { Simulation } from '../simulation.ts'
+import { findAcquiredJobs } from './acquired-jobs.ts'
 import { type Behavior, backoff, drawDurationMs, type Plan, type QueuePlan } from './plan.ts'
 
 /** The time in which a client reconnects and repeats its requests: twice `retryBackoffMaxMs`, and some round trips. */
@@ -164,13 +165,12 @@ export class Model {
 
   /** Finds the jobs in a message to a worker. */
   onBrokerSend(process: ClientProcess, message: Buffer): void {
-    const matches = [...message.toString('latin1').matchAll(/\{"job":(\d+),/g)]
+    const acquired = findAcquiredJobs(message)
     this.traffic.messages++
-    if (matches.length > 0) this.traffic.bytes += message.length
+    if (acquired.length > 0) this.traffic.bytes += message.length
     const downMs = process.alive ? process.network.stalledUntil - this.simulation.now : Infinity
-    for (const [, index] of matches) {
-      const job = this.jobs[Number(index)] as ModelJob
-      if (job.isRunning && job.interruptions === 0) continue
+    for (const index of acquired) {
+      const job = this.jobs[index] as ModelJob
       job.holder = { process }
       if (downMs > 0) this.interrupt(job, downMs)
     }
