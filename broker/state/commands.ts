@@ -124,7 +124,7 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       readonly usesHeadroom?: true
       /**
        * Set if the batches are the dead letters of `ack`, which may use a part of a full log's headroom. `oldest` means
-       * that retention waits for one of the acknowledged records. Not encoded.
+       * that retention waits for each of their ranges. Not encoded.
        */
       readonly deadLetters?: 'oldest' | 'later'
       /** As in a produce, for all its batches. */

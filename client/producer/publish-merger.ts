@@ -66,7 +66,7 @@ export class PublishMerger {
   readonly #connection: Connection
   #waiting: Unit[] = []
   #inFlight = 0
-  #isMergedInFlight = false
+  #isExclusiveInFlight = false
   #isPumpScheduled = false
 
   constructor(lane: CommandLane, connection: Connection) {
@@ -120,7 +120,7 @@ export class PublishMerger {
       const message = `${opOf(fields)}: not written before the delivery timeout`
       reject(notSentError(message, lastError, link !== undefined))
     }
-    while (this.#inFlight < wireLimits.producerInFlightMax && !this.#isMergedInFlight) {
+    while (this.#inFlight < wireLimits.producerInFlightMax && !this.#isExclusiveInFlight) {
       const units = this.#waiting.splice(0, mergeableCount(this.#waiting))
       if (units.length === 0) return
       void this.#send(units)
@@ -132,7 +132,9 @@ export class PublishMerger {
     const isMerged = units.length > 1
     const timeoutMs = Math.max(1, first.deadlineMs - this.#connection.clock.nowMs())
     this.#inFlight++
-    this.#isMergedInFlight = isMerged
+    // After a rejected dead letter, the next ones would be out of sequence, and still take a full log's headroom.
+    const isExclusive = isMerged || ackRows(first.fields)[0]?.['type'] === 'deadLettered'
+    this.#isExclusiveInFlight = isExclusive
     try {
       if (isMerged) await this.#sendMerged(units, timeoutMs)
       else first.resolve(await this.#sendSingle(first, timeoutMs))
@@ -142,7 +144,7 @@ export class PublishMerger {
       else for (const unit of units) unit.reject(error)
     }
     this.#inFlight--
-    if (isMerged) this.#isMergedInFlight = false
+    if (isExclusive) this.#isExclusiveInFlight = false
     this.#pump()
   }
 

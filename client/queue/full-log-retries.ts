@@ -1,16 +1,12 @@
 // Retries a member's dead letters while the log is full, in offset order within each partition. Retention waits for the
 // oldest record, and the broker keeps headroom for its dead letter, so no other one may delay that.
 
-import { SerialQueue } from '../../wire/async/serial-queue.ts'
-import { sleep } from '../base/clock.ts'
+import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { PartitionOffset } from '../base/positions.ts'
-import type { Connection } from '../connection/connection.ts'
 
 const retryDelayMs = 1000
-/** A client's retries run one at a time, because a rejection costs a producer ID if later requests are in flight. */
-const retryQueues = new WeakMap<Connection, SerialQueue>()
 
 export class FullLogRetries {
   /**
@@ -18,17 +14,14 @@ export class FullLogRetries {
    * fill the window while the oldest record is in backoff.
    */
   extraRecords = 0
-  readonly #connection: Connection
+  readonly #clock: ClientClock
   readonly #onRetry: () => void
-  readonly #retries: SerialQueue
   readonly #waiting = new Set<PartitionOffset>()
   readonly #changed = new Notifier()
 
-  constructor(connection: Connection, onRetry: () => void) {
+  constructor(clock: ClientClock, onRetry: () => void) {
     this.#onRetry = onRetry
-    this.#connection = connection
-    this.#retries = retryQueues.get(connection) ?? new SerialQueue()
-    retryQueues.set(connection, this.#retries)
+    this.#clock = clock
   }
 
   /** @throws other errors at once, and STORAGE_FULL once `mayWait` returns false */
@@ -42,12 +35,12 @@ export class FullLogRetries {
     try {
       for (;;) {
         try {
-          return await (this.#waiting.has(record) ? this.#retries.run(write) : write())
+          return await write()
         } catch (error) {
           if (asLogloomError(error).code !== 'STORAGE_FULL' || !mayWait(error)) throw error
         }
         this.#waiting.add(record)
-        await sleep(this.#connection.clock, retryDelayMs)
+        await sleep(this.#clock, retryDelayMs)
         while ([...this.#waiting].some(isOlder)) await this.#changed.wait()
         this.extraRecords = Math.min(this.extraRecords + 1, this.#waiting.size)
         this.#onRetry()

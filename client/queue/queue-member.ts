@@ -72,7 +72,7 @@ export class QueueMember {
     const reporter = new FailureReporter(clock, settings)
     const wake = (): void => this.#fetcher.wake()
     const records = new HeldRecords({ clock, settings, acks, isolation, reporter, onRemoved: wake })
-    const fullLog = new FullLogRetries(connection, wake)
+    const fullLog = new FullLogRetries(connection.clock, wake)
     const parts = {
       ...options,
       fullLog,

@@ -14,13 +14,13 @@ export function classifyDeadLetters(
   if (ack === undefined || batches.length === 0) return undefined
   const partitions = broker.shareGroup(ack.group)?.partitions
   let unmatched = batches.reduce((sum, { header }) => sum + header.count, 0)
-  let hasOldest = false
+  let isOldest = true
   for (const [topicId, partition, first, count, type] of ack.acks) {
     const share = partitions?.get(topicPartitionKey(topicId, partition))
     if (type !== isolationAckTypes.deadLettered || share === undefined) continue
     unmatched -= count
-    hasOldest ||= first === share.start
+    isOldest &&= first === share.start
   }
   if (unmatched > 0) return undefined
-  return hasOldest ? 'oldest' : 'later'
+  return isOldest ? 'oldest' : 'later'
 }

@@ -121,11 +121,11 @@ export class SocketPair {
         if (!this.#isClientClosed) this.client.onMessage(copy)
       })
     })
-    socket.close = (code = 1000, reason = '') => {
+    socket.close = (code?: number, reason?: string) => {
       if (socket.isClosed) return
       socket.isClosed = true
-      loop.defer(() => socket.onClose(code, reason))
-      this.toClient.push(() => this.#closeClient(code, reason))
+      loop.defer(() => socket.onClose(code ?? 1000, reason ?? ''))
+      this.toClient.push(() => this.#closeClient(code ?? 1000, reason ?? ''))
     }
     socket.ping = () => this.toClient.push(() => this.toBroker.push(() => socket.onPong()))
     socket.pause = () => this.toBroker.setPaused(true)

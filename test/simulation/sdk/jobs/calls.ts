@@ -64,7 +64,11 @@ async function get(application: Application, queue: ModelQueue): Promise<void> {
   const states = ['scheduled', 'waiting', 'running']
   if (job.attempts.length > 0) states.push('completed', 'failed')
   const isPossible = states.includes(String(status?.state))
-  application.model.check('get returns the state', isPossible, () => `${status?.state}: ${job}`)
+  application.model.check(
+    'get returns the state',
+    isPossible,
+    () => `${status?.state}: ${String(job)}`,
+  )
 }
 
 /** Awaits results in the background, each in a long poll of its own, which must not delay other calls. */
@@ -81,7 +85,7 @@ async function result(application: Application, queue: ModelQueue): Promise<void
       model.check(
         'result returns the outcome',
         isRight || job.presence !== 'required',
-        () => `${String(outcome)}: ${job}`,
+        () => `${String(outcome)}: ${String(job)}`,
       )
     })
     await model.simulation.sleep(1)

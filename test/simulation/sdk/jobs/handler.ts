@@ -57,7 +57,7 @@ function checkStart({ model, loop }: HandlerContext, job: ModelJob, delivery: De
   const { plan, pausedFrom } = job.queue
   const number = delivery.attempt ?? delivery.deliveryCount ?? 0
   const check = (rule: string, holds: boolean): void =>
-    model.check(rule, holds, () => `attempt ${number} of ${job}`)
+    model.check(rule, holds, () => `attempt ${number} of ${String(job)}`)
   check('a cancelled or refused job does not start', job.presence !== 'absent')
   check('no job starts early', loop.process.now() >= job.notBefore - 1)
   check('a paused queue starts no new job', job.value.job < pausedFrom)

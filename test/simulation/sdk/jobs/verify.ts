@@ -31,7 +31,7 @@ export async function verifyOutcomes(application: Application, queue: ModelQueue
     const { state, result = job.value.job } = (await application.jobs(queue).get(job.id)) ?? {}
     const expected = failed.includes(job.value.job) ? 'failed' : 'completed'
     const isRight = state === expected && result === job.value.job
-    model.check('get returns the outcome', isRight, () => `${state}: ${job}`)
+    model.check('get returns the outcome', isRight, () => `${state}: ${String(job)}`)
   }
 }
 
