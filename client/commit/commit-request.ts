@@ -51,13 +51,11 @@ export function jobBytes(jobs: readonly Frame[]): number {
   let bytes = 0
   for (const job of jobs) {
     bytes += 256
-    for (const field of Object.values(job))
-      bytes +=
-        typeof field === 'string'
-          ? 3 * field.length
-          : field instanceof Uint8Array
-            ? field.length
-            : 0
+    for (const name in job) {
+      const field = job[name]
+      if (typeof field === 'string') bytes += 3 * field.length
+      else if (field instanceof Uint8Array) bytes += field.length
+    }
   }
   return bytes
 }

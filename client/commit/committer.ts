@@ -82,7 +82,21 @@ export class Committer {
       if (this.closed.aborted) throw notStarted(this.closed.reason as LogloomError)
       let heldBytes = commitOverheadBytes + jobBytes(request.jobs ?? [])
       for (const { writes = [] } of request.tables) heldBytes += writtenBytes(writes)
-      const run = (): void => resolve(this.#send(request, options, via, heldBytes))
+      const end = (): void => {
+        // This starts waiting commits first, so `close` cannot miss them.
+        this.#window.release(heldBytes)
+        this.#untrack()
+      }
+      const run = (): void => {
+        this.#pending++
+        this.#window.reserve(heldBytes)
+        via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options }).then(
+          response => (end(), resolve(response)),
+          (error: unknown) => (
+            end(), resolve(Promise.reject(explainConflict(request, error)).catch(explainUnknownOp))
+          ),
+        )
+      }
       if (!this.#window.isBusy) run()
       else this.#window.wait({ heldBytes, run, fail: reject })?.catch(reject)
     })
@@ -137,25 +151,6 @@ export class Committer {
 
   readonly #untrack = (): void => {
     if (--this.#pending === 0) this.#idle.notify()
-  }
-
-  async #send(
-    request: CommitRequest,
-    options: Partial<CommandOptions>,
-    via: Publisher,
-    bytes: number,
-  ): Promise<Frame> {
-    this.#pending++
-    this.#window.reserve(bytes)
-    try {
-      return await via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options })
-    } catch (error) {
-      return explainUnknownOp(explainConflict(request, error))
-    } finally {
-      // This starts waiting commits first, so `close` cannot miss them.
-      this.#window.release(bytes)
-      this.#untrack()
-    }
   }
 
   readonly #pooled: Publisher = {

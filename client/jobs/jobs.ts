@@ -84,8 +84,11 @@ export class Jobs<V = unknown, Input = V> {
     const client = this.#client
     client.options.committer.assertOpen()
     const action = options === undefined ? undefined : this.#addAction(value, options)
-    if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined)
-      return client.write([action], ([traced]) => client.commit(traced as JobAction))
+    if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined) {
+      // Returning the promise would create two more.
+      const isAdded = await client.write([action], ([traced]) => client.commit(traced as JobAction))
+      return isAdded
+    }
     const record = {
       value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
     }

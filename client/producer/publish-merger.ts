@@ -67,7 +67,7 @@ export class PublishMerger {
   #waiting: Unit[] = []
   #inFlight = 0
   #isExclusiveInFlight = false
-  #isPumpScheduled = false
+  #nextPump: Promise<void> | undefined
 
   constructor(lane: CommandLane, connection: Connection) {
     this.#lane = lane
@@ -99,17 +99,13 @@ export class PublishMerger {
         reject: settling(reject),
       })
       if (fields.jobs === undefined) this.#pump()
-      else this.#schedulePump()
-    })
-  }
-
-  /** Jobs that are added in one event loop iteration share a request, and therefore a batch. */
-  #schedulePump(): void {
-    if (this.#isPumpScheduled) return
-    this.#isPumpScheduled = true
-    void nextLoopIteration().then(() => {
-      this.#isPumpScheduled = false
-      this.#pump()
+      else {
+        // Jobs that are added in one event loop iteration share a request, and therefore a batch.
+        this.#nextPump ??= nextLoopIteration().then(() => {
+          this.#nextPump = undefined
+          this.#pump()
+        })
+      }
     })
   }
 
@@ -249,10 +245,10 @@ function split(request: PublishFields, response: Frame, units: readonly Unit[]):
   for (const { fields, resolve } of units) {
     const { batches = [], tables, jobs } = fields
     const own = offsets.slice(at, at + batches.length)
-    const results = jobs && {
-      jobs: (response['jobs'] as readonly unknown[]).slice(jobAt, jobAt + jobs.length),
-    }
-    resolve(Object.assign({ ...response, offsets: own }, tables && revisionsOf(tables), results))
+    const results =
+      jobs && (response['jobs'] as readonly unknown[]).slice(jobAt, jobAt + jobs.length)
+    const part = { ...response, offsets: own, jobs: results }
+    resolve(tables?.length ? { ...part, ...revisionsOf(tables) } : part)
     at += batches.length
     jobAt += jobs?.length ?? 0
   }

@@ -10,8 +10,8 @@ const retryDelayMs = 1000
 
 export class FullLogRetries {
   /**
-   * How many records the member may hold beyond its window: one more per retry. The waiting dead letters could otherwise
-   * fill the window while the oldest record is in backoff.
+   * How many records the member may hold beyond its window: one more per retry. The waiting dead letters could
+   * otherwise fill the window while the oldest record is in backoff.
    */
   extraRecords = 0
   readonly #clock: ClientClock

@@ -26,7 +26,13 @@ import { firstRun } from './repeat.ts'
 import { RequestBatches } from './request-batches.ts'
 import { checkJobLimit, parseAction, type RequestedAction } from './requests.ts'
 import { checkByteLimit, estimateGrowth } from './state/byte-limit.ts'
-import { type JobAction, type JobResult, jobControlsLevel, jobsLevel } from './state/commands.ts'
+import {
+  compactActions,
+  type JobAction,
+  type JobResult,
+  jobControlsLevel,
+  jobsLevel,
+} from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'
@@ -117,7 +123,11 @@ async function prepare(
     request.jobs.some(({ type }) => type === 'add' || type === 'replace') ||
     (request.jobs.some(({ type }) => type === 'repeat') && estimateGrowth(machine, actions) > 0)
   const options = { rows: rowsPerJob * actions.length, isBulk }
-  const command = commandOf(jobState, { type: 'changeJobs', actions, ...limit }, options)
+  const command = commandOf(
+    jobState,
+    { type: 'changeJobs', actions: compactActions(actions), ...limit },
+    options,
+  )
   const batches = builder.batches.build()
   const appended = ({ jobs }: Frame): readonly PartitionBatch[] => {
     const results = (jobs as readonly JobResult[]).filter((_, i) =>

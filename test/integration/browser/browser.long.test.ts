@@ -88,6 +88,35 @@ describe('a page in Chromium', () => {
     expect(await values(4)).toEqual(all)
   })
 
+  it('loads the worker on demand, and keeps timers running during synchronous jobs', async ({
+    skip,
+  }) => {
+    skip(isSkipped, `${chromiumPath} is missing`)
+    const page = await browser.page.context().newPage()
+    onTestFinished(() => page.close())
+    await page.goto(`${server.url}?broker=${encodeURIComponent(broker.url)}`)
+    const chunk = page.waitForRequest('**/queue-member-*')
+    const result = await page.evaluate(`(async () => {
+      const { connect } = await import('/logloom.js')
+      const client = await connect('${broker.url}')
+      const jobs = client.jobs('in-page')
+      const ids = Array.from({ length: 50 }, (_, i) => String(i))
+      await Promise.all(ids.map(id => jobs.add(id, { id })))
+      let hasTimerRun = false
+      const working = jobs.work(({ id }) => {
+        setTimeout(() => (hasTimerRun = true))
+        for (const end = performance.now() + 5; performance.now() < end; );
+        if (id === '0') throw new Error('no')
+        return hasTimerRun
+      }, { concurrency: 50, attempts: 1, onError() {} })
+      const results = [await jobs.result('0').catch(({ code }) => code), await jobs.result('49')]
+      await Promise.all([client.close(), working])
+      return results
+    })()`)
+    expect(result).toEqual(['JOB_FAILED', true])
+    await chunk
+  })
+
   it.for([
     { chunk: 'loads', spans: ['send traced'], warnings: [] },
     {

@@ -24,7 +24,7 @@ export async function bundleClient(): Promise<ReadonlyMap<string, Uint8Array>> {
     format: 'esm',
     platform: 'browser',
     conditions: ['browser'],
-    // package.json points at the build, but these tests use the sources, except for the prebundled Kafka parser.
+    // package.json points at the build, but these tests use the sources, except for the prebundled chunks.
     alias: {
       '#hints': path('wire/hints/client-hints.ts'),
       '#platform': path('wire/transport/platform.browser.ts'),

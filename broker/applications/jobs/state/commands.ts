@@ -92,7 +92,7 @@ export type JobPublishCommand =
   /** From `jobControlsLevel` on, it is rejected if the rows would grow beyond `bytesMax`. */
   | {
       readonly type: 'changeJobs'
-      readonly actions: readonly JobAction[]
+      readonly actions: readonly StoredAction[]
       readonly bytesMax?: number
     }
   /** Rejected if a schedule has changed, so that each is delivered once. */
@@ -129,3 +129,26 @@ export type JobCommand =
       readonly topicId: number
       readonly rows: readonly (readonly [key: Uint8Array, value: Uint8Array])[]
     }
+
+/** A string is the id of an `append` with `shared: 'next'`, and the other fields of the action before it. */
+export type StoredAction = JobAction | string
+
+export function compactActions(actions: readonly JobAction[]): readonly StoredAction[] {
+  return actions.map((action, i) => {
+    if (action.type !== 'append' || action.shared !== 'next') return action
+    const last = actions[i - 1]
+    const isAlike =
+      last?.type === 'append' && last.topicId === action.topicId && last.keepMs === action.keepMs
+    return isAlike ? (action.id ?? action) : action
+  })
+}
+
+export function expandActions(stored: readonly StoredAction[]): readonly JobAction[] {
+  let [topicId, keepMs] = [0, 0]
+  return stored.map(each => {
+    if (typeof each === 'string')
+      return { type: 'append', topicId, id: each, keepMs, shared: 'next' }
+    if (each.type === 'append') ({ topicId, keepMs } = each)
+    return each
+  })
+}

@@ -16,6 +16,8 @@ import { jobControlsLevel } from './commands.ts'
 import {
   type Counters,
   expiryKey,
+  idKey,
+  type JobRow,
   parseDueKey,
   type ResolvedRange,
   sectionKey,
@@ -49,6 +51,8 @@ const noCounters: Readonly<Counters> = {
 }
 const noValue = new Uint8Array(0)
 const prefixBytes = 5
+const isAscii = /^[ -~]*$/
+const idSection = String.fromCharCode(sections.ids)
 const cachedRowsMax = 512
 const cachedRowBytesMax = 1024
 
@@ -103,6 +107,14 @@ export class JobStore {
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the key decides the row's type
   get<Row extends Frame>(topicId: number, key: Buffer): Row | undefined {
     return this.read(textKey(topicId, key))?.row as Row | undefined
+  }
+
+  /** Like `get` with the key of the id, which most ids need not be encoded for. */
+  getById(topicId: number, id: string): JobRow | undefined {
+    const key = isAscii.test(id)
+      ? textPrefix(topicId) + idSection + id
+      : textKey(topicId, idKey(id))
+    return this.read(key)?.row as JobRow | undefined
   }
 
   /** Without `to`, the range ends with the topic's rows. */
@@ -235,17 +247,10 @@ function topicKey(kind: number, topicId: number, more = 0): Buffer {
 }
 
 /** Like {@link fullKey}, with one character per byte. */
-function textKey(topicId: number, key: Buffer): string {
-  return (
-    String.fromCharCode(
-      1,
-      topicId >>> 24,
-      (topicId >>> 16) & 255,
-      (topicId >>> 8) & 255,
-      topicId & 255,
-    ) + latin1Of(key)
-  )
-}
+const textKey = (topicId: number, key: Buffer): string => textPrefix(topicId) + latin1Of(key)
+
+const textPrefix = (id: number): string =>
+  String.fromCharCode(1, id >>> 24, (id >>> 16) & 255, (id >>> 8) & 255, id & 255)
 
 function fullKey(topicId: number, key: Uint8Array): Buffer {
   const full = topicKey(1, topicId, key.length)

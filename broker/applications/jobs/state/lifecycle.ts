@@ -57,7 +57,7 @@ export class Lifecycle {
   }
 
   row(topicId: number, id: string): JobRow | undefined {
-    return this.store.get<JobRow>(topicId, idKey(id))
+    return this.store.getById(topicId, id)
   }
 
   isCancelled(topicId: number, position: Position): boolean {

@@ -30,6 +30,7 @@ import {
 import { checkByteLimit } from './byte-limit.ts'
 import {
   type DueJob,
+  expandActions,
   type JobCommand,
   type JobPublishCommand,
   jobControlsLevel,
@@ -144,7 +145,7 @@ export class JobMachine implements ApplicationMachine {
   prepare(command: JobPublishCommand, { time }: ApplyContext): PreparedAction | Rejection {
     const topicIds =
       command.type === 'changeJobs'
-        ? command.actions.map(({ topicId }) => topicId)
+        ? command.actions.filter(action => typeof action !== 'string').map(({ topicId }) => topicId)
         : [command.topicId, ...(command.type === 'resolveJobs' ? [command.failedTopicId] : [])]
     const missing = topicIds.find(id => !this.host.topics.byId.has(id))
     if (missing !== undefined) return unknownTopic(missing)
@@ -174,9 +175,10 @@ export class JobMachine implements ApplicationMachine {
   }
 
   private change(
-    { actions, bytesMax }: Of<'changeJobs'>,
+    { actions: stored, bytesMax }: Of<'changeJobs'>,
     time: number,
   ): PreparedAction | Rejection {
+    const actions = expandActions(stored)
     const rejection = bytesMax === undefined ? undefined : checkByteLimit(this, actions, bytesMax)
     if (rejection !== undefined) return rejection
     for (const action of actions) {

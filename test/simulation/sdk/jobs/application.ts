@@ -1,4 +1,5 @@
-// The application that adds and manages jobs. It makes one call per queue at a time, so that the model knows their order.
+// The application that adds and manages jobs. It makes one call per queue at a time, so that the model knows their
+// order.
 
 import { type AddJobOptions, type Client, LogloomError } from '../../../../client/index.ts'
 import type { JobValue, Model, ModelJob, ModelQueue } from './model.ts'

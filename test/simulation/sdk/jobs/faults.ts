@@ -13,7 +13,9 @@ export interface FaultContext {
   readonly worker: Worker
 }
 
-/** Below all timeouts, and above each: of the broker check, the short ones, locks and requests, deliveries, handlers. */
+/**
+ * Below all timeouts, and above each: of the broker check, the short ones, locks and requests, deliveries, handlers.
+ */
 const durationsMs = [500, 3000, 8000, 8000, 35_000, 130_000, 310_000]
 
 export const faults = { kill, killTwice, poison, close, reopen, stall, freeze, disconnect, outage }

@@ -52,7 +52,9 @@ function isWaiting(job: ModelJob, now: number): boolean {
   return job.predecessors.every(({ holder, dueAt }) => holder === undefined && dueAt <= now)
 }
 
-/** After its third expired lock, or its second on its last attempt, a suspect stops the other handlers of its process. */
+/**
+ * After its third expired lock, or its second on its last attempt, a suspect stops the other handlers of its process.
+ */
 function mayRunAlone(job: ModelJob, now: number): boolean {
   const { expiredLocks, attempts, queue, dueAt } = job
   if (expiredLocks < 2) return false
