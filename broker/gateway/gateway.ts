@@ -31,7 +31,6 @@ import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
-import { reservedTopic } from '../service/topic-hooks.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import {
   type Application,
@@ -151,12 +150,7 @@ export class Gateway {
       timers: this.timers,
       stats: options.stats,
       authenticator: options.authenticator,
-      topics: new TopicDirectory(
-        broker,
-        settings,
-        name => this.load.accounts.quotaOf(name),
-        name => reservedTopic(this.context.applications, name),
-      ),
+      topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
       createTopic: (request, caller) => createTopic(this.context, request, caller),
       reads: new SharedReads(broker, converter),
       pushLoop: new PushLoop(this.clock),

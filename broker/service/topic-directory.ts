@@ -13,7 +13,6 @@ import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import { checkTopicQuota, ownership, type QuotaOf } from './admin/topic-quota.ts'
-import type { TopicServiceHooks } from './topic-hooks.ts'
 
 /** A caller that may auto-create topics. */
 export interface Creator {
@@ -24,22 +23,13 @@ export interface Creator {
 /** Catches up with the log, so that all earlier changes are applied. */
 export type CatchUp = () => Promise<void>
 
-type ReservedTopic = (name: string) => TopicServiceHooks['defaults'] | undefined
-
 export class TopicDirectory {
   private readonly broker: BrokerCore
   private readonly settings: Settings
   private readonly quotaOf: QuotaOf
-  private readonly reservedTopic: ReservedTopic | undefined
   private readonly creating = new Map<string, Promise<TopicState>>()
 
-  constructor(
-    broker: BrokerCore,
-    settings: Settings,
-    quotaOf: QuotaOf,
-    reservedTopic?: ReservedTopic,
-  ) {
-    this.reservedTopic = reservedTopic
+  constructor(broker: BrokerCore, settings: Settings, quotaOf: QuotaOf) {
     this.broker = broker
     this.settings = settings
     this.quotaOf = quotaOf
@@ -118,13 +108,13 @@ export class TopicDirectory {
   }
 
   private async createNow(name: string, principal: Principal): Promise<TopicState> {
-    const { partitions = this.settings.numPartitions, config } = this.reservedTopic?.(name) ?? {}
+    const partitions = this.settings.numPartitions
     checkTopicQuota(this.broker, this.quotaOf, principal.name, { topics: 1, partitions })
     const decision = await this.broker.propose({
       type: 'createTopic',
       topic: name,
       partitions,
-      config: { ...config, ...ownership(principal) },
+      config: ownership(principal),
       ifNotExists: true,
     })
     if (!decision.ok) throw new LogloomError(decision.code, decision.message, decision.details)

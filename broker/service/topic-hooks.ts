@@ -42,8 +42,6 @@ export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChan
   checkLoglet?(spec: string): void | Promise<void>
   /** The settings that a new topic gets unless `given` has them. */
   defaultConfig?(given: TopicState['config']): TopicState['config']
-  /** The settings of an auto-created topic, if the application has reserved its name. */
-  reservedTopic?(name: string): TopicServiceHooks['defaults'] | undefined
   /** Its restrictions on an end user who writes to this topic, if it has any. */
   forEndUser?(topic: TopicState, access: Access): EndUserRules | undefined
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
@@ -89,14 +87,6 @@ export function defaultConfigOf(
   const all = { ...hooksOf(context, { config })?.defaults.config }
   for (const rules of context.applications.rules) Object.assign(all, rules.defaultConfig?.(config))
   return all
-}
-
-/** See {@link ServiceRules.reservedTopic}. */
-export function reservedTopic(
-  { rules }: ApplicationHooks,
-  name: string,
-): TopicServiceHooks['defaults'] | undefined {
-  return rules.map(each => each.reservedTopic?.(name)).find(defaults => defaults !== undefined)
 }
 
 /** @throws if an application rejects the command */

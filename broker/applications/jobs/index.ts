@@ -12,7 +12,7 @@ import {
 } from '../../../wire/jobs.ts'
 import {
   type Application,
-  type ApplicationContext,
+  type ApplicationBroker,
   afterCorrection,
   rejectionError,
   type ServiceRules,
@@ -22,7 +22,7 @@ import { failedTopicOf } from './counts.ts'
 import { getJobsOperation } from './get-jobs.ts'
 import { describeJobsOperation, listJobsOperation } from './list.ts'
 import { jobMetrics } from './metrics.ts'
-import { openJobsOperation, reservedTopic } from './open.ts'
+import { openJobsOperation } from './open.ts'
 import { clearJobsOperation, removeFinishedOperation, sweepDropped } from './remove.ts'
 import { resolveOperation } from './resolve.ts'
 import { restorePage } from './restore.ts'
@@ -63,7 +63,7 @@ export const jobs: Application = {
         },
         ...limitSettings,
       },
-      rules: rulesOf(context),
+      rules: rulesOf(context.broker),
       restorePage: (_restore, page) => restorePage(context, page),
       tasks: [
         {
@@ -98,10 +98,8 @@ export const jobs: Application = {
   },
 }
 
-function rulesOf(context: ApplicationContext): ServiceRules {
-  const { broker } = context
+function rulesOf(broker: ApplicationBroker): ServiceRules {
   return {
-    reservedTopic: name => reservedTopic(context, name),
     forEndUser(topic, access) {
       const role = topic.config[jobsConfigKey]
       const reservedHeaders = [jobIdHeader, repeatHeader]

@@ -91,16 +91,6 @@ function failedTopicConfig(
   }
 }
 
-/** An auto-created topic of failed jobs gets these settings, or else no worker could start. */
-export function reservedTopic(context: ApplicationContext, name: string) {
-  const { broker } = context
-  const suffix = failedTopicName('')
-  if (!name.endsWith(suffix) || broker.topicByName(name) !== undefined) return undefined
-  const source = broker.topicByName(name.slice(0, -suffix.length))
-  if (source?.config[jobsConfigKey] !== 'true' || !broker.levels.has(jobsLevel)) return undefined
-  return { partitions: 1, config: failedTopicConfig(context, source) }
-}
-
 /** A consumer group can have had the name before the queue existed. @throws INCONSISTENT_GROUP_PROTOCOL */
 function checkWorkersGroup({ broker }: ApplicationContext, topic: string): void {
   const group = workersGroupName(topic)

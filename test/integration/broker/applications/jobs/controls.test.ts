@@ -126,7 +126,7 @@ describe("ifExists: 'replace'", () => {
     await jobs.add('old', replace)
     const seen: unknown[] = []
     void client
-      .queue({ group: 'work.workers', topics: ['work'], as: 'json' })
+      .queue({ group: 'work.workers', topics: ['work'], as: 'json', autoOffsetReset: 'earliest' })
       .run(async ({ value }) => {
         if (seen.push(value) === 1) await jobs.add('new', replace)
       })
@@ -366,17 +366,13 @@ describe('before the first worker', () => {
     },
   )
 
-  it('other clients cannot take the names of the group and the failed jobs', async () => {
+  it('a consumer cannot take the name of the group', async () => {
     const { client, jobs } = await start({ numPartitions: 3 })
-    const other = client.jobs<string>('other')
-    for (const each of [jobs, other]) await each.add('x', { id: 'a' })
+    await jobs.add('x', { id: 'a' })
     const consuming = client.consumer({ groupId: 'work.workers', topics: ['work'] }).run(() => {})
     await expect(consuming).rejects.toMatchObject({ code: 'INCONSISTENT_GROUP_PROTOCOL' })
-    await client.producer().send('other.failed', { value: 'x' })
-    for (const each of [jobs, other]) {
-      record(each)
-      expect(await each.result('a')).toBe('x')
-    }
+    record(jobs)
+    expect(await jobs.result('a')).toBe('x')
   })
 
   it('a consumer group that precedes the queue keeps its name, and a worker names the remedy', async () => {
