@@ -33,6 +33,16 @@ export interface Usage {
   partitions: number
 }
 
+/** The failures of all partitions of a topic. */
+export interface TopicFailures {
+  /** Records that wait for their backoff or their dead letter. */
+  failing: number
+  /** Records that have failed for the first time since the last success. */
+  inRow: number
+  /** The partitions that were denied a record because of these. */
+  readonly blocked: Set<PartitionTasks>
+}
+
 /** The heap size of a decoded record, in addition to its contents. */
 const recordOverheadBytes = 256
 
@@ -54,6 +64,7 @@ export class PartitionTasks {
   quantumLeftMs = 0
   /** True while no further batch is searched for a free key. */
   isLookaheadDelayed = false
+  readonly topic: TopicFailures
   readonly #usage: Usage
   readonly #isByKey: boolean
   readonly #keyless: KeyQueue = { key: undefined, head: undefined, tail: undefined }
@@ -67,7 +78,8 @@ export class PartitionTasks {
   /** The seek epoch of the records that have not started. */
   #seekEpoch = 0
 
-  constructor(held: HeldPartition, isByKey: boolean, usage: Usage) {
+  constructor(held: HeldPartition, isByKey: boolean, usage: Usage, topic: TopicFailures) {
+    this.topic = topic
     this.held = held
     this.#isByKey = isByKey
     this.#usage = usage

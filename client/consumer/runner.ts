@@ -104,6 +104,8 @@ export class Runner<V, K> {
   readonly #scheduler: TaskScheduler
   readonly #yieldIfNeeded: YieldCheck
   #running = 0
+  /** The dead letters in flight. Each reads its record's batch again. */
+  #deadLetters = 0
   /** True while no handler starts, so that the event loop can run. */
   #isYielding = false
   /** The partition of each handler that has finished meanwhile. */
@@ -216,8 +218,10 @@ export class Runner<V, K> {
   #onHandled(tasks: PartitionTasks, task: Task): void {
     this.#running--
     tasks.running--
+    tasks.topic.inRow = 0
     tasks.settle(task, true)
     this.#reuseSlot(tasks)
+    if (this.#scheduler.unblock(tasks.topic)) this.#schedule()
   }
 
   #reuseSlot(tasks: PartitionTasks): void {
@@ -244,10 +248,13 @@ export class Runner<V, K> {
     const { clock } = this.#context
     const retry = task.failures++
     const finishing = retry < this.#maxRetries ? undefined : this.#deadLetter(task, error)
-    if (finishing !== undefined && this.#deadLetterNeedsSlot) await finishing
+    const keepsSlot = this.#deadLetterNeedsSlot || this.#deadLetters > this.#concurrency
+    if (finishing !== undefined && keepsSlot) await finishing
     this.#running--
     tasks.running--
     tasks.failing++
+    tasks.topic.failing++
+    if (retry === 0) tasks.topic.inRow++
     this.#offer(tasks)
     if (finishing !== undefined) tasks.settle(task, await finishing)
     else {
@@ -256,6 +263,8 @@ export class Runner<V, K> {
       else tasks.settle(task, false)
     }
     tasks.failing--
+    tasks.topic.failing--
+    this.#scheduler.unblock(tasks.topic)
     this.#offer(tasks)
   }
 
@@ -263,6 +272,7 @@ export class Runner<V, K> {
   async #deadLetter({ record }: Task, error: unknown): Promise<boolean> {
     const { changed, onFailure } = this.#context
     if (record.signal.aborted) return false
+    this.#deadLetters++
     try {
       if (onFailure === undefined) throw error
       await onFailure(record, error)
@@ -273,6 +283,8 @@ export class Runner<V, K> {
       this.#failure ??= { error: last }
       changed.notify()
       return false
+    } finally {
+      this.#deadLetters--
     }
   }
 }

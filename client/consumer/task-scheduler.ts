@@ -6,10 +6,17 @@
 // While handlers are very fast, a batch is decoded only when the earlier ones cannot fill the slots. No partition waits
 // long then, and records that are decoded early would survive minor GCs, which nearly doubles their CPU time.
 
+import { getOrInsert } from '../../wire/get-or-insert.ts'
 import type { ClientClock } from '../base/clock.ts'
 import type { TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
-import { mayRetry, PartitionTasks, type Task, type Usage } from './partition-tasks.ts'
+import {
+  mayRetry,
+  PartitionTasks,
+  type Task,
+  type TopicFailures,
+  type Usage,
+} from './partition-tasks.ts'
 
 export interface SchedulerOptions {
   readonly concurrency: number
@@ -35,6 +42,8 @@ const decodedBytesMax = 32 << 20
 const smallBytesMax = 1 << 20
 /** This many records per slot may be queued whatever their size. A partition stops once as many are failing. */
 const recordsPerSlot = 16
+/** This many failures in a row, and one per slot, suggest that a service is down. */
+const outageFailuresMin = 4
 /** Handlers are very fast while this many finish per quantum. */
 const fastRecordsMin = 256
 
@@ -42,6 +51,7 @@ export class TaskScheduler {
   readonly usage: Usage = { records: 0, bytes: 0, partitions: 0 }
   readonly #options: SchedulerOptions
   readonly #recordsMax: number
+  readonly #topics = new Map<string, TopicFailures>()
   readonly #partitions = new Map<string, PartitionTasks>()
   /** Partitions that may have a record to start, longest-waiting first: without a running handler, and with one. */
   readonly #idle = new Set<PartitionTasks>()
@@ -70,7 +80,12 @@ export class TaskScheduler {
     if (!held.hasBuffered) return
     let tasks = this.#partitions.get(held.key)
     if (tasks?.held !== held) {
-      tasks ??= new PartitionTasks(held, this.#options.isByKey, this.usage)
+      const topic = getOrInsert(this.#topics, held.topic, () => ({
+        failing: 0,
+        inRow: 0,
+        blocked: new Set<PartitionTasks>(),
+      }))
+      tasks ??= new PartitionTasks(held, this.#options.isByKey, this.usage, topic)
       tasks.dropStale()
       tasks.held = held
       this.#partitions.set(held.key, tasks)
@@ -88,6 +103,14 @@ export class TaskScheduler {
       const queue = tasks.quantumLeftMs > 0 ? this.#resumed : this.#idle
       queue.add(tasks)
     }
+    return true
+  }
+
+  /** Call this when a topic has fewer failures. @returns whether it has queued partitions */
+  unblock(topic: TopicFailures): boolean {
+    if (topic.blocked.size === 0 || this.#seemsDown(topic)) return false
+    for (const tasks of topic.blocked) this.offer(tasks)
+    topic.blocked.clear()
     return true
   }
 
@@ -173,7 +196,16 @@ export class TaskScheduler {
     })
   }
 
+  /** During an outage, further records would only use up their retries and become dead letters. */
+  #seemsDown({ failing, inRow }: TopicFailures): boolean {
+    return Math.min(failing, inRow) >= Math.max(outageFailuresMin, this.#options.concurrency)
+  }
+
   #mayStart(tasks: PartitionTasks): boolean {
+    if (this.#seemsDown(tasks.topic)) {
+      tasks.topic.blocked.add(tasks)
+      return false
+    }
     return tasks.failing < this.#recordsMax && this.#options.isOpen()
   }
 

@@ -47,6 +47,31 @@ it.each([
     }),
 )
 
+it('spends the retries of few records while a service is down, and serves other topics', () =>
+  simulate(1, {}, async simulation => {
+    const process = simulation.spawn()
+    const client = await process.connect()
+    await client.admin().createTopic('down', { partitions: 50 })
+    await client.admin().createTopic('up')
+    await fill(client, 'down', 50, 2, 10)
+    const failed = new Set<number>()
+    let [isDown, handled] = [true, 0]
+    void client.consumer({ ...group, topics: ['down', 'up'] }).run(
+      ({ topic, partition }) => {
+        if (topic === 'up' || !isDown) return handled++
+        failed.add(partition)
+        throw new Error('down')
+      },
+      { concurrency: 4, retry: { maxRetries: 100, maxBackoffMs: 1000 } },
+    )
+    await process.sleep(5000)
+    await fill(client, 'up', 1, 10, 10)
+    await simulation.until('the other topic is handled', 500, () => handled === 10)
+    expect(failed.size).toBeLessThanOrEqual(12)
+    isDown = false
+    await simulation.until('all records are handled', 2000, () => handled === 110)
+  }))
+
 it('stays in the shared window if the broker allows no further subscription', () =>
   simulate(1, { subscriptionsMax: 2 }, async simulation => {
     const process = simulation.spawn()
