@@ -53,8 +53,12 @@ it('serves bursts round-robin', async () => {
 })
 
 it('starts with the connections that got only one message in the previous slice', async () => {
+  // In real time, a slice can end before the first burst.
+  let nowMs = sliceClock.now()
+  const manual = vi.spyOn(sliceClock, 'now').mockImplementation(() => nowMs)
+  onTestFinished(() => manual.mockRestore())
   const seen = await served(['a', 'b', 'c'], 3, () => {
-    while (!isSliceOver());
+    while (!isSliceOver()) nowMs++
   })
   expect(seen.map(([name]) => name)).toEqual('abcbcacab'.split(''))
   expect(seen.filter(([, messages]) => messages > 1).map(([name]) => name)).toEqual('abc'.split(''))
