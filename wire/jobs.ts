@@ -32,16 +32,16 @@ export const repeatHeader = 'logloom.job.repeat'
 /** The headers that a dead letter adds to its record start with this (KIP-1191). */
 export const failureHeaderPrefix = '__dlq.errors.'
 
-const kib = 1024
+/** Apply runs them without yielding, and each touches up to five rows. A page that only writes needs no other limit. */
+export const jobActionsMax = 100
 
 export const jobLimits = {
   jobIdBytesMax: 256,
   /** The value and headers of a job that is scheduled or has an id. */
-  jobBytesMax: 256 * kib,
-  jobResultBytesMax: 64 * kib,
-  jobProgressBytesMax: kib,
-  /** Apply runs them without yielding, and each touches up to five rows. */
-  jobActionsMax: 100,
+  jobBytesMax: 256 << 10,
+  jobResultBytesMax: 64 << 10,
+  jobProgressBytesMax: 1024,
+  jobActionsMax,
   jobIdsPerRequestMax: 100,
   /** A hundred years. */
   jobDelayMsMax: 3_155_760_000_000,

@@ -61,7 +61,7 @@ export function partialFailure(cause: LogloomError, results: readonly unknown[])
   if (isPartial && details['outcome']) details['outcome'] = 'unknown'
   return new LogloomError(cause.code as ErrorCode, cause.message, details, {
     cause: cause.cause,
-    hint: cause.hint,
+    hint: isPartial && details['outcome'] ? 'see details.written' : cause.hint,
     retriable: cause.retriable && !isPartial,
   })
 }

@@ -1,6 +1,7 @@
 // What all job queues of one client share: their requests, their producer, and the topics that are known to exist.
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
+import { limitConfigKeys } from '../../wire/jobs.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { isMissingTopic, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -163,9 +164,12 @@ export class JobClient {
 export function explainOldBroker(cause: unknown): never {
   if (!(cause instanceof LogloomError)) throw cause
   const isUnknownAction = cause.code === 'INVALID_REQUEST' && cause.details['field'] === 'type'
-  if (cause.code !== 'UNKNOWN_OP' && !isUnknownAction) throw cause
+  const isUnknownLimit =
+    cause.code === 'INVALID_CONFIG' &&
+    Object.values(limitConfigKeys).some(key => key === cause.details['key'])
+  if (cause.code !== 'UNKNOWN_OP' && !isUnknownAction && !isUnknownLimit) throw cause
   const hint =
-    'upgrade the broker to 0.10.0 or newer; to 0.12.0 for ifExists, overlap, clear and removeFinished'
+    'upgrade the broker to 0.10.0 or newer; to 0.12.0 for ifExists, overlap, limit, clear and removeFinished'
   throw new LogloomError(
     'UNKNOWN_OP',
     'this broker does not support jobs, or this feature of them',

@@ -133,7 +133,12 @@ export function addFields(options: AddJobOptions): ActionFields {
   checkOptions(addOptions, options)
   const { id, at, ifExists = 'ignore' } = options
   if (ifExists !== 'ignore' && (ifExists !== 'replace' || id === undefined)) {
-    throw invalidField('ifExists', `${ifExists}: use 'ignore', or 'replace' with an id`)
+    throw invalidField(
+      'ifExists',
+      ifExists === 'replace'
+        ? "'replace' works only with an id"
+        : `use 'ignore' or 'replace', not ${String(ifExists)}`,
+    )
   }
   const duration = (name: 'delayMs' | 'keepMs'): number | undefined => {
     const ms = options[name]

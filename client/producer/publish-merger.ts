@@ -8,15 +8,10 @@
 // in ever smaller groups, and nothing later is sent in the meantime. If an earlier attempt of that request may have
 // taken effect, the outcome of all its units is unknown.
 
+import { nextRealLoopIteration } from '#platform'
 import { classifyFailure } from '../../wire/failure-kind.ts'
-import {
-  type Frame,
-  type LogloomError,
-  nextLoopIteration,
-  onAbort,
-  wireLimits,
-} from '../../wire/index.ts'
-import { jobLimits } from '../../wire/jobs.ts'
+import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
+import { jobActionsMax } from '../../wire/jobs.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { asLogloomError, notSentError } from '../base/failures.ts'
 import {
@@ -101,7 +96,7 @@ export class PublishMerger {
       if (fields.jobs === undefined) this.#pump()
       else {
         // Jobs that are added in one event loop iteration share a request, and therefore a batch.
-        this.#nextPump ??= nextLoopIteration().then(() => {
+        this.#nextPump ??= nextRealLoopIteration().then(() => {
           this.#nextPump = undefined
           this.#pump()
         })
@@ -207,7 +202,7 @@ function mergeableCount(units: readonly Unit[]): number {
     const fits =
       rows <= mergedRowsMax &&
       bytes <= mergedBytesMax &&
-      jobActions <= jobLimits.jobActionsMax &&
+      jobActions <= jobActionsMax &&
       tableNames.size <= tableLimits.commitTablesMax
     const first = units[0] as Unit
     const isSameKind = part === first.part && opOf(fields) === opOf(first.fields)

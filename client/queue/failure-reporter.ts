@@ -13,7 +13,7 @@ import type { QueueErrorInfo, QueueSettings } from './queue-options.ts'
 const warningIntervalMs = 10_000
 
 type Outcome = QueueErrorInfo['outcome']
-type WarningKind = Outcome | 'expired' | 'onError' | 'settled' | 'lost' | 'unavailable'
+type WarningKind = Outcome | 'expired' | 'onError' | 'settled' | 'lost' | 'suspect' | 'unavailable'
 
 interface RateLimit {
   readonly cancelTimer: () => void

@@ -49,7 +49,7 @@ export class Isolation {
   #suspects = 0
   #lastRun: Promise<void> = Promise.resolve()
   #series = { startMs: 0, lastMs: Number.NEGATIVE_INFINITY, timedOutLocks: 0 }
-  /** The last exclusive run, and whether another record has started since. */
+  /** The last exclusive run, and whether another record has started lately. */
   #block = { endMs: Number.NEGATIVE_INFINITY, durationMs: 0, hasOthers: false }
 
   private constructor(clock: ClientClock) {
@@ -145,13 +145,14 @@ export class Isolation {
     return isInTime
   }
 
-  /** If there are other records, they get as much time as the last exclusive run took. */
+  /** While other records keep running, they get up to as much time as the last exclusive run took. */
   async #yieldToOthers(signal: AbortSignal): Promise<void> {
-    const { endMs, durationMs } = this.#block
-    for (const ms of [Math.min(resumeMs, durationMs), durationMs]) {
-      const leftMs = endMs + ms - this.#clock.nowMs()
-      if (leftMs > 0) await sleep(this.#clock, leftMs, signal)
-      if (!this.#block.hasOthers) return
-    }
+    const block = this.#block
+    do {
+      const leftMs = block.endMs + block.durationMs - this.#clock.nowMs()
+      if (leftMs <= 0 || signal.aborted) return
+      block.hasOthers = false
+      await sleep(this.#clock, Math.min(resumeMs, leftMs), signal)
+    } while (block.hasOthers || this.isBusy)
   }
 }

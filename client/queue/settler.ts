@@ -5,10 +5,12 @@
 
 import { type Backoff, backoffMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
+import { typeName } from '../base/values.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { type AckKind, ackOf, isLost, notHeld, rangesOf } from './ack-requests.ts'
@@ -72,14 +74,13 @@ export class Settler {
 
   /** Has the record deferred when its handler ends. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
   requestDefer(held: HeldRecord, requested: number): void {
-    const ms = durationOf('ms', requested, 0, releaseDelayMsMax)
+    if (typeof requested !== 'number')
+      throw invalidRequest(`retryLater expects a number of ms, not ${typeName(requested)}`)
+    const ms = durationOf('retryLater: ms', requested, 0, releaseDelayMsMax)
     if (!held.fetched.hasLevel25) {
-      const hint = 'upgrade all brokers to 0.12.0 or newer'
       throw new LogloomError(
         'UNSUPPORTED_VERSION',
-        'retryLater needs feature level 25',
-        {},
-        { hint },
+        'retryLater needs feature level 25: upgrade all brokers to 0.12.0',
       )
     }
     held.deferMs = ms
