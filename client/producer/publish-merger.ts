@@ -62,7 +62,7 @@ export class PublishMerger {
   #waiting: Unit[] = []
   #inFlight = 0
   #isExclusiveInFlight = false
-  #nextPump: Promise<void> | undefined
+  #isPumpScheduled = false
 
   constructor(lane: CommandLane, connection: Connection) {
     this.#lane = lane
@@ -94,10 +94,11 @@ export class PublishMerger {
         reject: settling(reject),
       })
       if (fields.jobs === undefined) this.#pump()
-      else {
+      else if (!this.#isPumpScheduled) {
         // Jobs that are added in one event loop iteration share a request, and therefore a batch.
-        this.#nextPump ??= nextRealLoopIteration().then(() => {
-          this.#nextPump = undefined
+        this.#isPumpScheduled = true
+        void nextRealLoopIteration().then(() => {
+          this.#isPumpScheduled = false
           this.#pump()
         })
       }

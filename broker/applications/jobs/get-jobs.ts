@@ -10,13 +10,12 @@ import {
   appendOrTimeout,
   existingTopic,
   GroupWatch,
-  latin1Of,
   topicRule,
 } from '../../application-api.ts'
 import { checkJobLimit, parseId } from './requests.ts'
 import type { Lifecycle } from './state/lifecycle.ts'
 import { jobState } from './state/machine.ts'
-import { idKey, type JobRow, sections } from './state/rows.ts'
+import { idText, type JobRow, sections } from './state/rows.ts'
 
 interface GetJobsRequest {
   readonly topic: string
@@ -33,9 +32,10 @@ export function getJobsOperation({
   const { store, lifecycle } = broker.machineOf(jobState)
   const changes = new GroupWatch()
   let polls = 0
-  const nameOf = (topicId: number, key: Buffer): string => `${topicId}/${latin1Of(key)}`
+  const nameOf = (topicId: number, key: string): string => `${topicId}/${key}`
   store.listeners.add((topicId, key) => {
-    if (polls > 0 && key?.[0] === sections.ids) changes.wake(new Set([nameOf(topicId, key)]))
+    if (polls > 0 && key?.charCodeAt(0) === sections.ids)
+      changes.wake(new Set([nameOf(topicId, key)]))
   })
   return {
     api: 'fetch',
@@ -60,7 +60,7 @@ export function getJobsOperation({
         }
         polls++
         await appendOrTimeout(context, caller, [], deadline - now, wake =>
-          ids.map(id => changes.on(nameOf(topicId, idKey(id)), wake)),
+          ids.map(id => changes.on(nameOf(topicId, idText(id)), wake)),
         )
         polls--
         call.parkedMs += clock.now() - now

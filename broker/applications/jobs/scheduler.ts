@@ -13,6 +13,7 @@ import {
   chargeQuota,
   commandOf,
   Histogram,
+  latin1Bytes,
   type Principal,
   rejectionError,
   type TopicState,
@@ -81,7 +82,8 @@ export class Scheduler {
     this.store = machine.store
     this.store.listeners.add((_, key) => {
       const { sleep } = this
-      if (sleep && key?.[0] === sections.due && timeOfKey(key) < sleep.until) sleep.wake.abort()
+      if (sleep === undefined || key?.charCodeAt(0) !== sections.due) return
+      if (timeOfKey(latin1Bytes(key)) < sleep.until) sleep.wake.abort()
     })
     machine.onTopicDeleted = (topic, scheduled) => {
       if (broker.isOldest) this.report('deleted', topic, { jobs: scheduled }, scheduled)

@@ -16,8 +16,6 @@ import { jobControlsLevel } from './commands.ts'
 import {
   type Counters,
   expiryKey,
-  idKey,
-  type JobRow,
   parseDueKey,
   type ResolvedRange,
   sectionKey,
@@ -27,8 +25,8 @@ import {
 
 export type StoredRow = readonly [key: Buffer, value: Uint8Array]
 
-/** Called inside apply, before a row changes. `key` is undefined if all rows of the topic are deleted. */
-export type RowListener = (topicId: number, key?: Buffer, old?: Uint8Array) => void
+/** Called inside apply, before a row changes. `key` is Latin-1, or undefined if all rows of the topic go. */
+export type RowListener = (topicId: number, key?: string, old?: Uint8Array) => void
 
 export interface ScanRange extends KeyRange {
   readonly reverse?: boolean
@@ -51,8 +49,6 @@ const noCounters: Readonly<Counters> = {
 }
 const noValue = new Uint8Array(0)
 const prefixBytes = 5
-const isAscii = /^[ -~]*$/
-const idSection = String.fromCharCode(sections.ids)
 const cachedRowsMax = 512
 const cachedRowBytesMax = 1024
 
@@ -105,16 +101,8 @@ export class JobStore {
   }
 
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the key decides the row's type
-  get<Row extends Frame>(topicId: number, key: Buffer): Row | undefined {
-    return this.read(textKey(topicId, key))?.row as Row | undefined
-  }
-
-  /** Like `get` with the key of the id, which most ids need not be encoded for. */
-  getById(topicId: number, id: string): JobRow | undefined {
-    const key = isAscii.test(id)
-      ? textPrefix(topicId) + idSection + id
-      : textKey(topicId, idKey(id))
-    return this.read(key)?.row as JobRow | undefined
+  get<Row extends Frame>(topicId: number, key: Buffer | string): Row | undefined {
+    return this.read(textKey(topicId, toText(key)))?.row as Row | undefined
   }
 
   /** Without `to`, the range ends with the topic's rows. */
@@ -126,7 +114,8 @@ export class JobStore {
   }
 
   /** Replaces the row, or deletes it if `row` is undefined. Call {@link flush} at the end of the command. */
-  set(topicId: number, key: Buffer, row: Frame | undefined): void {
+  set(topicId: number, rowKey: Buffer | string, row: Frame | undefined): void {
+    const key = toText(rowKey)
     const stored = textKey(topicId, key)
     const old = this.read(stored)
     if (old === undefined && row === undefined) return
@@ -188,7 +177,7 @@ export class JobStore {
 
   private account(
     topicId: number,
-    key: Buffer,
+    key: string,
     valueBytes: number,
     row: Frame,
     sign: 1 | -1,
@@ -197,12 +186,13 @@ export class JobStore {
     const bytes = sign * (rowOverheadBytes + key.length + valueBytes)
     counters.bytes += bytes
     this.bytes += bytes
-    const [section] = key
+    const section = key.charCodeAt(0)
     if (section === sections.due) {
+      const { dueAt, sequence } = parseDueKey(latin1Bytes(key))
       counters.scheduled += sign
       // A restore brings its own sequences.
-      counters.nextSequence = Math.max(counters.nextSequence, parseDueKey(key).sequence + 1)
-      this.timeChanged(topicId, section, timeOfKey(key), sign)
+      counters.nextSequence = Math.max(counters.nextSequence, sequence + 1)
+      this.timeChanged(topicId, section, dueAt, sign)
     } else if (section === sections.cancelled) {
       counters.cancelled += sign
       if (row['wasRunning'] === true)
@@ -215,9 +205,9 @@ export class JobStore {
     }
   }
 
-  private indexExpiry(topicId: number, key: Buffer, expiresAt: unknown, sign: 1 | -1): void {
+  private indexExpiry(topicId: number, key: string, expiresAt: unknown, sign: 1 | -1): void {
     if (typeof expiresAt !== 'number') return
-    const indexKey = textKey(topicId, expiryKey(expiresAt, key))
+    const indexKey = textKey(topicId, latin1Of(expiryKey(expiresAt)) + key)
     if (sign > 0) this.put(indexKey, noValue)
     else this.rows.delete(indexKey)
     this.timeChanged(topicId, sections.expiry, expiresAt, sign)
@@ -247,10 +237,10 @@ function topicKey(kind: number, topicId: number, more = 0): Buffer {
 }
 
 /** Like {@link fullKey}, with one character per byte. */
-const textKey = (topicId: number, key: Buffer): string => textPrefix(topicId) + latin1Of(key)
+const textKey = (id: number, key: string): string =>
+  String.fromCharCode(1, id >>> 24, (id >>> 16) & 255, (id >>> 8) & 255, id & 255) + key
 
-const textPrefix = (id: number): string =>
-  String.fromCharCode(1, id >>> 24, (id >>> 16) & 255, (id >>> 8) & 255, id & 255)
+const toText = (key: Buffer | string): string => (typeof key === 'string' ? key : latin1Of(key))
 
 function fullKey(topicId: number, key: Uint8Array): Buffer {
   const full = topicKey(1, topicId, key.length)

@@ -33,7 +33,7 @@ import {
   dueKey,
   expiringRowKey,
   expiryKey,
-  idKey,
+  idText,
   type JobRow,
   nextCheckAt,
   type Position,
@@ -57,7 +57,7 @@ export class Lifecycle {
   }
 
   row(topicId: number, id: string): JobRow | undefined {
-    return this.store.getById(topicId, id)
+    return this.store.get<JobRow>(topicId, idText(id))
   }
 
   isCancelled(topicId: number, position: Position): boolean {
@@ -184,7 +184,7 @@ export class Lifecycle {
       if (repeat === undefined) this.enqueue(topicId, id, row.keepMs, position, time)
       else if (job.nextAt !== undefined)
         this.put(topicId, job.nextAt, schedule, row.keepMs, previous)
-      else this.store.set(topicId, idKey(id), undefined)
+      else this.store.set(topicId, idText(id), undefined)
     }
   }
 
@@ -199,7 +199,7 @@ export class Lifecycle {
       const row = id === undefined ? undefined : this.row(topicId, id)
       if (id === undefined || row?.failedOffset !== offset) return
       if (first === undefined)
-        this.store.set(topicId, idKey(id), {
+        this.store.set(topicId, idText(id), {
           ...finished(row, 'discarded', time),
           error: row.error ?? '',
         })
@@ -326,7 +326,7 @@ export class Lifecycle {
     const slot: Slot = { dueAt, sequence: from.sequence }
     this.store.set(topicId, dueKey(from), undefined)
     this.store.set(topicId, dueKey(slot), { ...schedule, isBlocked: true })
-    this.store.set(topicId, idKey(id), { ...this.row(topicId, id), slot })
+    this.store.set(topicId, idText(id), { ...this.row(topicId, id), slot })
   }
 
   /** Makes the successor of a finished job due before its next check. */
@@ -340,7 +340,7 @@ export class Lifecycle {
   /** The row is kept while the previous record runs, so that the id's next job does not overlap with that. */
   markCancelled(topicId: number, id: string, row: JobRow, time: number): void {
     const previous = row.previous && this.runningRecord(topicId, row)
-    this.store.set(topicId, idKey(id), {
+    this.store.set(topicId, idText(id), {
       ...finished(row, 'cancelled', time),
       ...(previous && { previous }),
     })
@@ -388,7 +388,7 @@ export class Lifecycle {
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false
-    this.store.set(topicId, idKey(id), finished(row, 'cancelled', time))
+    this.store.set(topicId, idText(id), finished(row, 'cancelled', time))
     return true
   }
 
@@ -431,7 +431,7 @@ export class Lifecycle {
   ): true {
     const row = this.row(topicId, id)
     if (row !== undefined && belongsTo(row, position))
-      this.store.set(topicId, idKey(id), change(row))
+      this.store.set(topicId, idText(id), change(row))
     return true
   }
 
@@ -445,7 +445,7 @@ export class Lifecycle {
     const slot: Slot = { dueAt, sequence: this.store.nextSequence(topicId) }
     this.store.set(topicId, dueKey(slot), schedule)
     if (schedule.id !== undefined)
-      this.store.set(topicId, idKey(schedule.id), {
+      this.store.set(topicId, idText(schedule.id), {
         state: 'scheduled',
         keepMs,
         slot,
@@ -466,7 +466,7 @@ export class Lifecycle {
       this.host.level() >= jobControlsLevel
         ? { state: 'queued', keepMs, position, keptUntil: expiresAt }
         : { state: 'queued', keepMs, position, expiresAt }
-    this.store.set(topicId, idKey(id), row)
+    this.store.set(topicId, idText(id), row)
   }
 }
 

@@ -112,6 +112,10 @@ export const sectionKey = (section: number): Buffer => Buffer.of(section)
 
 export const idKey = (id: string): Buffer => Buffer.from(String.fromCharCode(sections.ids) + id)
 
+/** {@link idKey} in Latin-1, which for most ids needs no encoding. */
+export const idText = (id: string): string =>
+  /^[ -~]*$/.test(id) ? String.fromCharCode(sections.ids) + id : idKey(id).toString('latin1')
+
 export function dueKey({ dueAt, sequence }: Slot): Buffer {
   const key = Buffer.alloc(1 + 2 * numberBytes, sections.due)
   key.writeUIntBE(dueAt, 1, numberBytes)
@@ -136,11 +140,11 @@ export function resolvedKey(from: number): Buffer {
   return key
 }
 
-export function expiryKey(time: number, rowKey: Uint8Array = new Uint8Array(0)): Buffer {
-  const key = Buffer.allocUnsafe(1 + numberBytes + rowKey.length)
+/** The start of the keys in the expiry index that have this time. */
+export function expiryKey(time: number): Buffer {
+  const key = Buffer.allocUnsafe(1 + numberBytes)
   key[0] = sections.expiry
   key.writeUIntBE(time, 1, numberBytes)
-  key.set(rowKey, 1 + numberBytes)
   return key
 }
 

@@ -30,7 +30,7 @@ export function snapshotOf(store: JobStore): ApplicationSnapshot {
     const rows = preserved.get(topicId)
     if (rows === undefined) return
     if (key === undefined) hasLostRows = true
-    else if (rows.get(latin1Of(key)) === undefined) rows.set(latin1Of(key), old ?? null)
+    else if (rows.get(key) === undefined) rows.set(key, old ?? null)
   }
   store.listeners.add(preserve)
 

@@ -51,7 +51,7 @@ const invalidRows: Readonly<Record<string, unknown>> = {
   'a key that is text': ['d', packFrame(schedule)],
   'an empty key': row(new Uint8Array(0), schedule),
   'a short due key': row(due.subarray(0, 8), schedule),
-  'a key of the expiry index': row(expiryKey(1, idKey('a')), {}),
+  'a key of the expiry index': row(Buffer.concat([expiryKey(1), idKey('a')]), {}),
   'a due time that does not fit': row(dueKey({ dueAt: 2 ** 48 - 1, sequence: 0 }), schedule),
   'a sequence that does not fit': row(dueKey({ dueAt: 1, sequence: 2 ** 48 - 1 }), schedule),
   'a value that is not msgpack': [due, Buffer.of(0xc1)],
