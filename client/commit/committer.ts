@@ -23,6 +23,7 @@ import {
   jobBytes,
   writtenBytes,
 } from './commit-request.ts'
+import { jobMergePolicy } from './job-merging.ts'
 
 const poolLanesMax = 16
 const windowBytesMax = 32 << 20
@@ -52,7 +53,7 @@ export class Committer {
     const { clock } = connection
     this.#window = new SendWindow(windowBytesMax, deliveryTimeoutMs, clock, () => {})
     this.#window.texts = { option: 'deliveryTimeoutMs', remedy: 'await earlier writes first' }
-    this.#ordered = new PublishMerger(this.#newLane(), connection)
+    this.#ordered = new PublishMerger(this.#newLane(), connection, jobMergePolicy())
   }
 
   /** Aborts once nothing more can be committed. */

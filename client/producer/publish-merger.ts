@@ -6,9 +6,8 @@
 //
 // Units take effect in order, and none fails because of another. If a merged request is rejected, its units are resent
 // in ever smaller groups, and nothing later is sent in the meantime. If an earlier attempt of that request may have
-// taken effect, the outcome of all its units is unknown.
+// taken effect, the outcome of all its units is unknown. A `MergePolicy` can exempt units that need no order.
 
-import { nextRealLoopIteration } from '#platform'
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
 import { jobActionsMax } from '../../wire/jobs.ts'
@@ -37,6 +36,19 @@ export type PublishFields = Partial<CommitRequest> & {
 /** Sends a `publish` or a `commit` exactly once. */
 export type Publisher = Pick<PublishMerger, 'run'>
 
+export type QueuedUnit = { readonly fields: PublishFields }
+
+export interface MergePolicy {
+  /** Calls `send` now or later, for a unit that has been queued. */
+  schedule(fields: PublishFields, send: () => void): void
+  /** The most units for the next request. With `isBlocked`, only those that may overtake the `requests` in flight. */
+  unitsMax(
+    waiting: readonly QueuedUnit[],
+    requests: ReadonlySet<readonly QueuedUnit[]>,
+    isBlocked: boolean,
+  ): number
+}
+
 interface Unit {
   fields: PublishFields
   readonly options: CommandOptions
@@ -60,11 +72,12 @@ export class PublishMerger {
   readonly #lane: CommandLane
   readonly #connection: Connection
   #waiting: Unit[] = []
-  #inFlight = 0
-  #isExclusiveInFlight = false
-  #isPumpScheduled = false
+  readonly #policy: MergePolicy | undefined
+  /** The units of each request in flight. */
+  readonly #requests = new Set<readonly Unit[]>()
 
-  constructor(lane: CommandLane, connection: Connection) {
+  constructor(lane: CommandLane, connection: Connection, policy?: MergePolicy) {
+    this.#policy = policy
     this.#lane = lane
     this.#connection = connection
   }
@@ -93,15 +106,8 @@ export class PublishMerger {
         resolve: settling(resolve),
         reject: settling(reject),
       })
-      if (fields.jobs === undefined) this.#pump()
-      else if (!this.#isPumpScheduled) {
-        // Jobs that are added in one event loop iteration share a request, and therefore a batch.
-        this.#isPumpScheduled = true
-        void nextRealLoopIteration().then(() => {
-          this.#isPumpScheduled = false
-          this.#pump()
-        })
-      }
+      if (this.#policy) this.#policy.schedule(fields, () => this.#pump())
+      else this.#pump()
     })
   }
 
@@ -112,10 +118,14 @@ export class PublishMerger {
       const message = `${opOf(fields)}: not written before the delivery timeout`
       reject(notSentError(message, lastError, link !== undefined))
     }
-    while (this.#inFlight < wireLimits.producerInFlightMax && !this.#isExclusiveInFlight) {
-      const units = this.#waiting.splice(0, mergeableCount(this.#waiting))
-      if (units.length === 0) return
-      void this.#send(units)
+    while (this.#requests.size < wireLimits.producerInFlightMax) {
+      const isBlocked = [...this.#requests].some(blocksLater)
+      const max =
+        this.#policy?.unitsMax(this.#waiting, this.#requests, isBlocked) ??
+        (isBlocked ? 0 : Infinity)
+      const count = max && mergeableCount(this.#waiting, max)
+      if (count === 0) return
+      void this.#send(this.#waiting.splice(0, count))
     }
   }
 
@@ -123,10 +133,7 @@ export class PublishMerger {
     const first = units[0] as Unit
     const isMerged = units.length > 1
     const timeoutMs = Math.max(1, first.deadlineMs - this.#connection.clock.nowMs())
-    this.#inFlight++
-    // After a rejected dead letter, the next ones would be out of sequence, and still take a full log's headroom.
-    const isExclusive = isMerged || ackRows(first.fields)[0]?.['type'] === 'deadLettered'
-    this.#isExclusiveInFlight = isExclusive
+    this.#requests.add(units)
     try {
       if (isMerged) await this.#sendMerged(units, timeoutMs)
       else first.resolve(await this.#sendSingle(first, timeoutMs))
@@ -135,8 +142,7 @@ export class PublishMerger {
       if (isMerged && hadNoEffect(failure)) this.#requeue(units, failure)
       else for (const unit of units) unit.reject(error)
     }
-    this.#inFlight--
-    if (isExclusive) this.#isExclusiveInFlight = false
+    this.#requests.delete(units)
     this.#pump()
   }
 
@@ -183,8 +189,12 @@ const opOf = (fields: PublishFields): string =>
   fields.tables === undefined ? 'publish' : commitOp(fields)
 const ackRows = ({ ack }: PublishFields): readonly Frame[] => (ack?.['records'] ?? []) as Frame[]
 
+/** After a rejected dead letter, the next ones would be out of sequence, and still take a full log's headroom. */
+const blocksLater = (units: readonly Unit[]): boolean =>
+  units.length > 1 || ackRows((units[0] as Unit).fields)[0]?.['type'] === 'deadLettered'
+
 /** How many units from the front of the queue go into the next request. */
-function mergeableCount(units: readonly Unit[]): number {
+function mergeableCount(units: readonly Unit[], max: number): number {
   let [count, rows, bytes, jobActions] = [0, 0, 0, 0]
   let memberId: unknown
   const tableNames = new Set<string>()
@@ -210,7 +220,7 @@ function mergeableCount(units: readonly Unit[]): number {
     const isSameMember = ack === undefined || ack['memberId'] === memberId
     if (!isSameKind || !fits || !isSameMember || options.signal?.aborted === true)
       return Math.max(1, count)
-    count++
+    if (++count >= max) break
   }
   return count
 }

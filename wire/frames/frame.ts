@@ -41,28 +41,25 @@ let sizeBound = 0
  * @throws INVALID_REQUEST for values that the protocol does not support (dates, sets, functions, nesting deeper than 8)
  */
 export function packFrame(frame: Frame): Uint8Array {
-  return pack(frame, true)
-}
-
-/** Like {@link packFrame}, but the result is valid only until anything else is encoded. */
-export function packFrameView(frame: Frame): Uint8Array {
-  return pack(frame, false)
-}
-
-function pack(frame: Frame, isCopied: boolean): Uint8Array {
   sizeBound = 0
   const wire = toWire(frame, 1)
   // All users of msgpackr in this process share the packer's buffer, so copy the result and never keep the buffer.
-  if (sizeBound < packerHeadroomBytes - 64) {
-    const view = packr.pack(wire, RESET_BUFFER_MODE)
-    return isCopied ? Uint8Array.prototype.slice.call(view) : view
-  }
+  if (sizeBound < packerHeadroomBytes - 64)
+    return Uint8Array.prototype.slice.call(packr.pack(wire, RESET_BUFFER_MODE))
   // Use a dedicated buffer, with spare capacity for the small frames that follow.
   packr.useBuffer(allocate(sizeBound + 2 * packerHeadroomBytes))
   const packed = packr.pack(wire)
   // The estimate assumes three bytes per character. If it was far too high, copy the frame so that it does not pin an
   // oversized buffer while it is queued.
   return packed.length * 2 < sizeBound ? Uint8Array.prototype.slice.call(packed) : packed
+}
+
+/**
+ * A cheaper {@link packFrame} for a small row of the broker's own. It validates nothing, and large integers become
+ * exact floats. The result is valid only until anything else is encoded.
+ */
+export function packFrameView(frame: Frame): Uint8Array {
+  return packr.pack(frame, RESET_BUFFER_MODE)
 }
 
 /** Encodes the value of one field. The caller owns the result. @throws INVALID_REQUEST like {@link packFrame} */
@@ -163,8 +160,7 @@ function toWire(value: unknown, depth: number): unknown {
     )
   if (Array.isArray(value)) return arrayToWire(value, depth)
   const prototype: unknown = Object.getPrototypeOf(value)
-  // In Jest, the results of `fetch` and `structuredClone` have the `Object.prototype` of another realm.
-  return prototype === null || Object.getPrototypeOf(prototype) === null
+  return prototype === Object.prototype || prototype === null
     ? mapToWire(value as Frame, depth)
     : unsupported(value.constructor.name)
 }

@@ -131,7 +131,11 @@ export class JobStore {
       this.rows.delete(stored)
       return
     }
-    const value = packFrameView(row)
+    // Each add with an id writes such a row. The encoding of older kinds is part of their state hash.
+    const value =
+      row['keptUntil'] !== undefined && row['progress'] === undefined
+        ? packFrameView(row)
+        : packFrame(row)
     this.put(stored, value)
     this.account(topicId, key, value.length, row, 1)
   }

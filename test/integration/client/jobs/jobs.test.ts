@@ -69,6 +69,16 @@ describe('adding and working', () => {
     await expectCounts(jobs, { scheduled: 1000 })
   })
 
+  it('keeps the order of the calls for one id, although pipelined requests are rejected', async () => {
+    const jobs = (await newClient()).jobs<number>('work')
+    const ids = Array.from({ length: 150 }, (_, i) => (i % 70 === 3 ? 'x'.repeat(257) : `${i}`))
+    const add = (value: number) => ids.map(id => jobs.add(value, { id }).catch(() => 'invalid'))
+    const results = await Promise.all([...add(1), ...add(2), jobs.cancel('149')])
+    const expected = (isAdded: boolean) => ids.map(id => (id.length > 256 ? 'invalid' : isAdded))
+    expect(results).toEqual([...expected(true), ...expected(false), true])
+    await expectCounts(jobs, { waiting: 146 })
+  })
+
   it('delivers scheduled jobs as ordinary records, never early, without a worker', async () => {
     const client = await newClient()
     const jobs = client.jobs<number>('work')
