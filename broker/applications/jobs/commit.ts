@@ -261,8 +261,7 @@ class ActionBuilder {
   private isNew(topicId: number, id: string | undefined): boolean {
     if (id === undefined) return true
     return (
-      !this.earlierIds.has(id) &&
-      !this.context.broker.machineOf(jobState).lifecycle.exists(topicId, id)
+      !this.earlierIds.has(id) && !this.context.broker.machineOf(jobState).view.exists(topicId, id)
     )
   }
 

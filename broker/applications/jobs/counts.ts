@@ -54,13 +54,13 @@ export function workersPartition(
 
 /** A job that was replaced while it ran may be in backoff by now. Such records have the lowest offsets. */
 function cancelledWaiting(broker: ApplicationBroker, topicId: number): number {
-  const { store, lifecycle } = broker.machineOf(jobState)
+  const { store, view } = broker.machineOf(jobState)
   const { cancelled, cancelledRunning = 0 } = store.counters(topicId)
   if (cancelledRunning === 0) return cancelled
   const released = store
     .scan(topicId, rangeOfPrefix(sectionKey(sections.cancelled)), scannedCancellationsMax)
     .map(([, value]) => unpackTrusted(value) as Cancellation)
-    .filter(row => row.wasRunning && lifecycle.recordState(topicId, row) === 'waiting')
+    .filter(row => row.wasRunning && view.recordState(topicId, row) === 'waiting')
   return cancelled - cancelledRunning + released.length
 }
 

@@ -13,7 +13,7 @@ import {
   topicRule,
 } from '../../application-api.ts'
 import { checkJobLimit, parseId } from './requests.ts'
-import type { Lifecycle } from './state/lifecycle.ts'
+import type { JobView } from './state/job-view.ts'
 import { jobState } from './state/machine.ts'
 import { idText, type JobRow, sections } from './state/rows.ts'
 
@@ -29,7 +29,7 @@ const responseBytes = 256 << 10
 export function getJobsOperation({
   broker,
 }: ApplicationContext): ApplicationOperation<GetJobsRequest> {
-  const { store, lifecycle } = broker.machineOf(jobState)
+  const { store, view } = broker.machineOf(jobState)
   const changes = new GroupWatch()
   let polls = 0
   const nameOf = (topicId: number, key: string): string => `${topicId}/${key}`
@@ -48,7 +48,7 @@ export function getJobsOperation({
       const { id: topicId } = await existingTopic(context, name)
       for (;;) {
         caller.access?.require('topic', name, 'read')
-        const { jobs, bytes } = describeAll(lifecycle, topicId, ids)
+        const { jobs, bytes } = describeAll(view, topicId, ids)
         const now = clock.now()
         if (
           jobs.some(job => job === null || isFinished(job)) ||
@@ -79,32 +79,32 @@ function parseGetJobs(frame: Frame): GetJobsRequest {
   }
 }
 
-function describeAll(lifecycle: Lifecycle, topicId: number, ids: readonly string[]) {
+function describeAll(view: JobView, topicId: number, ids: readonly string[]) {
   const jobs: (JobDescription | null)[] = []
   let bytes = 0
   for (const id of ids) {
     if (bytes > responseBytes) break
-    const row = lifecycle.row(topicId, id)
-    jobs.push(row === undefined ? null : describe(lifecycle, topicId, row))
+    const row = view.row(topicId, id)
+    jobs.push(row === undefined ? null : describe(view, topicId, row))
     bytes += row?.result?.length ?? 0
   }
   return { jobs, bytes }
 }
 
-function describe(lifecycle: Lifecycle, topicId: number, row: JobRow): JobDescription {
+function describe(view: JobView, topicId: number, row: JobRow): JobDescription {
   const { slot, finishedAt, progress, result, error } = row
   return {
-    state: stateOf(lifecycle, topicId, row),
+    state: stateOf(view, topicId, row),
     ...(slot && { dueAt: slot.dueAt }),
     ...(row.repeats && { repeats: true }),
     ...withoutUndefined({ finishedAt, progress, result, error }),
   }
 }
 
-function stateOf(lifecycle: Lifecycle, topicId: number, row: JobRow): JobState {
+function stateOf(view: JobView, topicId: number, row: JobRow): JobState {
   const { state, position } = row
   if (state !== 'queued') return state
-  const record = position === undefined ? 'gone' : lifecycle.recordState(topicId, position)
+  const record = position === undefined ? 'gone' : view.recordState(topicId, position)
   if (record === 'gone') return 'dropped'
-  return record === 'locked' && lifecycle.mayHaveStarted(topicId, row) ? 'running' : 'waiting'
+  return record === 'locked' && view.mayHaveStarted(topicId, row) ? 'running' : 'waiting'
 }

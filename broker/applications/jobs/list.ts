@@ -129,7 +129,7 @@ function startOf(
 ): Cursor | undefined {
   if (jobId === undefined) return cursor
   const { slot, position, failedOffset } =
-    broker.machineOf(jobState).lifecycle.row(topic.id, jobId) ?? {}
+    broker.machineOf(jobState).view.row(topic.id, jobId) ?? {}
   if (state === 'scheduled') return slot && [slot.dueAt, slot.sequence]
   if (state === 'failed') return failedOffset === undefined ? undefined : [0, failedOffset]
   return position && [position.partition, position.offset]
@@ -171,7 +171,7 @@ async function listQueued(
   topic: TopicState,
   { state, cursor, limit }: ListJobsRequest,
 ): Promise<Page> {
-  const { lifecycle } = broker.machineOf(jobState)
+  const { view } = broker.machineOf(jobState)
   const topicId = topic.id
   for (
     let [partition, from] = cursor;
@@ -195,8 +195,7 @@ async function listQueued(
     const page = await readJobs(broker, { topicId, partition, next, recordBytesMax }, from, limit)
     const jobs = page.records
       .filter(
-        ({ offset }) =>
-          state === 'running' || !lifecycle.isCancelled(topicId, { partition, offset }),
+        ({ offset }) => state === 'running' || !view.isCancelled(topicId, { partition, offset }),
       )
       .map(record => ({
         ...entryOf(record, partition),

@@ -64,7 +64,7 @@ async function resolveJobs(
   isRetry: boolean,
 ): Promise<Frame> {
   const { broker } = context
-  const { store, lifecycle } = broker.machineOf(jobState)
+  const { store, view } = broker.machineOf(jobState)
   await broker.fresh()
   const topic = await existingTopic(context, request.topic)
   const failed = failedTopicOf(broker, topic)
@@ -73,7 +73,7 @@ async function resolveJobs(
   const only =
     request.jobId === undefined
       ? undefined
-      : (request.from ?? lifecycle.row(topic.id, request.jobId)?.failedOffset ?? end)
+      : (request.from ?? view.row(topic.id, request.jobId)?.failedOffset ?? end)
   const from = only ?? request.from ?? 0
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
   const recordBytesMax = context.settings.topicBatchBytesMax

@@ -261,7 +261,7 @@ export class Scheduler {
   private plan(topic: TopicState, slot: Slot, schedule: Schedule, now: number): PlannedJob {
     const { repeat, owner, startAt } = schedule
     const { broker, load } = this.context
-    const overlaps = broker.machineOf(jobState).lifecycle.wouldOverlap(topic.id, schedule)
+    const overlaps = broker.machineOf(jobState).view.wouldOverlap(topic.id, schedule)
     if (repeat === undefined || owner === undefined) {
       const nextAt = delayedUntil(broker, schedule, slot.dueAt)
       if (nextAt > now) return { job: { ...slot, isSkipped: true, nextAt }, schedule }

@@ -91,7 +91,7 @@ export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'jobs: a successor does not wait for the running job',
     file: 'broker/applications/jobs/state/lifecycle.ts',
-    find: `const running = this.runningRecord(topicId, row)`,
+    find: `const running = this.view.runningRecord(topicId, row)`,
     replace: `const running = undefined`,
     scenario: 'job-controls',
   },

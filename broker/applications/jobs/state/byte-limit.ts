@@ -4,12 +4,12 @@
 import { type Rejection, rejected } from '../../../application-api.ts'
 import type { JobAction } from './commands.ts'
 import type { JobStore } from './job-store.ts'
-import type { Lifecycle } from './lifecycle.ts'
+import type { JobView } from './job-view.ts'
 import { recordBytes } from './rows.ts'
 
 interface JobRows {
   readonly store: JobStore
-  readonly lifecycle: Lifecycle
+  readonly view: JobView
 }
 
 /** Covers the keys, field names and overhead of a job's rows. */
@@ -59,9 +59,9 @@ export function estimateGrowth(rows: JobRows, actions: readonly JobAction[]): nu
   return growth
 }
 
-function storedJob({ store, lifecycle }: JobRows, topicId: number, id: string) {
-  const row = lifecycle.row(topicId, id)
-  const schedule = lifecycle.scheduleOf(topicId, row)
+function storedJob({ store, view }: JobRows, topicId: number, id: string) {
+  const row = view.row(topicId, id)
+  const schedule = view.scheduleOf(topicId, row)
   const leavesRow =
     (row?.position !== undefined || row?.state === 'cancelled') &&
     store.counters(topicId).cancelled >= freeCancellationsMax
@@ -69,9 +69,9 @@ function storedJob({ store, lifecycle }: JobRows, topicId: number, id: string) {
   return {
     /** What replacing the job frees. */
     bytes: row === undefined || leavesRow ? 0 : rowBytes(id) + valueBytes,
-    exists: lifecycle.exists(topicId, id),
+    exists: view.exists(topicId, id),
     repeats: row?.repeats === true,
-    isRunning: lifecycle.runningRecord(topicId, row) !== undefined,
+    isRunning: view.runningRecord(topicId, row) !== undefined,
   }
 }
 

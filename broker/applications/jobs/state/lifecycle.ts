@@ -10,14 +10,8 @@
 // Replacing a running job cancels its further attempts. The row then describes the successor, which is a schedule, and
 // names the running record as `previous`. The scheduler checks that record until it is unlocked, however that happens.
 
-import { failedTopicName, type JobRepeat, workersGroupName } from '../../../../wire/jobs.ts'
-import {
-  type ActionPublish,
-  type ApplicationHost,
-  type PartitionOffset,
-  type SharePartition,
-  topicPartitionKey,
-} from '../../../application-api.ts'
+import type { JobRepeat } from '../../../../wire/jobs.ts'
+import type { ActionPublish, ApplicationHost, PartitionOffset } from '../../../application-api.ts'
 import {
   type DueJob,
   type JobAction,
@@ -25,8 +19,9 @@ import {
   jobControlsLevel,
   type ResolvedJob,
 } from './commands.ts'
-import { nextUnresolved, resolve } from './failed-jobs.ts'
+import { resolve } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
+import { JobView } from './job-view.ts'
 import {
   type Cancellation,
   cancellationKey,
@@ -48,73 +43,21 @@ type Of<T extends JobAction['type']> = Extract<JobAction, { readonly type: T }>
 export const recheckMs = 3_600_000
 
 export class Lifecycle {
+  readonly view: JobView
   private readonly host: ApplicationHost
   private readonly store: JobStore
 
   constructor(host: ApplicationHost, store: JobStore) {
     this.host = host
     this.store = store
-  }
-
-  row(topicId: number, id: string): JobRow | undefined {
-    return this.store.get<JobRow>(topicId, idText(id))
-  }
-
-  isCancelled(topicId: number, position: Position): boolean {
-    if (this.store.counters(topicId).cancelled === 0) return false
-    return this.store.get(topicId, cancellationKey(position)) !== undefined
+    this.view = new JobView(host, store)
   }
 
   /** Call this when a record leaves the queue. @returns whether it was cancelled */
   takeCancellation(topicId: number, position: Position): boolean {
-    if (!this.isCancelled(topicId, position)) return false
+    if (!this.view.isCancelled(topicId, position)) return false
     this.store.set(topicId, cancellationKey(position), undefined)
     return true
-  }
-
-  /** Whether a locked job may be in a handler. From `jobControlsLevel` on, workers with isolation need not say so. */
-  mayHaveStarted(topicId: number, { isStarted, position }: JobRow): boolean {
-    if (isStarted === true) return true
-    const delivery =
-      position && this.sharePartition(topicId, position.partition)?.records.get(position.offset)
-    return delivery?.stage !== undefined && this.host.level() >= jobControlsLevel
-  }
-
-  private sharePartition(topicId: number, partition: number): SharePartition | undefined {
-    const topic = this.host.topics.byId.get(topicId)
-    const group = topic && this.host.shares.byName.get(workersGroupName(topic.name))
-    return group?.partitions.get(topicPartitionKey(topicId, partition))
-  }
-
-  /** Where a record of the topic is, for the workers' group. */
-  recordState(topicId: number, { partition, offset }: Position): 'waiting' | 'locked' | 'gone' {
-    const topic = this.host.topics.byId.get(topicId)
-    if (topic === undefined || offset < (topic.partitions[partition]?.start ?? Infinity))
-      return 'gone'
-    const share = this.sharePartition(topicId, partition)
-    if (share === undefined || offset >= share.end) return 'waiting'
-    const delivery = share.records.get(offset)
-    if (delivery === undefined) return 'gone'
-    return delivery.holder === undefined ? 'waiting' : 'locked'
-  }
-
-  /** The record of this id that a worker has locked. */
-  runningRecord(topicId: number, row: JobRow | undefined): Position | undefined {
-    const record = row?.position ?? row?.previous
-    return record && this.recordState(topicId, record) === 'locked' ? record : undefined
-  }
-
-  /** Whether the schedule must not be delivered yet, because the previous record of its id may still run. */
-  wouldOverlap(topicId: number, { id, repeat }: Schedule): boolean {
-    if (id === undefined || (repeat !== undefined && repeat.overlap !== false)) return false
-    const previous = this.row(topicId, id)?.previous
-    if (previous === undefined) return false
-    const state = this.recordState(topicId, previous)
-    return state === 'locked' || (state === 'waiting' && !this.isCancelled(topicId, previous))
-  }
-
-  scheduleOf(topicId: number, row: JobRow | undefined): Schedule | undefined {
-    return row?.slot && this.store.get<Schedule>(topicId, dueKey(row.slot))
   }
 
   /** Applies the actions in order. @returns their results */
@@ -128,7 +71,7 @@ export class Lifecycle {
     const append = ({ topicId, id, keepMs, shared }: Of<'append'>): boolean => {
       const last = shared === 'next' ? lastPositions.get(topicId) : undefined
       if (last === undefined) batch++
-      if (shared === undefined && id !== undefined && this.exists(topicId, id)) return false
+      if (shared === undefined && id !== undefined && this.view.exists(topicId, id)) return false
       const { partition, offset } = last ?? publish.append(batch - 1)
       const position = { partition, offset: last === undefined ? offset : offset + 1 }
       lastPositions.set(topicId, position)
@@ -165,14 +108,14 @@ export class Lifecycle {
     for (const job of jobs) {
       const schedule = this.store.get<Schedule>(topicId, dueKey(job)) as Schedule
       if (job.isBlocked) {
-        if (this.wouldOverlap(topicId, schedule))
+        if (this.view.wouldOverlap(topicId, schedule))
           this.moveBlocked(topicId, job, schedule, job.nextAt ?? time)
         continue
       }
       this.store.set(topicId, dueKey(job), undefined)
       const position = { partition: first.partition, offset: job.isSkipped ? offset : offset++ }
       const { id, repeat } = schedule
-      const row = id === undefined ? undefined : this.row(topicId, id)
+      const row = id === undefined ? undefined : this.view.row(topicId, id)
       // From feature level 24, a correction of log time moves delayed jobs too.
       if (repeat === undefined && job.nextAt !== undefined) {
         this.put(topicId, job.nextAt, schedule, row?.keepMs ?? 0, row?.previous)
@@ -196,7 +139,7 @@ export class Lifecycle {
     time: number,
   ): void {
     jobs.forEach(({ id, offset }, i) => {
-      const row = id === undefined ? undefined : this.row(topicId, id)
+      const row = id === undefined ? undefined : this.view.row(topicId, id)
       if (id === undefined || row?.failedOffset !== offset) return
       if (first === undefined)
         this.store.set(topicId, idText(id), {
@@ -227,8 +170,8 @@ export class Lifecycle {
       }
       const isNeeded =
         key[0] === sections.ids
-          ? this.isUnfinished(topicId, row as JobRow)
-          : this.recordState(topicId, row as Cancellation) !== 'gone'
+          ? this.view.isUnfinished(topicId, row as JobRow)
+          : this.view.recordState(topicId, row as Cancellation) !== 'gone'
       this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
     }
     return expired.length
@@ -242,35 +185,8 @@ export class Lifecycle {
     return { ...row, finishedAt, expiresAt: finishedAt + row.keepMs }
   }
 
-  /** A failed job is unfinished until it is retried or discarded. */
-  isUnfinished(topicId: number, row: JobRow): boolean {
-    if (row.position !== undefined) return this.recordState(topicId, row.position) !== 'gone'
-    return (this.runningRecord(topicId, row) ?? this.unresolvedFailure(topicId, row)) !== undefined
-  }
-
-  private unresolvedFailure(
-    topicId: number,
-    { failedOffset }: JobRow,
-  ): PartitionOffset | undefined {
-    const { byId, byName } = this.host.topics
-    const failed = byName.get(failedTopicName(byId.get(topicId)?.name ?? ''))
-    if (failedOffset === undefined || failed === undefined) return undefined
-    const { start = 0, next = 0 } = failed.partitions[0] ?? {}
-    const isStored = failedOffset >= start && failedOffset < next
-    if (!isStored || nextUnresolved(this.store, failed.id, failedOffset) !== failedOffset)
-      return undefined
-    return { topicId: failed.id, partition: 0, offset: failedOffset }
-  }
-
-  /** The id of a job that will never complete can be added again. */
-  exists(topicId: number, id: string): boolean {
-    const row = this.row(topicId, id)
-    if (row === undefined) return false
-    return row.state === 'scheduled' || row.state === 'completed' || this.isUnfinished(topicId, row)
-  }
-
   private schedule({ topicId, dueAt, keepMs, schedule }: Of<'schedule'>): boolean {
-    if (schedule.id !== undefined && this.exists(topicId, schedule.id)) return false
+    if (schedule.id !== undefined && this.view.exists(topicId, schedule.id)) return false
     this.put(topicId, dueAt, schedule, keepMs)
     return true
   }
@@ -281,9 +197,9 @@ export class Lifecycle {
     batch: number | undefined,
     time: number,
   ): JobResult {
-    const row = this.row(topicId, schedule.id)
+    const row = this.view.row(topicId, schedule.id)
     if (row?.repeats) return false
-    const running = this.runningRecord(topicId, row)
+    const running = this.view.runningRecord(topicId, row)
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     if (row?.position !== undefined) this.cancelRecord(topicId, row.position, time)
     if (row !== undefined) this.discardFailure(topicId, row)
@@ -300,7 +216,7 @@ export class Lifecycle {
 
   /** A retry of a replaced job's failure would run the old value. */
   private discardFailure(topicId: number, row: JobRow): void {
-    const letter = this.unresolvedFailure(topicId, row)
+    const letter = this.view.unresolvedFailure(topicId, row)
     if (letter === undefined) return
     const { byId, timeCorrections } = this.host.topics
     // In a topic that was deleted and created again, the offset is another job's.
@@ -311,7 +227,7 @@ export class Lifecycle {
 
   /** Prevents further attempts of a record. */
   private cancelRecord(topicId: number, position: Position, time: number): void {
-    const state = this.recordState(topicId, position)
+    const state = this.view.recordState(topicId, position)
     if (state === 'gone') return
     this.store.set(topicId, cancellationKey(position), {
       ...position,
@@ -326,20 +242,20 @@ export class Lifecycle {
     const slot: Slot = { dueAt, sequence: from.sequence }
     this.store.set(topicId, dueKey(from), undefined)
     this.store.set(topicId, dueKey(slot), { ...schedule, isBlocked: true })
-    this.store.set(topicId, idText(id), { ...this.row(topicId, id), slot })
+    this.store.set(topicId, idText(id), { ...this.view.row(topicId, id), slot })
   }
 
   /** Makes the successor of a finished job due before its next check. */
   private unblock(topicId: number, id: string, time: number): void {
-    const row = this.row(topicId, id)
-    const schedule = this.scheduleOf(topicId, row)
+    const row = this.view.row(topicId, id)
+    const schedule = this.view.scheduleOf(topicId, row)
     if (row?.slot === undefined || schedule?.id !== id || !schedule.isBlocked) return
     if (row.slot.dueAt > time) this.moveBlocked(topicId, row.slot, schedule, time)
   }
 
   /** The row is kept while the previous record runs, so that the id's next job does not overlap with that. */
   markCancelled(topicId: number, id: string, row: JobRow, time: number): void {
-    const previous = row.previous && this.runningRecord(topicId, row)
+    const previous = row.previous && this.view.runningRecord(topicId, row)
     this.store.set(topicId, idText(id), {
       ...finished(row, 'cancelled', time),
       ...(previous && { previous }),
@@ -348,12 +264,12 @@ export class Lifecycle {
 
   /** An unchanged interval or expression keeps its next run, so an application can call this at each start. */
   private repeat({ topicId, dueAt, keepMs, schedule }: Of<'repeat'>): boolean {
-    const row = this.row(topicId, schedule.id)
+    const row = this.view.row(topicId, schedule.id)
     const slot = row?.slot
-    const old = this.scheduleOf(topicId, row)
+    const old = this.view.scheduleOf(topicId, row)
     const previous = row?.previous
     const isTaken =
-      old === undefined ? row && !previous && this.isUnfinished(topicId, row) : !old.repeat
+      old === undefined ? row && !previous && this.view.isUnfinished(topicId, row) : !old.repeat
     if (isTaken === true) return false
     if (slot !== undefined) this.store.set(topicId, dueKey(slot), undefined)
     if (slot !== undefined && timesOf(old?.repeat) === timesOf(schedule.repeat))
@@ -369,11 +285,11 @@ export class Lifecycle {
   }
 
   private cancel({ topicId, id }: Of<'cancel'>, time: number): boolean {
-    const row = this.row(topicId, id)
+    const row = this.view.row(topicId, id)
     if (row?.slot !== undefined && row.previous !== undefined) {
       // The replaced job may be prefetched, and start after this.
-      if (!row.repeats && this.runningRecord(topicId, row) !== undefined) return false
-      if (this.scheduleOf(topicId, row)?.repeat?.overlap === false) {
+      if (!row.repeats && this.view.runningRecord(topicId, row) !== undefined) return false
+      if (this.view.scheduleOf(topicId, row)?.repeat?.overlap === false) {
         this.store.set(topicId, dueKey(row.slot), undefined)
         this.cancelRecord(topicId, row.previous, time)
         this.markCancelled(topicId, id, row, time)
@@ -382,8 +298,8 @@ export class Lifecycle {
     }
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     else if (row?.position !== undefined) {
-      const state = this.recordState(topicId, row.position)
-      if (state === 'gone' || (state === 'locked' && this.mayHaveStarted(topicId, row)))
+      const state = this.view.recordState(topicId, row.position)
+      if (state === 'gone' || (state === 'locked' && this.view.mayHaveStarted(topicId, row)))
         return false
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
@@ -395,9 +311,9 @@ export class Lifecycle {
   /** A worker may have lost its lock, and the next one may have acknowledged the record and its cancellation. */
   private start(action: Of<'start'>): boolean {
     const { topicId, id, position } = action
-    if (this.isCancelled(topicId, position)) return false
-    const isGone = this.recordState(topicId, position) === 'gone'
-    if (isGone && !belongsTo(this.row(topicId, id), position)) return false
+    if (this.view.isCancelled(topicId, position)) return false
+    const isGone = this.view.recordState(topicId, position) === 'gone'
+    if (isGone && !belongsTo(this.view.row(topicId, id), position)) return false
     return this.update(action, row => ({ ...row, isStarted: true }))
   }
 
@@ -429,7 +345,7 @@ export class Lifecycle {
     { topicId, id, position }: Of<'start' | 'progress' | 'complete' | 'fail'>,
     change: (row: JobRow) => JobRow,
   ): true {
-    const row = this.row(topicId, id)
+    const row = this.view.row(topicId, id)
     if (row !== undefined && belongsTo(row, position))
       this.store.set(topicId, idText(id), change(row))
     return true

@@ -38,6 +38,7 @@ import {
 } from './commands.ts'
 import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'
+import type { JobView } from './job-view.ts'
 import { Lifecycle } from './lifecycle.ts'
 import { deliveryLimit } from './limit.ts'
 import { Removal } from './removal.ts'
@@ -69,6 +70,7 @@ export const expiredRowsMax = 250
 export class JobMachine implements ApplicationMachine {
   readonly store: JobStore
   readonly lifecycle: Lifecycle
+  readonly view: JobView
   readonly removal: Removal
   /** Called inside apply, before the schedules of a deleted topic are dropped. It must not change the state. */
   onTopicDeleted: ((topic: TopicState, scheduled: number) => void) | undefined
@@ -116,6 +118,7 @@ export class JobMachine implements ApplicationMachine {
     this.host = host
     this.store = new JobStore(host)
     this.lifecycle = new Lifecycle(host, this.store)
+    this.view = this.lifecycle.view
     this.removal = new Removal(host, this.store, this.lifecycle)
   }
 
@@ -185,7 +188,7 @@ export class JobMachine implements ApplicationMachine {
       if (action.type !== 'append' || action.shared === undefined || action.id === undefined)
         continue
       const { topicId, id } = action
-      if (this.lifecycle.exists(topicId, id)) {
+      if (this.view.exists(topicId, id)) {
         return {
           ...rejected('CONFLICT', 'a concurrent request has added a job', { topicId }),
           decided: false,
@@ -198,9 +201,7 @@ export class JobMachine implements ApplicationMachine {
   private deliver({ topicId, jobs }: Of<'deliverJobs'>, time: number): PreparedAction | Rejection {
     const isStale = (job: DueJob): boolean => {
       const schedule = this.store.get<Schedule>(topicId, dueKey(job))
-      return (
-        schedule === undefined || (!job.isSkipped && this.lifecycle.wouldOverlap(topicId, schedule))
-      )
+      return schedule === undefined || (!job.isSkipped && this.view.wouldOverlap(topicId, schedule))
     }
     if (jobs.some(isStale))
       return rejected('CONFLICT', 'a scheduled job was cancelled or delivered', { topicId })

@@ -94,7 +94,7 @@ export class Removal {
     if ('finishedBy' in filter) {
       const { state, finishedAt } = row as JobRow
       if (key[0] !== sections.ids || state === 'scheduled') return false
-      if (this.lifecycle.isUnfinished(topicId, row as JobRow)) return false
+      if (this.lifecycle.view.isUnfinished(topicId, row as JobRow)) return false
       // A dropped job has no finish time.
       if (finishedAt === undefined) return true
       const latest = this.host.topics.timeCorrections.latest(finishedAt)
@@ -102,7 +102,7 @@ export class Removal {
     }
     if ('isDropped' in filter) {
       const { keptUntil = Infinity } = row as JobRow
-      return keptUntil <= time && !this.lifecycle.isUnfinished(topicId, row as JobRow)
+      return keptUntil <= time && !this.lifecycle.view.isUnfinished(topicId, row as JobRow)
     }
     if (key[0] === sections.due) {
       return (
@@ -110,13 +110,13 @@ export class Removal {
       )
     }
     const position = key[0] === sections.ids ? (row as JobRow).position : (row as Cancellation)
-    return position !== undefined && this.lifecycle.recordState(topicId, position) === 'gone'
+    return position !== undefined && this.lifecycle.view.recordState(topicId, position) === 'gone'
   }
 
   private freeId(topicId: number, { id }: Schedule, time: number): void {
-    const row = id === undefined ? undefined : this.lifecycle.row(topicId, id)
+    const row = id === undefined ? undefined : this.lifecycle.view.row(topicId, id)
     if (id === undefined || row === undefined) return
-    if (this.lifecycle.runningRecord(topicId, row))
+    if (this.lifecycle.view.runningRecord(topicId, row))
       this.lifecycle.markCancelled(topicId, id, row, time)
     else this.store.set(topicId, idKey(id), undefined)
   }

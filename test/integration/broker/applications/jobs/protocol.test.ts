@@ -54,8 +54,27 @@ it('shares a batch among new ids, and proposes again if a concurrent request add
   for (const _ of ['first', 'resent']) expect(await add(1, 'efg')).toEqual([true, false, true])
   const jobs = await listed((await fixture.clientOf(url)).jobs(topic), 'waiting')
   expect(jobs.map(job => job.id).join('')).toBe('abcdfeg')
-  const { lifecycle } = broker.machineOf(jobState)
-  for (const job of jobs) expect(lifecycle.row(1, job.id ?? '')?.position?.offset).toBe(job.offset)
+  const { view } = broker.machineOf(jobState)
+  for (const job of jobs) expect(view.row(1, job.id ?? '')?.position?.offset).toBe(job.offset)
+})
+
+it('refuses an acknowledgment that names an earlier topic', async () => {
+  const { client, commit } = await start()
+  const member = { group, memberId: 'm' }
+  await client.call('deleteTopic', { topic })
+  const { topicId } = await client.call('openJobs', { topic })
+  await commit({ type: 'add', value })
+  await client.call('openShareGroup', { group, topics: [topic], autoOffsetReset: 'earliest' })
+  expect(await client.call('shareFetch', member)).toMatchObject({ records: [{ topicId }] })
+  const accept = (id: unknown) =>
+    client.call('shareAcknowledge', {
+      ...member,
+      records: [{ topic, topicId: id, partition: 0, offset: 0, type: 'accept' }],
+    })
+  expect([await accept(1), await accept(topicId)]).toMatchObject([
+    { refused: [{ offset: 0 }] },
+    { refused: [] },
+  ])
 })
 
 it('rejects a sequence that another kind of command has used', async () => {
