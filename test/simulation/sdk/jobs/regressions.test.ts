@@ -1,0 +1,68 @@
+// Sequences of events that the model draws rarely.
+
+import { expect, it, vi } from 'vitest'
+import { jobControlsLevel } from '../../../../broker/applications/jobs/state/commands.ts'
+import { topic } from '../../../../client/index.ts'
+import { simulate } from '../simulation.ts'
+
+it.each([true, false])('a stall after the delivery costs no attempt; with level 25: %s', hasLevel =>
+  simulate(1, {}, async simulation => {
+    const broker = simulation.broker.node?.broker ?? expect.unreachable()
+    vi.spyOn(broker.levels, 'has').mockImplementation(level => hasLevel || level < jobControlsLevel)
+    const process = simulation.spawn()
+    // A worker decodes a job just before its attempt.
+    const deserialize = (): string => (process.stall(8000), 'payment')
+    const jobs = (await process.connect()).jobs(
+      topic<string>('charges', { serialize: String, deserialize }),
+    )
+    await jobs.add('payment', { id: 'a' })
+    let calls = 0
+    void jobs.work(() => ++calls, { attempts: 1, maxProcessingMs: 5000 })
+    expect(await jobs.result('a')).toBe(1)
+  }),
+)
+
+it.each([{}, { id: 'a' }])(
+  'a delayed ack does not complete the job of a newer topic: %j',
+  options =>
+    simulate(1, {}, async simulation => {
+      const process = simulation.spawn()
+      const client = await process.connect()
+      const jobs = client.jobs<string>('exports')
+      const seen: string[] = []
+      const handler = async ({ value }: { readonly value: string }): Promise<void> => {
+        const calls = seen.push(value)
+        await process.sleep(5000)
+        if (calls === 2) throw new Error('again')
+      }
+      void jobs.work(handler, { concurrency: 2, recordLockDurationMs: 600_000, onError() {} })
+      await jobs.add('old', options)
+      await process.sleep(1000)
+      await client.admin().deleteTopic('exports')
+      await jobs.add('new', options)
+      await simulation.until('the new job is retried', 15_000, () => seen.length === 3)
+      expect(seen).toEqual(['old', 'new', 'new'])
+    }),
+)
+
+it('a worker outlasts an outage beyond the delivery timeout', () =>
+  simulate(1, {}, async simulation => {
+    const process = simulation.spawn()
+    const jobs = (await process.connect()).jobs<number>('emails')
+    void jobs.work(({ value }) => process.sleep(2000).then(() => value), { concurrency: 2 })
+    await Promise.all([jobs.add(0), jobs.add(1, { id: 'before' }), process.sleep(1000)])
+    await simulation.outage(300_000)
+    await jobs.add(2, { id: 'after' })
+    expect([await jobs.result('before'), await jobs.result('after')]).toEqual([1, 2])
+  }))
+
+it('a handler that blocks the event loop beyond its lock causes a warning', () =>
+  simulate(1, {}, async simulation => {
+    const process = simulation.spawn()
+    const jobs = (await process.connect()).jobs('reports')
+    await jobs.add({})
+    let calls = 0
+    void jobs.work(() => ++calls === 1 && process.block(40_000))
+    await simulation.until('the job runs again', 50_000, () => calls === 2)
+    expect(process.warnings.join()).toMatch(/lost its lock .* recordLockDurationMs/)
+  }))
