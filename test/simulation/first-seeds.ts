@@ -349,7 +349,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   'job-controls': {
-    seeds: 2,
+    seeds: 3,
     states: ['replaced while running', 'jobs were cleared', 'removeFinishedJobs ok'],
   },
   streams: {

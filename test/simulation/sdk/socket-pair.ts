@@ -37,9 +37,9 @@ class Pipe {
     this.#to = to
   }
 
-  push(deliver: () => void): void {
+  push(deliver: () => void, delayMs = 0): void {
     if (!this.#from.alive) return
-    this.#queue.push({ at: this.#from.now() + this.#network.latencyMs, deliver })
+    this.#queue.push({ at: this.#from.now() + this.#network.latencyMs + delayMs, deliver })
     this.#schedule()
   }
 
@@ -82,7 +82,8 @@ export class SocketPair {
 
   /** Closes both ends without a close frame. Messages in flight still arrive. */
   reset(): void {
-    this.toBroker.push(() => this.server.terminate())
+    // The broker first responds to those, so that `onBrokerSend` shows what a last fetch has locked.
+    this.toBroker.push(() => this.server.terminate(), 1)
     this.toClient.push(() => this.#closeClient(abnormalClose, ''))
   }
 

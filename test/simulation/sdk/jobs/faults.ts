@@ -50,7 +50,11 @@ async function poison({ model, application }: FaultContext): Promise<void> {
 
 async function close({ model, worker }: FaultContext): Promise<void> {
   const timeoutMs = model.simulation.rng.pick([0, 1000, 30_000])
-  if (timeoutMs === 0) markAttempts(model, worker.process)
+  if (timeoutMs === 0) {
+    markAttempts(model, worker.process)
+    // It releases its jobs without waiting for their outcomes to be stored.
+    for (const job of model.heldBy(worker.process)) job.interruptions++
+  }
   await worker.close(timeoutMs)
 }
 

@@ -191,5 +191,5 @@ export class Model {
   }
 }
 
-/** 1 kB for a job of 200 B. */
-export const deliveryBytesMax = ({ value }: ModelJob): number => value.padding.length + 825
+/** 1 kB for a job of 200 B. Uneven handlers release some prefetched jobs, which are then sent again. */
+export const deliveryBytesMax = ({ value }: ModelJob): number => 1.25 * value.padding.length + 780
