@@ -160,7 +160,8 @@ function toWire(value: unknown, depth: number): unknown {
     )
   if (Array.isArray(value)) return arrayToWire(value, depth)
   const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null
+  // In Jest, the results of `fetch` and `structuredClone` have the `Object.prototype` of another realm.
+  return prototype === null || Object.getPrototypeOf(prototype) === null
     ? mapToWire(value as Frame, depth)
     : unsupported(value.constructor.name)
 }
