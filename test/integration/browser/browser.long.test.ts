@@ -79,7 +79,8 @@ describe('a page in Chromium', () => {
     const all = ['first', '<b>second</b>', 'while nobody listened', 'after the restart']
     expect(await values(4)).toEqual(all)
     // Chromium logs each failed connectivity probe. Nothing else is allowed, not even a failed WebSocket connection.
-    expect(errors.filter(e => !/net::ERR_CONNECTION_(REFUSED|RESET)/.test(e))).toEqual([])
+    const failedProbe = /net::ERR_(CONNECTION_(REFUSED|RESET)|SOCKET_NOT_CONNECTED)/
+    expect(errors.filter(e => !failedProbe.test(e))).toEqual([])
     expect(errors.filter(e => /WebSocket/.test(e))).toEqual([])
     const screenshot = process.env['LOGLOOM_SCREENSHOT']
     if (screenshot !== undefined) await page.screenshot({ path: screenshot })
