@@ -50,9 +50,9 @@ export class JobControlsGate {
   }
 
   async expectClosed([upgraded = '', , old = '']: readonly string[]): Promise<void> {
-    for (const [url, code, limitCode] of [
-      [upgraded, 'UNSUPPORTED_VERSION', 'UNSUPPORTED_VERSION'],
-      [old, 'UNKNOWN_OP', 'INVALID_CONFIG'],
+    for (const [url, code] of [
+      [upgraded, 'UNSUPPORTED_VERSION'],
+      [old, 'UNKNOWN_OP'],
     ] as const) {
       await withClient({ url }, async client => {
         const jobs = client.jobs('controls')
@@ -60,7 +60,7 @@ export class JobControlsGate {
         await expect(client.transaction(tx => tx.add(jobs, 1, replace))).rejects.toMatchObject({
           code,
         })
-        await expect(jobs.limit({ rate: 1 })).rejects.toMatchObject({ code: limitCode })
+        await expect(jobs.limit({ rate: 1 })).rejects.toMatchObject({ code })
         expect(await deferOnce(jobs)).toMatchObject({ code: 'UNSUPPORTED_VERSION' })
       })
     }
