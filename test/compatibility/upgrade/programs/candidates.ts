@@ -38,4 +38,6 @@ export const flakyTests: ReadonlySet<unknown> = new Set([
   'that waits for the job of another queue stops running alone after a timeout',
   // It must write 30 MB before the broker disconnects a slow consumer.
   'bounds the send buffer of a %s that stops reading, and serves the others',
+  // The broker must start both of its requests in one time slice.
+  'counts each batch toward requestsInFlightMax',
 ])

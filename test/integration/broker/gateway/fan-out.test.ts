@@ -2,7 +2,6 @@
 
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
-import { sliceClock } from '../../../../wire/async/time-slice.ts'
 import { WsStreamSocket } from '../../../../wire/transport/server.ts'
 import {
   type Frame,
@@ -10,6 +9,7 @@ import {
   rawBatch,
   valuesOf,
 } from '../../../support/broker/gateway/raw-client.ts'
+import { stopSliceClock } from '../../../support/time-slice.ts'
 
 const outputBytesHigh = 64 << 10
 const target = { topic: 't', partition: 0 }
@@ -51,7 +51,7 @@ it.each(['subscribe', 'subscribeMany'])('does not build a message for each %s', 
   const withOtherId = await subscriber(op, 0)
   await withOtherId.call('subscribe', { ...target, from: 0, credit: 1000 })
   // Each time slice reads again.
-  vi.spyOn(sliceClock, 'now').mockReturnValue(0)
+  stopSliceClock()
   const sent = vi.spyOn(WsStreamSocket.prototype, 'sendShared')
   await produce('a')
   for (const client of [...clients, withOtherId])

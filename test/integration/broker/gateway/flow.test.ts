@@ -1,12 +1,11 @@
 // Per-connection flow control, and how connections close on shutdown.
 
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import {
   type RunningBroker,
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
-import { sliceClock } from '../../../../wire/async/time-slice.ts'
 import {
   type Frame,
   RawClient,
@@ -14,6 +13,7 @@ import {
   withCrc,
 } from '../../../support/broker/gateway/raw-client.ts'
 import { metric } from '../../../support/metrics-page.ts'
+import { stopSliceClock } from '../../../support/time-slice.ts'
 
 const started: RunningBroker[] = []
 
@@ -103,10 +103,10 @@ describe('requests in flight', () => {
       return client.request('produce', { topic: 't', partition, batch })
     }
     // Across several time slices, the broker could acknowledge some before it reads the sixth.
-    const stopped = vi.spyOn(sliceClock, 'now').mockReturnValue(0)
+    stopSliceClock()
     const replies = await Promise.all(
       client.inOneWrite(() => [...[0, 1, 2, 3, 4, 5].map(i => send(0, i)), send(1, 0)]),
-    ).finally(() => stopped.mockRestore())
+    )
     expect(replies.map(reply => (reply['error'] as Frame | undefined)?.['code'] ?? 'ok')).toEqual([
       'ok',
       'ok',

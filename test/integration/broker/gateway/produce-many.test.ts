@@ -16,6 +16,7 @@ import {
 } from '../../../support/broker/gateway/raw-client.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { metric, scrape } from '../../../support/metrics-page.ts'
+import { stopSliceClock } from '../../../support/time-slice.ts'
 
 interface Produce extends Frame {
   readonly topic: string
@@ -185,15 +186,14 @@ describe('produceMany', () => {
   it('counts each batch toward requestsInFlightMax', async () => {
     const [client, broker] = await start({ requestsInFlightMax: 4 })
     await client.call('createTopic', { topic: 't' })
+    stopSliceClock()
     const [, { connections }] = await Promise.all(
       client.inOneWrite(() => [
         produceMany(client, [plain('t'), plain('t'), plain('t'), plain('t')]),
         client.call('listConnections'),
       ]),
     )
-    // A slow machine may have completed the batches first.
-    const [{ requestsInFlight, paused }] = connections as [Frame]
-    expect([requestsInFlight, paused]).toEqual(requestsInFlight === 1 ? [1, false] : [5, true])
+    expect(connections).toMatchObject([{ requestsInFlight: 5, paused: true }])
     await client.call('ping')
     expect(await metric(broker, 'logloom_ws_paused_connections')).toBe(0)
   })

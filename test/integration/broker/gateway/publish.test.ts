@@ -8,6 +8,7 @@ import {
   rawBatch,
   valuesOf,
 } from '../../../support/broker/gateway/raw-client.ts'
+import { stopSliceClock } from '../../../support/time-slice.ts'
 
 let broker: RunningBroker
 let client: RawClient
@@ -282,17 +283,11 @@ describe('a command lane', () => {
       publish([{ partition: 0, value: `${sequence}` }], {
         producer: { id: producerId, epoch: producerEpoch, sequence },
       })
-    const sendSix = async (first: number): Promise<readonly unknown[]> => {
-      const sequences = Array.from({ length: 6 }, (_, i) => first + i)
-      const replies = await Promise.all(client.inOneWrite(() => sequences.map(send)))
-      return replies.map(reply => (reply['error'] as Frame | undefined)?.['code'] ?? 'ok')
-    }
-    // On a busy machine, the first may complete before the sixth is read, and then all are accepted.
-    let first = 0
-    let codes = await sendSix(first)
-    while (codes[5] === 'ok' && first < 120) codes = await sendSix((first += 6))
+    stopSliceClock()
+    const replies = await Promise.all(client.inOneWrite(() => [0, 1, 2, 3, 4, 5].map(send)))
+    const codes = replies.map(reply => (reply['error'] as Frame | undefined)?.['code'] ?? 'ok')
     expect(codes).toEqual([...Array(5).fill('ok'), 'LIMIT_EXCEEDED'])
-    expect(positionsOf(await send(first + 5))).toEqual([`0@${first + 5}`])
+    expect(positionsOf(await send(5))).toEqual(['0@5'])
   })
 
   it('applies requests in order, however long each takes to prepare', async () => {

@@ -3,9 +3,9 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
-import { sliceClock } from '../../../../wire/async/time-slice.ts'
 import { type Frame, RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
+import { stopSliceClock } from '../../../support/time-slice.ts'
 import { until } from '../../../support/until.ts'
 import { untilMetric } from './scrape.ts'
 
@@ -61,7 +61,7 @@ async function settled(): Promise<void> {
 describe('a set', () => {
   it('reports each start before the items, and joins the partitions into one push', async () => {
     for (const partition of range(3)) await produce(partition)
-    vi.spyOn(sliceClock, 'now').mockReturnValue(0)
+    stopSliceClock()
     const sub = await subscribe([
       rowOf(0),
       rowOf(1, { from: 'end' }),
