@@ -115,7 +115,8 @@ export class Jobs<V = unknown, Input = V> {
 
   /**
    * Cancels a job that is scheduled, repeating or waiting. Its id can then be added again.
-   * @returns false if there is no such job, or if it is running or has finished
+   * @returns false if there is no such job, or if it is running or has finished. A repeating job always ends, but with
+   * `overlap: false` the result is false if a worker has its last run, which may still start.
    */
   async cancel(id: string): Promise<boolean> {
     this.#client.options.committer.assertOpen()

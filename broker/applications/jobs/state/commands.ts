@@ -54,7 +54,7 @@ export type JobAction =
       readonly keepMs: number
       readonly schedule: Schedule & { readonly id: string; readonly repeat: JobRepeat }
     }
-  /** @returns true if the job was scheduled or waiting, and will not run */
+  /** @returns true if the job was scheduled or waiting, and will not run. A repeating job ends even if it is false. */
   | (ById & { readonly type: 'cancel' })
   /** @returns false if the job is cancelled, or another worker has finished it */
   | (ByRecord & { readonly type: 'start' })

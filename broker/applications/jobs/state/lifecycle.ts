@@ -287,13 +287,15 @@ export class Lifecycle {
   private cancel({ topicId, id }: Of<'cancel'>, time: number): boolean {
     const row = this.view.row(topicId, id)
     if (row?.slot !== undefined && row.previous !== undefined) {
-      // The replaced job may be prefetched, and start after this.
-      if (!row.repeats && this.view.runningRecord(topicId, row) !== undefined) return false
+      // A locked record may be prefetched, and start after this.
+      const isLocked = this.view.runningRecord(topicId, row) !== undefined
+      if (isLocked && !row.repeats) return false
+      // The schedule ends in any case, or one whose runs follow each other closely could never be cancelled.
       if (this.view.scheduleOf(topicId, row)?.repeat?.overlap === false) {
         this.store.set(topicId, dueKey(row.slot), undefined)
         this.cancelRecord(topicId, row.previous, time)
         this.markCancelled(topicId, id, row, time)
-        return true
+        return !isLocked
       }
     }
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)

@@ -50,7 +50,9 @@ async function repeatWithoutOverlap(application: Application, queue: ModelQueue)
   const call = jobs.repeat(id, job.value, { everyMs: 1000, overlap: false })
   await application.settle('repeat', call, application.rowErrors)
   await model.simulation.sleep(6000)
-  await application.untilSuccess('cancel', () => jobs.cancel(id))
+  await application.untilSuccess('cancel', async () => {
+    if (await jobs.cancel(id)) job.presence = 'absent'
+  })
 }
 
 async function clear(application: Application, queue: ModelQueue): Promise<void> {

@@ -193,11 +193,33 @@ describe('overlap: false', () => {
     expect(seen).toEqual(['other'])
   })
 
+  it.each([false, true])(
+    'with a prefetched run and overlap %s, cancel returns the same',
+    async overlap => {
+      const { jobs, running } = await start()
+      const raw = await RawClient.connect(running.url)
+      fixture.open.push(raw)
+      await jobs.repeat('r', 'tick', { ...exclusive, overlap })
+      const group = 'work.workers'
+      await raw.call('openShareGroup', { group, topics: ['work'], autoOffsetReset: 'earliest' })
+      await until(async () => (await jobs.counts()).waiting > 0)
+      await raw.call('shareFetch', {
+        group,
+        memberId: 'm',
+        maxRecords: 1,
+        isolation: 'skipSuspects',
+      })
+      expect(await jobs.cancel('r')).toBe(overlap)
+      expect(await jobs.get('r')).toMatchObject({ state: 'cancelled' })
+      expect(await jobs.counts()).toMatchObject({ scheduled: 0, running: 1 })
+    },
+  )
+
   it('waits for a running run, also after cancel and repeat', async () => {
     const { jobs, awaitSkips } = await start()
     await jobs.repeat('r', 'old', exclusive)
     const { seen, finish } = await holdFirst(jobs)
-    expect(await jobs.cancel('r')).toBe(true)
+    await jobs.cancel('r')
     expect(await jobs.removeFinished()).toBe(0)
     await jobs.repeat('r', 'new', exclusive)
     await awaitSkips()
