@@ -207,7 +207,11 @@ export class Jobs<V = unknown, Input = V> {
     }
   }
 
-  /** Moves failed jobs back to the queue, each once and with all its attempts. @returns how many */
+  /**
+   * Moves failed jobs back to the queue, each once and with all its attempts. A run with `overlap: false` stays failed
+   * while another run is unfinished.
+   * @returns how many
+   */
   retry(jobs: FailedJobs): Promise<number> {
     return this.#resolve('retryJobs', jobs)
   }

@@ -5,7 +5,12 @@ import { compressBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import { invalidField, LogloomError } from '../../../wire/errors.ts'
 import { optBool, optStr, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { failedTopicName, failureHeaderPrefix } from '../../../wire/jobs.ts'
+import {
+  failedTopicName,
+  failureHeaderPrefix,
+  jobLimits,
+  repeatHeader,
+} from '../../../wire/jobs.ts'
 import {
   type ApplicationContext,
   type ApplicationOperation,
@@ -19,9 +24,10 @@ import {
 } from '../../application-api.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
-import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
+import { headerOf, idOf, type JobRecord, readJobs } from './read-jobs.ts'
 import { parseId } from './requests.ts'
 import { unresolvedCursor } from './state/failed-jobs.ts'
+import type { JobView } from './state/job-view.ts'
 import { jobState } from './state/machine.ts'
 
 /** Selects the failed jobs at the offsets `[from, to)` of their topic, or the one with this id, if it is at `from`. */
@@ -30,6 +36,11 @@ interface ResolveRequest {
   readonly jobId: string | undefined
   readonly from: number | undefined
   readonly to: number | undefined
+}
+
+interface FailedRecord extends JobRecord {
+  /** The id of the repeating job, if this is a run that must not overlap another. */
+  readonly runOf?: string
 }
 
 export function resolveOperation(isRetry: boolean): ApplicationOperation<ResolveRequest> {
@@ -77,6 +88,8 @@ async function resolveJobs(
   const from = only ?? request.from ?? 0
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
   const recordBytesMax = context.settings.topicBatchBytesMax
+  const respond = (count: number, rest: number): Frame =>
+    rest === Infinity ? { count } : { count, from: rest, to }
   for (;;) {
     const cursor = unresolvedCursor(store, failed.id)
     const next = (offset: number): number => {
@@ -90,14 +103,18 @@ async function resolveJobs(
       batchJobsMax,
     )
     // The topic of failed jobs may have been deleted and created again.
-    const found = page.records.filter(
+    const found: readonly FailedRecord[] = page.records.filter(
       record => request.jobId === undefined || idOf(record).id === request.jobId,
     )
     const { records, batches } = isRetry
-      ? await batchOf(context, topic, found)
+      ? await batchOf(context, topic, withoutOverlaps(view, topic.id, found))
       : { records: found, batches: [] }
-    if (records.length === 0) return { count: 0 }
-    const jobs = records.map(record => ({ offset: record.offset, ...idOf(record) }))
+    if (records.length === 0) return respond(0, page.next)
+    const jobs = records.map(record => ({
+      offset: record.offset,
+      ...idOf(record),
+      ...(record.runOf !== undefined && { runOf: record.runOf }),
+    }))
     const command = {
       type: 'resolveJobs',
       topicId: topic.id,
@@ -106,29 +123,46 @@ async function resolveJobs(
       isRetry,
     } as const
     const decision = await proposeWithBatches(context, command, batches)
-    // Another request has resolved some of them, so there are fewer each time.
+    // Another request has resolved some of them, or a run has become due, so fewer are left.
     if (!decision.ok && decision.code === 'CONFLICT') continue
     if (!decision.ok) throw rejectionError(decision)
     for (const { batch } of batches) {
       chargeQuota(context, context.load.accounts.of(caller.principal), 'produce', batch.length)
     }
-    const rest = next((records.at(-1) as JobRecord).offset + 1)
-    return rest === Infinity ? { count: jobs.length } : { count: jobs.length, from: rest, to }
+    return respond(jobs.length, next((records.at(-1) as JobRecord).offset + 1))
   }
+}
+
+/** Keeps at most one run of each repeating job with `overlap: false`, and none if it has an unfinished run. */
+function withoutOverlaps(
+  view: JobView,
+  topicId: number,
+  letters: readonly JobRecord[],
+): readonly FailedRecord[] {
+  const retried = new Set<string>()
+  return letters.flatMap(letter => {
+    const runOf = headerOf(letter, repeatHeader)
+    // Another producer may have set the header, and the store limits the size of its keys.
+    const isId = runOf !== undefined && Buffer.byteLength(runOf) <= jobLimits.jobIdBytesMax
+    if (!isId || !view.isExclusive(topicId, runOf)) return letter
+    if (retried.has(runOf) || view.mayPreviousRun(topicId, runOf)) return []
+    retried.add(runOf)
+    return { ...letter, runOf }
+  })
 }
 
 /** The original records of as many dead letters as fit into one batch. @throws MESSAGE_TOO_LARGE */
 async function batchOf(
   context: ApplicationContext,
   topic: TopicState,
-  letters: readonly JobRecord[],
+  letters: readonly FailedRecord[],
 ): Promise<{
-  readonly records: readonly JobRecord[]
+  readonly records: readonly FailedRecord[]
   readonly batches: readonly PartitionBatch[]
 }> {
   const policy = new WritePolicy(context, topic)
   const builder = new JobBatch(context.broker, policy)
-  const records: JobRecord[] = []
+  const records: FailedRecord[] = []
   for (const letter of letters) {
     if (letter.isTooLarge && records.length === 0) throw tooLarge(letter)
     const headers = letter.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))

@@ -85,7 +85,12 @@ export type DueJob = Slot & {
   readonly isBlocked?: true
 }
 
-export type ResolvedJob = { readonly offset: number; readonly id?: string }
+export type ResolvedJob = {
+  readonly offset: number
+  readonly id?: string
+  /** From `jobControlsLevel` on: the retry is a run of this repeating job without overlap. Unique in its command. */
+  readonly runOf?: string
+}
 
 /** These are actions of a publish. */
 export type JobPublishCommand =
@@ -97,7 +102,10 @@ export type JobPublishCommand =
     }
   /** Rejected if a schedule has changed, so that each is delivered once. */
   | { readonly type: 'deliverJobs'; readonly topicId: number; readonly jobs: readonly DueJob[] }
-  /** Discards failed jobs, or with `isRetry` appends their batch to the topic. Rejected if one is already resolved. */
+  /**
+   * Discards failed jobs, or with `isRetry` appends their batch to the topic. Rejected if one is already resolved, or
+   * would overlap another run.
+   */
   | {
       readonly type: 'resolveJobs'
       readonly topicId: number

@@ -73,10 +73,20 @@ export class JobView {
   /** Whether the schedule must not be delivered yet, because the previous record of its id may still run. */
   wouldOverlap(topicId: number, { id, repeat }: Schedule): boolean {
     if (id === undefined || (repeat !== undefined && repeat.overlap !== false)) return false
+    return this.mayPreviousRun(topicId, id)
+  }
+
+  /** Whether the previous record of this id is running, or waits for an attempt. */
+  mayPreviousRun(topicId: number, id: string): boolean {
     const previous = this.row(topicId, id)?.previous
     if (previous === undefined) return false
     const state = this.recordState(topicId, previous)
     return state === 'locked' || (state === 'waiting' && !this.isCancelled(topicId, previous))
+  }
+
+  /** Whether the id repeats with `overlap: false`. */
+  isExclusive(topicId: number, id: string): boolean {
+    return this.scheduleOf(topicId, this.row(topicId, id))?.repeat?.overlap === false
   }
 
   scheduleOf(topicId: number, row: JobRow | undefined): Schedule | undefined {

@@ -138,22 +138,22 @@ export class Lifecycle {
     first: Position | undefined,
     time: number,
   ): void {
-    jobs.forEach(({ id, offset }, i) => {
+    jobs.forEach(({ id, offset, runOf }, i) => {
+      const position = first && { partition: first.partition, offset: first.offset + i }
+      if (position && runOf !== undefined && this.view.isExclusive(topicId, runOf)) {
+        this.store.set(topicId, idText(runOf), {
+          ...this.view.row(topicId, runOf),
+          previous: position,
+        })
+      }
       const row = id === undefined ? undefined : this.view.row(topicId, id)
       if (id === undefined || row?.failedOffset !== offset) return
-      if (first === undefined)
+      if (position === undefined)
         this.store.set(topicId, idText(id), {
           ...finished(row, 'discarded', time),
           error: row.error ?? '',
         })
-      else
-        this.enqueue(
-          topicId,
-          id,
-          row.keepMs,
-          { partition: first.partition, offset: first.offset + i },
-          time,
-        )
+      else this.enqueue(topicId, id, row.keepMs, position, time)
     })
   }
 
@@ -291,7 +291,7 @@ export class Lifecycle {
       const isLocked = this.view.runningRecord(topicId, row) !== undefined
       if (isLocked && !row.repeats) return false
       // The schedule ends in any case, or one whose runs follow each other closely could never be cancelled.
-      if (this.view.scheduleOf(topicId, row)?.repeat?.overlap === false) {
+      if (this.view.isExclusive(topicId, id)) {
         this.store.set(topicId, dueKey(row.slot), undefined)
         this.cancelRecord(topicId, row.previous, time)
         this.markCancelled(topicId, id, row, time)

@@ -217,6 +217,8 @@ export class JobMachine implements ApplicationMachine {
     const { topicId, failedTopicId, jobs, isRetry } = command
     if (jobs.some(({ offset }) => nextUnresolved(this.store, failedTopicId, offset) !== offset))
       return rejected('CONFLICT', 'a failed job was already retried or discarded', { topicId })
+    if (jobs.some(({ runOf }) => runOf !== undefined && this.view.mayPreviousRun(topicId, runOf)))
+      return rejected('CONFLICT', 'another run of the repeating job is unfinished', { topicId })
     return publish => {
       for (const { offset } of jobs) resolve(this.store, failedTopicId, offset)
       this.lifecycle.resolve(topicId, jobs, isRetry ? publish.append(0) : undefined, time)

@@ -2,11 +2,13 @@
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { batchJobsMax } from '../../../../../broker/applications/jobs/batches.ts'
 import { jobState } from '../../../../../broker/applications/jobs/state/machine.ts'
 import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../../broker/cli/snapshot/snapshot-restore.ts'
 import type { StartBrokerOptions } from '../../../../../broker/index.ts'
 import type { Job, Jobs, WorkOptions } from '../../../../../client/index.ts'
+import { repeatHeader } from '../../../../../wire/jobs.ts'
 import {
   expectCounts,
   hourMs,
@@ -226,6 +228,27 @@ describe('overlap: false', () => {
     expect(seen).toEqual(['old'])
     finish()
     await until(() => seen.length > 3)
+  })
+
+  it('retries one failed run at a time, which the next run waits for', async () => {
+    const { client, jobs, awaitSkips } = await start()
+    await jobs.repeat('r', 'tick', { ...exclusive, everyMs: hourMs })
+    await client.admin().createTopic('work.failed', { config: { 'logloom.jobs': 'failed' } })
+    // More than a page of failed runs precedes another job.
+    const runs = batchJobsMax + 3
+    const producer = client.producer()
+    const run = { value: '"failed"', headers: { [repeatHeader]: 'r' } }
+    await Promise.all(range(runs).map(() => producer.send('work.failed', run)))
+    await producer.send('work.failed', { value: '"other"' })
+    const concurrent = range(2).map(offset => jobs.retry({ offset }))
+    expect((await Promise.all(concurrent)).toSorted((a, b) => a - b)).toEqual([0, 1])
+    expect(await jobs.retry('all')).toBe(1)
+    expect([await jobs.clear(), await jobs.retry('all')]).toEqual([2, 1])
+    await jobs.repeat('r', 'tick', exclusive)
+    await awaitSkips()
+    expect(await listed(jobs, 'waiting')).toMatchObject([{ value: 'failed' }])
+    expect([await jobs.discard('all'), await jobs.cancel('r')]).toEqual([runs - 2, true])
+    await expectCounts(jobs)
   })
 })
 
