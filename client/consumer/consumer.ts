@@ -90,8 +90,7 @@ export class Consumer<V = string, K = string> {
   readonly #advanced = new Set<HeldPartition>()
   #failure: Error | undefined
   #claimed = false
-  /** True if records of one partition can be processed in parallel. */
-  #isByKey = false
+  #runner: { readonly isByKey: boolean } | undefined
   #cancelTick: (() => void) | undefined
   #closing: Promise<void> | undefined
   #drained: Promise<void> = Promise.resolve()
@@ -301,7 +300,7 @@ export class Consumer<V = string, K = string> {
     // If `join` was called earlier, partitions of the dead-letter topic may already be assigned.
     for (const held of this.#held.values())
       if (this.#deadLetterPolicy.isDeadLetterTopic(held.topic)) held.stop()
-    this.#isByKey = runner.isByKey
+    this.#runner = runner
     this.#set.onBacklog = separateSlowMembers(this.#connection.clock, () => runner.isFast)
     const running = runner.run()
     // One failure ends the run, but other handlers may still be running.
@@ -608,9 +607,22 @@ export class Consumer<V = string, K = string> {
         this.#ready.add(held)
         this.#changed.notify()
       },
-      onError: error => this.#fail(error as Error),
+      onError: error => void this.#onReadError(held, error as Error),
     })
     held.read(reader)
+  }
+
+  /** `run` decodes ahead, so a bad record ends it only once the partition's earlier records have been processed. */
+  async #onReadError(held: HeldPartition, error: Error): Promise<void> {
+    const isRecordError = error instanceof LogloomError && error.details['offset'] !== undefined
+    if (isRecordError && this.#runner !== undefined) {
+      const { seekEpoch } = held
+      // The batch that is being taken is not in flight yet.
+      await Promise.resolve()
+      await held.idle()
+      if (held.stateOf(seekEpoch) === 'over') return
+    }
+    this.#fail(error)
   }
 
   /** A partition's share of the bytes that are queued and in flight. */
@@ -660,7 +672,7 @@ export class Consumer<V = string, K = string> {
     const { topic, partition, generation } = held
     const offset = next - 1
     const check = (): void => {
-      if (isBatch || !this.#isByKey || held.isFirst(offset)) return
+      if (isBatch || !this.#runner?.isByKey || held.isFirst(offset)) return
       throw new LogloomError(
         'INVALID_REQUEST',
         `${topic}[${partition}]: ${offset} cannot be committed while earlier records are in flight`,

@@ -70,7 +70,8 @@ export class PartitionReader {
       from,
       window,
       set,
-      limit: () => (gate.paused || this.#isDecodingSlowly ? 0 : gate.limit),
+      limit: () =>
+        gate.paused || this.#failure !== undefined || this.#isDecodingSlowly ? 0 : gate.limit,
       skipTrimmed: settings.onTrimmed === 'skip',
       onPartitions: count => gate.onPartitionCount(count),
       onRetry: () => {},

@@ -6,7 +6,7 @@
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { callHandler, LogloomError } from '../../wire/index.ts'
+import { callHandler } from '../../wire/index.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { isTransient } from '../base/failures.ts'
@@ -143,7 +143,6 @@ export class Runner<V, K> {
       clock: context.clock,
       take: context.take,
       isOpen: () => this.#failure === undefined && !context.isEnding(),
-      hasInput: () => context.inputError() === undefined,
       onChange: () => this.#schedule(),
     })
   }
@@ -160,12 +159,10 @@ export class Runner<V, K> {
     await Promise.resolve()
     for (;;) {
       this.#schedule()
-      const isDrained = this.#scheduler.usage.records === 0
       const error = inputError()
-      // If reading stopped at a bad record, the records before it can still be processed.
-      if (error !== undefined && (isDrained || !isRecordError(error))) this.#failure ??= { error }
+      if (error !== undefined) this.#failure ??= { error }
       if (this.#failure !== undefined) throw this.#failure.error
-      if (isDrained && isEnding()) return
+      if (this.#scheduler.usage.records === 0 && isEnding()) return
       await changed.wait()
     }
   }
@@ -177,7 +174,7 @@ export class Runner<V, K> {
 
   /** Starts as many records as possible. */
   #schedule(): void {
-    const { changed, inputError, isEnding, onStarved, ready } = this.#context
+    const { changed, isEnding, onStarved, ready } = this.#context
     const scheduler = this.#scheduler
     for (;;) {
       if (ready.size > 0) {
@@ -195,7 +192,7 @@ export class Runner<V, K> {
     }
     if (scheduler.usage.records > 0) return
     this.#idle.notify()
-    if (inputError() !== undefined || isEnding()) changed.notify()
+    if (isEnding()) changed.notify()
   }
 
   #start(tasks: PartitionTasks, task: Task): void {
@@ -288,6 +285,3 @@ export class Runner<V, K> {
     }
   }
 }
-
-const isRecordError = (error: unknown): boolean =>
-  error instanceof LogloomError && error.details['offset'] !== undefined

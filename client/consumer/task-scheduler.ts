@@ -28,8 +28,6 @@ export interface SchedulerOptions {
   readonly take: (held: HeldPartition) => TakenBatch | undefined
   /** False once only retries may start. */
   readonly isOpen: () => boolean
-  /** False once reading has failed. */
-  readonly hasInput: () => boolean
   /** Called when `pick` may have a record, or records were abandoned, for example after a resume or a seek. */
   readonly onChange: () => void
 }
@@ -219,7 +217,7 @@ export class TaskScheduler {
         !tasks.isLookaheadDelayed &&
         bytes * this.usage.partitions < this.#options.maxBytes)
     if (!hasCapacity || held.paused || !held.hasBuffered) return false
-    return this.#mayStart(tasks) && this.#options.hasInput()
+    return this.#mayStart(tasks)
   }
 
   #watch(tasks: PartitionTasks, held: HeldPartition): void {
