@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { detachFromCache } from '../../../../../broker/engine/read/reader.ts'
 import { kafkaError } from '../../../../../broker/kafka/errors.ts'
 import type { AckTopics } from '../../../../../broker/kafka/share/acks.ts'
-import { type Client, connect } from '../../../../../client/index.ts'
+import { type Client, connect, type JobLimit } from '../../../../../client/index.ts'
 import { apiVersions } from '../../../../../wire/kafka/messages/cluster.ts'
 import {
   accept,
@@ -26,7 +26,8 @@ import { until } from '../../../../support/until.ts'
 import { type KafkaTestBroker, startKafkaBroker } from '../start-kafka-broker.ts'
 
 const recordLimit = { acquireMode: 1 }
-const long = { maxWaitMs: 30_000 }
+/** Longer than a test may take, so that a fetch that is not woken fails it. */
+const long = { maxWaitMs: 120_000 }
 const close = { sessionEpoch: -1 }
 
 let listener: KafkaTestBroker
@@ -34,7 +35,10 @@ let client: Client
 let groups = 0
 
 beforeAll(async () => {
-  listener = await startKafkaBroker({ groupInitialRebalanceDelayMs: 0 })
+  listener = await startKafkaBroker({
+    groupInitialRebalanceDelayMs: 0,
+    fetchWaitMsMax: long.maxWaitMs,
+  })
   client = await connect(listener.broker.url)
 })
 
@@ -324,6 +328,40 @@ describe('acknowledgments', () => {
     await broker.propose({ type: 'acknowledgeRecords', group, memberId, acks: [shortLock] })
     expect(acquiredIn(await b.fetch(long))).toEqual(['0:0-0#2'])
     expect(await a.acknowledge(acks(topic, 0, 0, accept))).toEqual([kafkaError.invalidRecordState])
+  })
+})
+
+describe('the limit of a job queue', () => {
+  /** One consumer has all three records that the limit allows, of a batch of ten. Another waits in a fetch. */
+  async function reachLimit(limit: JobLimit) {
+    const { broker, group, join, topic, write } = await setUp()
+    await client.admin().alterTopic(topic.name, { 'logloom.jobs': 'true' })
+    const jobs = client.jobs(topic.name)
+    await jobs.limit(limit)
+    await write(10)
+    const [first, second] = [await join(), await join()]
+    expect(acquiredIn(await first.fetch())).toEqual(['0:0-2#1'])
+    expect(acquiredIn(await second.fetch())).toEqual([])
+    const polls = vi.spyOn(broker, 'onShareGroup')
+    onTestFinished(() => polls.mockRestore())
+    const waiting = second.fetch(long).then(acquiredIn)
+    await until(() => polls.mock.calls.some(([name]) => name === group))
+    return { first, jobs, topic, waiting }
+  }
+
+  it('bounds the locked records, and an ack wakes a waiting fetch', async () => {
+    const { first, topic, waiting } = await reachLimit({ concurrency: 3 })
+    await first.acknowledge(acks(topic, 0, 1, accept))
+    expect(await waiting).toEqual(['0:3-4#1'])
+  })
+
+  it('bounds the rate despite acks, and the end of the period wakes a waiting fetch', async () => {
+    const { first, jobs, topic, waiting } = await reachLimit({ rate: 3, perMs: 3_600_000 })
+    await first.acknowledge(acks(topic, 0, 2, accept))
+    expect(acquiredIn(await first.fetch())).toEqual([])
+    await jobs.limit({ rate: 2, perMs: 100 })
+    expect(await waiting).toEqual(['0:3-4#1'])
+    expect(acquiredIn(await first.fetch(long))).toEqual(['0:5-6#1'])
   })
 })
 
