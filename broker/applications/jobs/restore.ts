@@ -60,7 +60,7 @@ export async function restorePage(context: ApplicationContext, page: Frame): Pro
 /** An older broker would ignore these fields. */
 function needsJobControls(row: Frame): boolean {
   if (row['isBlocked'] === true || optMap(row, 'repeat')?.['overlap'] === false) return true
-  return row['previous'] !== undefined
+  return (row['previous'] ?? row['wasRunning']) !== undefined
 }
 
 /** BAD_FRAME would say that the request itself cannot be decoded. */
@@ -80,8 +80,12 @@ function parseRow(key: Buffer, row: Frame): readonly [Buffer, Frame] {
     return [idKey(parseId({ id: key.subarray(1).toString() })), parseJobRow(row)]
   if (key[0] === sections.cancelled) {
     const position = parsePosition(row)
-    // A restore releases all locks, so `wasRunning` is left out.
-    return [cancellationKey(position), { ...position, expiresAt: optTime(row, 'expiresAt') ?? 0 }]
+    // Without `wasRunning`, a record that has finished since would be subtracted from the waiting jobs.
+    const wasRunning = row['wasRunning'] === true || undefined
+    return [
+      cancellationKey(position),
+      { ...position, expiresAt: optTime(row, 'expiresAt') ?? 0, wasRunning },
+    ]
   }
   const range = { from: uint(row, 'from'), to: uint(row, 'to') }
   if (range.to <= range.from) throw malformed()

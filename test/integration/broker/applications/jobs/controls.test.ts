@@ -269,6 +269,20 @@ it('restores a successor and the last run from a snapshot', async () => {
   expect([await jobs.result('a'), seen]).toEqual(['new', ['new']])
 })
 
+it('restores the counts after a run was cancelled while it ran', async () => {
+  const source = await start()
+  await source.jobs.repeat('r', 'tick', exclusive)
+  const { finish } = await holdFirst(source.jobs)
+  await source.jobs.cancel('r')
+  finish()
+  await source.jobs.close()
+  await source.jobs.add('waiting')
+  await connected(source.running.url, to => createSnapshot(to, fixture.snapshot))
+  const { jobs, running } = await start()
+  await connected(running.url, to => restoreSnapshot(to, fixture.snapshot))
+  expect([(await jobs.counts()).waiting, await jobs.clear()]).toEqual([1, 1])
+})
+
 describe('clear', () => {
   it('empties all partitions before the first worker, and frees ids and bytes', async () => {
     const { client, jobs, store } = await start({ numPartitions: 3 })
