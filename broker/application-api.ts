@@ -32,6 +32,7 @@ export {
   type Outcome,
   type Rejection,
   rejected,
+  rejectedUnstored,
   unknownTopic,
 } from './state/decisions.ts'
 export { applicationsLevel, longRunLevel } from './state/feature-level.ts'

@@ -1,6 +1,6 @@
 // What all job queues of one client share: their requests, their producer, and the topics that are known to exist.
 
-import { type Frame, LogloomError } from '../../wire/index.ts'
+import { encodeUtf8, type Frame, LogloomError } from '../../wire/index.ts'
 import { limitConfigKeys } from '../../wire/jobs.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { isMissingTopic, isTransient } from '../base/failures.ts'
@@ -98,7 +98,7 @@ export class JobClient {
       topics.length === 0 ? undefined : this.options.connection.tracing?.sendAtomic(topics)
     const headers = (
       span?.headersOf(undefined) as readonly (readonly [string, string])[] | undefined
-    )?.map(([name, value]) => [name, new TextEncoder().encode(value)])
+    )?.map(([name, value]) => [name, encodeUtf8(value)])
     const traced = headers
       ? actions.map(action => ('value' in action ? { ...action, headers } : action))
       : actions

@@ -119,9 +119,10 @@ export class Queue<V = string, K = string> {
       backoff: defaultBackoff,
     })
     if (member === undefined) return
+    const yieldIfNeeded = yieldCheckFor(this.#connection.clock)
     try {
       for (;;) {
-        await yieldInOrder(yieldCheckFor(this.#connection.clock))
+        await yieldInOrder(yieldIfNeeded)
         const received = this.#connection.tracing?.startReceive()
         const held = await take(member)
         if (held === undefined) return

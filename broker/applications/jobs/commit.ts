@@ -235,6 +235,7 @@ class ActionBuilder {
     const [topicId, { id }] = [topic.id, job]
     const isShared = this.sharesBatches && this.isNew(topicId, id)
     const shared = this.batches.append(job, topic, isShared) ? 'next' : 'first'
+    // This is the usual case under load, and a literal is cheaper than the spreads.
     if (isShared && id !== undefined) return { type: 'append', topicId, id, keepMs, shared }
     return {
       type: 'append',

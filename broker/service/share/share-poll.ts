@@ -148,9 +148,10 @@ export async function pollShareGroup(
 /** The topics that are neither paused nor at their limit, their allowed records, and when a rate allows more. */
 function allowedTopics({ broker }: ServiceContext, group: ShareGroup, ids: Iterable<number>) {
   const allowed = { topicIds: new Set<number>(), records: 0, waitMs: Infinity }
+  const now = broker.clockGuard.expiryTime
   for (const id of ids) {
     if (broker.isSharePaused(id)) continue
-    const [limit, now] = [broker.shareLimit(id), broker.clockGuard.expiryTime]
+    const limit = broker.shareLimit(id)
     const { records = Infinity, nextAt = Infinity } =
       (limit && findAllowance(group, id, limit, now)) ?? {}
     if (records > 0) allowed.topicIds.add(id)

@@ -333,6 +333,7 @@ export class Lifecycle {
         return { ...finished(row, 'failed', time), error: action.error, failedOffset: offset }
       }
       const { result } = action
+      // Most jobs have no result, and skip the cost of the spreads.
       if ((result ?? error) === undefined) return finished(row, 'completed', time)
       return {
         ...finished(row, 'completed', time),

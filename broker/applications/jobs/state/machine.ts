@@ -21,6 +21,7 @@ import {
   type PreparedAction,
   type Rejection,
   rejected,
+  rejectedUnstored,
   type StateApplication,
   type TopicRules,
   type TopicState,
@@ -189,10 +190,7 @@ export class JobMachine implements ApplicationMachine {
         continue
       const { topicId, id } = action
       if (this.view.exists(topicId, id)) {
-        return {
-          ...rejected('CONFLICT', 'a concurrent request has added a job', { topicId }),
-          decided: false,
-        }
+        return rejectedUnstored('CONFLICT', 'a concurrent request has added a job', { topicId })
       }
     }
     return publish => ({ jobs: this.lifecycle.change(actions, publish, time) })
