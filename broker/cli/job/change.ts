@@ -63,8 +63,14 @@ export function cancel(topic: string, id: string, o: GlobalOptions): Promise<voi
   return withQueue(o.url, topic, async client => {
     const jobs = client.jobs(topic)
     const rule = 'only a scheduled, repeating or waiting job can be cancelled'
-    if (!(await jobs.cancel(id))) throw await explainUnchanged(jobs, { id }, rule)
-    await writeResult(o.format, { topic, id, cancelled: true }, `cancelled ${printableLine(id)}\n`)
+    // A repeating job ends even if `cancel` returns false. Cancelling needs no permission to read.
+    const before = await jobs.get(id).catch((error: unknown) => {
+      if ((error as LogloomError).code !== 'AUTHORIZATION_FAILED') throw error
+    })
+    const isStopped = await jobs.cancel(id)
+    if (!isStopped && !before?.repeats) throw await explainUnchanged(jobs, { id }, rule)
+    const text = `cancelled ${printableLine(id)}${isStopped ? '' : '; a worker still has its last run'}\n`
+    await writeResult(o.format, { topic, id, cancelled: true }, text)
   })
 }
 

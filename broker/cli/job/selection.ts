@@ -49,7 +49,8 @@ export function unknownJob(topic: string, job: OneJob): LogloomError {
   const hint =
     'id' in job
       ? `see \`logloom job list ${topic} --state STATE\`; the id of a finished job expires after keepMs`
-      : `see \`logloom job list ${topic} --state failed\`; it may have been retried or discarded`
+      : `see \`logloom job list ${topic} --state failed\`; it may have been retried or discarded, ` +
+        'or a retry would overlap another run of its repeating job'
   const message = `${topic} has no ${kind} ${formatSelection(job)}`
   return new LogloomError('UNKNOWN_JOB', message, { topic, ...job }, { hint })
 }

@@ -27,7 +27,9 @@ export function resolveButton(context: QueueContext, verb: Resolution, job: JobE
     body: [effectOf(verb, h('code', {}, shortText(name)))],
     run: async () => {
       if ((await context.client.jobs(context.topic)[verb](job)) > 0) return `${done} 1 job.`
-      throw new Error('This job is no longer listed as failed, so nothing has changed.')
+      throw new Error(
+        'This job is no longer listed as failed, or would overlap another run, so nothing has changed.',
+      )
     },
   })
   return actionButton(context, label, describe, { subject: name })
@@ -51,13 +53,14 @@ export function failedJobsButtons(
   return failed === 0 ? [] : [button('retry'), button('discard')]
 }
 
-export function cancelButton(context: QueueContext, id: string): HTMLElement {
+export function cancelButton(context: QueueContext, id: string, repeats: boolean): HTMLElement {
   const describe = (): DialogAction => ({
     title: 'Cancel the job?',
     submit: 'Cancel the job',
     body: [h('p', {}, h('code', {}, shortText(id)), ' will not run, unless it is added again.')],
     run: async () => {
       if (await context.client.jobs(context.topic).cancel(id)) return 'Cancelled 1 job.'
+      if (repeats) return 'This job no longer repeats. A worker may still have its last run.'
       throw new Error('This job has started, finished or been cancelled, so nothing has changed.')
     },
   })

@@ -98,7 +98,9 @@ function columnsOf(context: QueueContext, state: ListedState): readonly Column<J
     title: 'Value',
     cell: job => h('code', {}, shortText(valueText(job), valueLengthMax)),
   }
-  const cancel = actionsColumn<JobEntry>(({ id }) => id !== undefined && cancelButton(context, id))
+  const cancel = actionsColumn<JobEntry>(
+    ({ id, repeat }) => id !== undefined && cancelButton(context, id, repeat !== undefined),
+  )
   const resolve = actionsColumn<JobEntry>(
     job => resolveButton(context, 'retry', job),
     job => resolveButton(context, 'discard', job),

@@ -89,6 +89,15 @@ describe('logloom job', () => {
     }
   })
 
+  it('cancels a repeating job whose run a worker has', async () => {
+    const jobs = (await client()).jobs('mail')
+    await jobs.repeat('r', 1, { everyMs: 10, overlap: false })
+    const output = await new Promise(resolve => {
+      void jobs.work(() => stdout('cancel mail r').then(resolve))
+    })
+    expect(output).toBe('cancelled r; a worker still has its last run\n')
+  })
+
   it('shows scheduled, running and completed jobs, and cancels those that have not started', async () => {
     const jobs = (await client()).jobs('mail')
     await jobs.add(1, { id: 'later', at: Date.UTC(2999, 0) })
