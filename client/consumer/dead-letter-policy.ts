@@ -13,7 +13,8 @@ import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
-import type { GiveUp, RunOptions } from './runner.ts'
+import type { HeldPartition } from './held-partition.ts'
+import type { FailureHandler, RunOptions } from './runner.ts'
 
 export class DeadLetterPolicy {
   readonly #deadLetters: DeadLetters
@@ -24,7 +25,7 @@ export class DeadLetterPolicy {
   /** This consumer's dead-letter topics. */
   readonly #topics = new Set<string>()
   /** The dead-letter handler of `run`. Records are decoded only once the application consumes, so it is set by then. */
-  onFailure: GiveUp | undefined
+  onFailure: FailureHandler | undefined
 
   constructor(deadLetters: DeadLetters, settings: ConsumerSettings, connection: Connection) {
     this.#connection = connection
@@ -40,36 +41,53 @@ export class DeadLetterPolicy {
   }
 
   /** The dead-letter handler for records whose handler failed. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
-  forHandler(given: RunOptions['deadLetter'], topics: readonly string[]): GiveUp | undefined {
+  forHandler(
+    given: RunOptions['deadLetter'],
+    topics: readonly string[],
+  ): FailureHandler | undefined {
     const deadLetter = unwrapTopic(given)
-    if (deadLetter === undefined || typeof deadLetter === 'function') return deadLetter
+    if (deadLetter === undefined) return undefined
+    if (typeof deadLetter === 'function') return (record, error) => deadLetter(record, error)
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)
     const { groupId: group } = this.#settings
-    return (record, error) =>
-      this.#withRetry(deadLetter, record.signal, () =>
-        this.#deadLetters.forward(deadLetter, record, { group, error }),
+    return (record, error, seekSignal) =>
+      this.#withRetry(deadLetter, record.signal, seekSignal, () =>
+        this.#deadLetters.forward(deadLetter, record, { group, error }, seekSignal),
       )
   }
 
   /** The reader's policy for undecodable records: `onInvalid` if set, otherwise the dead-letter handler of `run`. */
-  forReader(abort: AbortController): OnInvalid {
+  forReader(held: HeldPartition): OnInvalid {
     const { onInvalid, groupId: group } = this.#settings
-    if (typeof onInvalid === 'object')
-      return (record, error) =>
-        this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
+    if (typeof onInvalid === 'string') return onInvalid
+    const { signal } = held.abort
+    const seekSignal = held.seekSignal()
+    return (record, error: LogloomError) => {
+      // This ends the decoding of the batch. Its reader is closed, and reports no error.
+      seekSignal.throwIfAborted()
+      if (typeof onInvalid === 'function') return onInvalid(record, error)
+      if (onInvalid !== undefined) {
+        return this.#withRetry(onInvalid.deadLetter, signal, seekSignal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
-    if (onInvalid !== undefined) return onInvalid
-    return async (record, error: LogloomError) => {
+      }
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
-      await this.onFailure(new ConsumerRecord(record, abort.signal, undefined), error)
+      return this.onFailure(new ConsumerRecord(record, signal, undefined), error, seekSignal)
     }
   }
 
-  /** Outlasts any outage. @throws a permanent error, or the last transient one once `signal` has aborted */
-  async #withRetry(topic: string, signal: AbortSignal, write: () => Promise<void>): Promise<void> {
+  /**
+   * Outlasts any outage.
+   * @throws a permanent error; the last transient one once `signal` has aborted; the reason of `seekSignal`
+   */
+  async #withRetry(
+    topic: string,
+    signal: AbortSignal,
+    seekSignal: AbortSignal,
+    write: () => Promise<void>,
+  ): Promise<void> {
     const { backoff, clock } = this.#connection
     for (let attempt = 0; ; attempt++) {
       try {
@@ -77,9 +95,10 @@ export class DeadLetterPolicy {
         this.#hasWarned = false
         return
       } catch (error) {
-        if (!isTransient(error)) throw error
-        await sleep(clock, fullJitterMs(attempt, backoff, clock), signal)
-        if (signal.aborted) throw error
+        const mayRetry = isTransient(error)
+        if (mayRetry) await sleep(clock, fullJitterMs(attempt, backoff, clock), signal, seekSignal)
+        seekSignal.throwIfAborted()
+        if (!mayRetry || signal.aborted) throw error
         if (this.#hasWarned) continue
         this.#hasWarned = true
         warn(

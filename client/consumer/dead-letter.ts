@@ -50,14 +50,23 @@ export class DeadLetters {
     this.#producer = producer
   }
 
-  /** Rereads the record as raw bytes and sends it. @throws OFFSET_TRIMMED if it no longer exists */
-  async forward(to: string, { topic, partition, offset }: PartitionOffset, failure: FailureInfo) {
+  /**
+   * Rereads the record as raw bytes and sends it. `signal` aborts only the read.
+   * @throws OFFSET_TRIMMED if it no longer exists
+   */
+  async forward(
+    to: string,
+    { topic, partition, offset }: PartitionOffset,
+    failure: FailureInfo,
+    signal: AbortSignal,
+  ) {
     const reader = this.#readers.readUntraced(topic, {
       as: 'bytes',
       partition,
       from: offset,
       until: 'end',
       maxBytes: 1,
+      signal,
       // The reader reads past the record, and reporting a loss there is the consumer's job.
       onLost: 'skip',
     })

@@ -159,6 +159,11 @@ export class GroupMember {
     return this.#serialize(() => this.#send(offsets, send))
   }
 
+  /** Calls `callback` after all earlier commits have finished, and before any later one. It MUST NOT throw. */
+  afterCommits(callback: () => void): void {
+    void this.#serialize(async () => callback())
+  }
+
   #serialize<R>(work: () => Promise<R>): Promise<R> {
     this.#nextCommits = undefined
     return this.#committing.run(work)
