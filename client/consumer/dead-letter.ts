@@ -7,15 +7,21 @@
 // producer may have done. An auto-created dead-letter topic gets a higher `max.message.bytes` from the record's topic.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
+import {
+  checkTopicName,
+  decodeBatch,
+  type Frame,
+  LogloomError,
+  supportedCodecs,
+} from '../../wire/index.ts'
 import { isTooLarge } from '../base/failures.ts'
-import type { PartitionOffset } from '../base/positions.ts'
+import type { Offset, PartitionOffset } from '../base/positions.ts'
 import { classTag } from '../base/values.ts'
+import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
-import type { Readers } from '../reader/read-topics.ts'
 
 /** A record as stored in its topic. */
 export type RawRecord = Pick<
@@ -40,12 +46,16 @@ const sendModes = ['traced', 'plain', 'compressed'] as const
 export type SendMode = (typeof sendModes)[number]
 
 export class DeadLetters {
-  readonly #readers: Readers
+  readonly #connection: Connection
   readonly #metadata: MetadataCache
   readonly #producer: (mode: SendMode) => Producer
 
-  constructor(readers: Readers, metadata: MetadataCache, producer: (mode: SendMode) => Producer) {
-    this.#readers = readers
+  constructor(
+    connection: Connection,
+    metadata: MetadataCache,
+    producer: (mode: SendMode) => Producer,
+  ) {
+    this.#connection = connection
     this.#metadata = metadata
     this.#producer = producer
   }
@@ -60,19 +70,32 @@ export class DeadLetters {
     failure: FailureInfo,
     signal: AbortSignal,
   ) {
-    const reader = this.#readers.readUntraced(topic, {
-      as: 'bytes',
+    // A reader would need a subscription, and the consumer's partitions may use all that the broker allows.
+    const fields = {
+      topic,
       partition,
       from: offset,
-      until: 'end',
       maxBytes: 1,
-      signal,
-      // The reader reads past the record, and reporting a loss there is the consumer's job.
-      onLost: 'skip',
-    })
-    for await (const record of reader) {
-      if ((record.offset as number) === offset) return this.send(to, record, failure)
-      break
+      codecs: [...supportedCodecs],
+      stored: false,
+    }
+    const { items } = await this.#connection.call('fetch', fields, { signal })
+    const [item] = items as readonly { readonly offset: number; readonly batch?: Uint8Array }[]
+    // After a failover, the broker may not have applied the record yet.
+    if (item === undefined)
+      throw new LogloomError('TIMEOUT', `${topic}[${partition}] ${offset} cannot be read yet`)
+    const record =
+      item.batch &&
+      (await decodeBatch(item.batch)).find(
+        ({ offsetDelta }) => item.offset + offsetDelta === offset,
+      )
+    if (record !== undefined) {
+      const { key, value, headers } = record
+      return this.send(
+        to,
+        { topic, partition, offset: offset as Offset, key, value, headers },
+        failure,
+      )
     }
     throw new LogloomError(
       'OFFSET_TRIMMED',

@@ -7,7 +7,6 @@ import { closedError } from '../base/failures.ts'
 import { type Topic, topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
-import type { Tracing } from '../tracing/tracing.ts'
 import { decoderOf, type ReadableTopic } from './decoder.ts'
 import { type ReadOptions, readOptions, readSettings } from './read-options.ts'
 import { Reader } from './reader.ts'
@@ -65,24 +64,15 @@ export class Readers {
     this.#metadata = metadata
   }
 
-  /** Like `read`, but without spans, for the SDK's own reads. */
-  readonly readUntraced = ((topics: ReadableTopic, options?: ReadOptions) =>
-    this.#read(topics, options ?? {}, undefined)) as ReadTopics
-
   readonly read = ((topics: ReadableTopic, options?: ReadOptions) => {
     checkOptions(readOptions, options ?? {})
     return this.open(topics, options ?? {})
   }) as ReadTopics
 
   /** Like `read`, for a caller that has checked the options. */
-  open(topics: ReadableTopic, options: ReadOptions): Reader<never, never> {
-    return this.#read(topics, options, this.#connection.tracing)
-  }
-
-  #read(
+  open(
     topics: ReadableTopic | readonly ReadableTopic[],
     options: ReadOptions,
-    tracing: Tracing | undefined,
   ): Reader<never, never> {
     if (this.#connection.closedBy) throw this.#connection.closedBy
     const list = Array.isArray(topics)
@@ -92,7 +82,7 @@ export class Readers {
     const settings = readSettings([...decoders.keys()], options)
     const reader = new Reader<never, never>(this.#connection, this.#metadata, settings, decoders, {
       signal: options.signal,
-      tracing,
+      tracing: this.#connection.tracing,
       onClosed: closed => this.#open.delete(closed),
     })
     this.#open.add(reader)
