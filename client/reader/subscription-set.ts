@@ -157,13 +157,14 @@ export class SubscriptionSet {
   }
 
   #send(): void {
-    const [link, sub, count] = [this.#link, this.#sub, this.#members.size]
-    if (count === 0) {
+    const [link, sub] = [this.#link, this.#sub]
+    if (this.#members.size === 0) {
       this.#cancelCheck?.()
       this.#cancelCheck = undefined
     }
     if (link === undefined || this.#isCreating) return
-    if (count === 0) {
+    // An empty set would still count toward the broker's `subscriptionsMax`.
+    if (this.#slots.size === 0) {
       if (sub !== undefined && link === this.#connection.link) link.unsubscribe(sub)
       this.#reset(undefined)
       return
