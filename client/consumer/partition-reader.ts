@@ -63,7 +63,12 @@ export class PartitionReader {
     this.#gate = gate
     this.#options = options
     const snapshot = { positions: new ReadPositions([gate], [0]), at: 0 }
-    this.#context = { settings, decoder, source: { topic, partition, snapshot } }
+    this.#context = {
+      clock: this.#clock,
+      settings,
+      decoder,
+      source: { topic, partition, snapshot },
+    }
     this.#feed = new PartitionFeed(connection, {
       topic,
       partition,

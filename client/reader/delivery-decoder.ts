@@ -9,7 +9,9 @@ import {
   LogloomError,
 } from '../../wire/index.ts'
 import { isKafkaBatch } from '../../wire/kafka/batch-format.ts'
+import type { ClientClock } from '../base/clock.ts'
 import { asLogloomError } from '../base/failures.ts'
+import { yieldCheckFor } from '../base/handler-slice.ts'
 import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Decoder, undecodable } from './decoder.ts'
@@ -50,6 +52,7 @@ export interface DecodeContext {
   readonly settings: DecodeSettings
   readonly decoder: Decoder
   readonly source: RecordSource
+  readonly clock: ClientClock
 }
 
 export type DecodeSettings = Pick<
@@ -68,6 +71,7 @@ class DeliveryDecoder<V, K> {
   readonly #settings: DecodeSettings
   readonly #decoder: Decoder
   readonly #source: RecordSource
+  readonly #clock: ClientClock
   readonly #limit: number
   #kafka: KafkaDecoder | undefined
   /** The index of the current item, and the offset after the previous one. */
@@ -82,6 +86,7 @@ class DeliveryDecoder<V, K> {
     this.#settings = context.settings
     this.#decoder = context.decoder
     this.#source = context.source
+    this.#clock = context.clock
     this.#limit = limit
     this.#cursor = feed.cursor as number
   }
@@ -215,6 +220,7 @@ class DeliveryDecoder<V, K> {
   ): Promise<void> {
     for (let invalid: InvalidRecord | undefined = first; invalid !== undefined; ) {
       await invalid.handle()
+      await yieldCheckFor(this.#clock)()
       invalid = this.#collect(found, invalid.index + 1, base, from)
     }
   }

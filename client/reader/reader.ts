@@ -582,7 +582,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     const settings = this.#settings
     const snapshot = this.#snapshot(feed)
     const decoder = this.#decoders.get(topic) as Decoder
-    const context = { settings, decoder, source: { topic, partition, snapshot } }
+    const { clock } = this.#connection
+    const context = { clock, settings, decoder, source: { topic, partition, snapshot } }
     const toBatch = ({ records, next, failure }: Decoded<V, K>): DeliveredBatch<V, K> => {
       if (failure !== undefined && records.length === 0) throw failure.error
       // Deliver the records before the failure first.

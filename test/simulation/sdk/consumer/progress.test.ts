@@ -142,3 +142,46 @@ it('retries the dead letter of an undecodable record through an outage', () =>
     expect((await consumer[Symbol.asyncIterator]().next()).value).toMatchObject({ offset: 1 })
     expect(process.warnings.join()).toContain('cannot write a dead letter to dead, retrying')
   }))
+
+const invalidLoops: Record<string, (client: Client, callback: () => void) => unknown> = {
+  'deadLetter of run': (client, deadLetter) =>
+    client.consumer({ ...group, topics: 't', as: 'json' }).run(() => {}, { deadLetter }),
+  'onInvalid of a reader': (client, onInvalid) =>
+    client.read('t', { from: 'beginning', as: 'json', onInvalid }).batches().next(),
+}
+
+it.each(Object.entries(invalidLoops))(
+  'a synchronous %s yields between undecodable records',
+  (_, start) =>
+    simulate(1, {}, async simulation => {
+      const process = simulation.spawn()
+      const client = await process.connect()
+      await fill(client, 't', 1, 200, 1)
+      let calls = 0
+      start(client, () => {
+        process.block(2)
+        calls++
+      })
+      await simulation.until('all records are reported', 2000, () => calls === 200)
+      expect(process.blockedMsMax).toBeLessThan(15)
+    }),
+)
+
+it.each([0, 80])(
+  'a backlog with %i ms handlers shares a byte quota with another topic',
+  handlerMs =>
+    simulate(1, { quotaConsumerByteRate: 100_000 }, async simulation => {
+      const process = simulation.spawn()
+      const client = await process.connect()
+      await client.admin().createTopic('other')
+      for (let i = 0; i < 200; i++) await fill(client, 'backlog', 1, 1, 20_000)
+      let other = 0
+      void client
+        .consumer({ ...group, topics: ['backlog', 'other'] })
+        .run(({ topic }) => (topic === 'other' ? other++ : process.sleep(handlerMs)))
+      await process.sleep(5000)
+      await fill(client, 'other', 1, 10, 10)
+      // A push uses up to 2 s of the quota, and one more may be ahead in the queue.
+      await simulation.until('the other topic is handled', 4500, () => other === 10)
+    }),
+)
