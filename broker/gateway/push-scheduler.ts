@@ -79,7 +79,12 @@ export class PushScheduler implements Pushable {
   get pushBytes(): number {
     const { outputShare } = this.context.load.budget
     const share = outputShare > Math.SQRT1_2 ? 1 : 2 ** Math.round(Math.log2(outputShare))
-    return Math.min(this.quota?.bytesMax ?? Infinity, Math.max(pushBytesMin, pushBytesMax * share))
+    // A push that overflowed a small send buffer would disconnect even a fast reader.
+    const bytesMax = Math.min(pushBytesMax, this.context.settings.outputBytesMax / 8)
+    return Math.min(
+      this.quota?.bytesMax ?? Infinity,
+      Math.max(pushBytesMin, Math.floor(bytesMax * share)),
+    )
   }
 
   get quota(): ReadQuota | undefined {
