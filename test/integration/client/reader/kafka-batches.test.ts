@@ -80,6 +80,17 @@ describe.each(Object.entries(kinds))('a %s', (kind, open) => {
   })
 })
 
+it('dead-letters the records of batches with any codec', async () => {
+  const topics = await topicWith(side, 'failing', Object.values(framings))
+  const consumer = client.consumer({ groupId: topics, topics, autoOffsetReset })
+  const running = consumer.run(() => Promise.reject(new Error('failed')), { deadLetter: 'dead' })
+  for await (const { offset, value } of client.read('dead', { from: 'beginning', limit: 12 })) {
+    expect(value).toBe(`value ${offset % 2}`)
+  }
+  await consumer.close()
+  await running
+})
+
 describe('the broker', () => {
   const timeout = { timeoutMs: 5000 }
   const areStored = (items: unknown): boolean[] =>
