@@ -1,6 +1,7 @@
 // A seeded model test of `consumer.run`. It draws topics, handlers, options, calls and faults. member.ts checks each
 // handler call and the progress; this file checks commits, dead letters, event loop delay and traffic.
 
+import type { Settings } from '../../../../broker/config/settings.ts'
 import { type Client, LogloomError } from '../../../../client/index.ts'
 import { check } from '../../service/checks.ts'
 import { Rng } from '../../world.ts'
@@ -23,12 +24,30 @@ const recoveryMs = 6000
 /** A slice, and the records between two clock readings. */
 const blockedMsMax = 10 + 20 * synchronousMs
 
-export function runConsumerModel(seed: number): Promise<void> {
+const limits = {
+  requests: { requestsInFlightMax: 2, bytesInFlightMax: 64 << 10 },
+  output: { outputBytesHigh: 4 << 10, outputBytesMax: 256 << 10, fetchBytesMax: 16 << 10 },
+  memory: { memoryBudgetBytes: 1 << 20 },
+  // At a lower rate, handlers would rightly be idle for longer than the model allows.
+  quotas: { quotaProducerByteRate: 4 << 20, quotaConsumerByteRate: 8 << 20, quotaRequestRate: 100 },
+  // The value depends on the topics.
+  subscriptions: {},
+  none: {},
+} satisfies Record<string, Partial<Settings>>
+export type Limit = keyof typeof limits
+
+/** `limit` replaces the broker limit that the seed draws in addition to `creditBytesMax`. */
+export function runConsumerModel(seed: number, limit?: Limit): Promise<void> {
   const rng = new Rng(-seed)
-  const settings = rng.chance(0.3) ? { creditBytesMax: 64 << 10 } : {}
-  return simulate(seed, settings, async simulation => {
+  const credit = rng.chance(0.3) ? { creditBytesMax: 64 << 10 } : {}
+  const name = limit ?? rng.pick(Object.keys(limits) as Limit[])
+  return simulate(seed, { ...credit, ...limits[name] }, async simulation => {
     const client = await simulation.spawn().connect()
-    await new Model(simulation, client, await createTopics(simulation.rng, client)).run()
+    const model = new Model(simulation, client, await createTopics(simulation.rng, client))
+    if (name === 'subscriptions') {
+      Object.assign(simulation.broker.settings, { subscriptionsMax: model.subscriptionsNeeded })
+    }
+    await model.run()
   })
 }
 
@@ -83,6 +102,11 @@ class Model {
     }
     await this.#drain()
     this.#checkTraffic()
+  }
+
+  /** One per partition and group. */
+  get subscriptionsNeeded(): number {
+    return this.#partitions.length * this.#groups.length
   }
 
   get #live(): Member[] {
