@@ -360,8 +360,8 @@ export class Consumer<V = string, K = string> {
   }
 
   /**
-   * Moves a partition's position to `offset`, or to the first record after it. Records that were already delivered are
-   * no longer retried or dead-lettered, but can still be committed with their own `commit`.
+   * Moves a partition's position to `offset`, or to the first record after it. Records that were already delivered can
+   * still be committed with their own `commit`.
    * @throws STALE_GENERATION if the partition is not assigned to this member; INVALID_REQUEST
    */
   seek(topic: TopicOrName, partition: number, offset: number): void {
@@ -591,7 +591,7 @@ export class Consumer<V = string, K = string> {
       return
     }
     const from = offset ?? (autoOffsetReset === 'earliest' ? 'beginning' : 'end')
-    const onInvalid = this.#deadLetterPolicy.forReader(held)
+    const onInvalid = this.#deadLetterPolicy.forReader(held.abort)
     const reader = new PartitionReader(this.#connection, held, {
       from,
       set: this.#set,

@@ -13,8 +13,7 @@ import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
-import type { HeldPartition } from './held-partition.ts'
-import type { FailureHandler, RunOptions } from './runner.ts'
+import type { GiveUp, RunOptions } from './runner.ts'
 
 export class DeadLetterPolicy {
   readonly #deadLetters: DeadLetters
@@ -25,7 +24,7 @@ export class DeadLetterPolicy {
   /** This consumer's dead-letter topics. */
   readonly #topics = new Set<string>()
   /** The dead-letter handler of `run`. Records are decoded only once the application consumes, so it is set by then. */
-  onFailure: FailureHandler | undefined
+  onFailure: GiveUp | undefined
 
   constructor(deadLetters: DeadLetters, settings: ConsumerSettings, connection: Connection) {
     this.#connection = connection
@@ -41,53 +40,36 @@ export class DeadLetterPolicy {
   }
 
   /** The dead-letter handler for records whose handler failed. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
-  forHandler(
-    given: RunOptions['deadLetter'],
-    topics: readonly string[],
-  ): FailureHandler | undefined {
+  forHandler(given: RunOptions['deadLetter'], topics: readonly string[]): GiveUp | undefined {
     const deadLetter = unwrapTopic(given)
-    if (deadLetter === undefined) return undefined
-    if (typeof deadLetter === 'function') return (record, error) => deadLetter(record, error)
+    if (deadLetter === undefined || typeof deadLetter === 'function') return deadLetter
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)
     const { groupId: group } = this.#settings
-    return (record, error, seekSignal) =>
-      this.#withRetry(deadLetter, record.signal, seekSignal, () =>
-        this.#deadLetters.forward(deadLetter, record, { group, error }, seekSignal),
+    return (record, error) =>
+      this.#withRetry(deadLetter, record.signal, () =>
+        this.#deadLetters.forward(deadLetter, record, { group, error }),
       )
   }
 
   /** The reader's policy for undecodable records: `onInvalid` if set, otherwise the dead-letter handler of `run`. */
-  forReader(held: HeldPartition): OnInvalid {
+  forReader(abort: AbortController): OnInvalid {
     const { onInvalid, groupId: group } = this.#settings
-    if (typeof onInvalid === 'string') return onInvalid
-    const { signal } = held.abort
-    const seekSignal = held.seekSignal()
-    return (record, error: LogloomError) => {
-      // This ends the decoding of the batch. Its reader is closed, and reports no error.
-      seekSignal.throwIfAborted()
-      if (typeof onInvalid === 'function') return onInvalid(record, error)
-      if (onInvalid !== undefined) {
-        return this.#withRetry(onInvalid.deadLetter, signal, seekSignal, () =>
+    if (typeof onInvalid === 'object')
+      return (record, error) =>
+        this.#withRetry(onInvalid.deadLetter, abort.signal, () =>
           this.#deadLetters.send(onInvalid.deadLetter, record, { group, error }),
         )
-      }
+    if (onInvalid !== undefined) return onInvalid
+    return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
-      return this.onFailure(new ConsumerRecord(record, signal, undefined), error, seekSignal)
+      await this.onFailure(new ConsumerRecord(record, abort.signal, undefined), error)
     }
   }
 
-  /**
-   * Outlasts any outage.
-   * @throws a permanent error; the last transient one once `signal` has aborted; the reason of `seekSignal`
-   */
-  async #withRetry(
-    topic: string,
-    signal: AbortSignal,
-    seekSignal: AbortSignal,
-    write: () => Promise<void>,
-  ): Promise<void> {
+  /** Outlasts any outage. @throws a permanent error, or the last transient one once `signal` has aborted */
+  async #withRetry(topic: string, signal: AbortSignal, write: () => Promise<void>): Promise<void> {
     const { backoff, clock } = this.#connection
     for (let attempt = 0; ; attempt++) {
       try {
@@ -95,10 +77,9 @@ export class DeadLetterPolicy {
         this.#hasWarned = false
         return
       } catch (error) {
-        const mayRetry = isTransient(error)
-        if (mayRetry) await sleep(clock, fullJitterMs(attempt, backoff, clock), signal, seekSignal)
-        seekSignal.throwIfAborted()
-        if (!mayRetry || signal.aborted) throw error
+        if (!isTransient(error)) throw error
+        await sleep(clock, fullJitterMs(attempt, backoff, clock), signal)
+        if (signal.aborted) throw error
         if (this.#hasWarned) continue
         this.#hasWarned = true
         warn(

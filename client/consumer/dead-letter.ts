@@ -60,16 +60,8 @@ export class DeadLetters {
     this.#producer = producer
   }
 
-  /**
-   * Rereads the record as raw bytes and sends it. `signal` aborts only the read.
-   * @throws OFFSET_TRIMMED if it no longer exists
-   */
-  async forward(
-    to: string,
-    { topic, partition, offset }: PartitionOffset,
-    failure: FailureInfo,
-    signal: AbortSignal,
-  ) {
+  /** Rereads the record as raw bytes and sends it. @throws OFFSET_TRIMMED if it no longer exists */
+  async forward(to: string, { topic, partition, offset }: PartitionOffset, failure: FailureInfo) {
     // A reader would need a subscription, and the consumer's partitions may use all that the broker allows.
     const fields = {
       topic,
@@ -79,7 +71,7 @@ export class DeadLetters {
       codecs: [...supportedCodecs],
       stored: false,
     }
-    const { items } = await this.#connection.call('fetch', fields, { signal })
+    const { items } = await this.#connection.call('fetch', fields)
     const [item] = items as readonly { readonly offset: number; readonly batch?: Uint8Array }[]
     // After a failover, the broker may not have applied the record yet.
     if (item === undefined)

@@ -35,7 +35,6 @@ export class HeldPartition implements OwnedPartition {
   #paused = false
   #isStopped = false
   #seekEpoch = 0
-  #nextSeek = new AbortController()
   /** Notified when {@link stateOf} may have changed. */
   readonly changed = new Notifier()
   #next: number | undefined
@@ -132,11 +131,6 @@ export class HeldPartition implements OwnedPartition {
     return this.#seekEpoch
   }
 
-  /** Aborts when `seekEpoch` ends. */
-  seekSignal(seekEpoch = this.#seekEpoch): AbortSignal {
-    return seekEpoch === this.#seekEpoch ? this.#nextSeek.signal : AbortSignal.abort()
-  }
-
   /** Whether the application may start processing a record that was taken in `seekEpoch`. */
   stateOf(seekEpoch: number): 'ready' | 'paused' | 'over' {
     if (this.#isStopped || seekEpoch !== this.#seekEpoch) return 'over'
@@ -231,8 +225,6 @@ export class HeldPartition implements OwnedPartition {
   seek(offset: number): void {
     this.#closeReader()
     this.#seekEpoch++
-    this.#nextSeek.abort()
-    this.#nextSeek = new AbortController()
     this.#inFlight = new OffsetSet()
     this.#idle.notify()
     this.#limit = Number.POSITIVE_INFINITY

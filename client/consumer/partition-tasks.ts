@@ -205,6 +205,5 @@ export class PartitionTasks {
   }
 }
 
-/** Retries are in-flight work, so they continue during a pause and a graceful close. A seek ends them. */
-export const mayRetry = ({ record, held, seekEpoch }: Task): boolean =>
-  !record.signal.aborted && seekEpoch === held.seekEpoch
+/** Retries are in-flight work, so they continue during a pause and a graceful close. */
+export const mayRetry = ({ record }: Task): boolean => !record.signal.aborted

@@ -1,8 +1,8 @@
 // Runs a handler over records, sequentially per key and in parallel across keys.
 //
 // At most `concurrency` handlers run at a time. A record is finished when its handler returns or it has been
-// dead-lettered, and abandoned if the member loses its partition or seeks in it. Any other failure stops the run and
-// leaves the record uncommitted.
+// dead-lettered, and abandoned if the member loses its partition. Any other failure stops the run and leaves the record
+// uncommitted.
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
@@ -73,15 +73,8 @@ export const runOptions: KnownOptions<RunOptions> = {
 /** A dead-letter function, called for a record that still fails after all retries. */
 export type GiveUp = (record: GroupRecord<unknown, unknown>, error: unknown) => unknown
 
-/** Dead-letters a record. It may stop early, by rejecting with the reason of `seekSignal`. */
-export type FailureHandler = (
-  record: GroupRecord<unknown, unknown>,
-  error: unknown,
-  seekSignal: AbortSignal,
-) => unknown
-
 export interface RunnerContext {
-  readonly onFailure: FailureHandler | undefined
+  readonly onFailure: GiveUp | undefined
   /** Partitions that may have a batch. The runner empties it. */
   readonly ready: Set<HeldPartition>
   /** The partition's next batch, if there is one now. */
@@ -262,8 +255,7 @@ export class Runner<V, K> {
     this.#offer(tasks)
     if (finishing !== undefined) tasks.settle(task, await finishing)
     else {
-      const seekSignal = task.held.seekSignal(task.seekEpoch)
-      await sleep(clock, fullJitterMs(retry, this.#backoff, clock), task.record.signal, seekSignal)
+      await sleep(clock, fullJitterMs(retry, this.#backoff, clock), task.record.signal)
       if (mayRetry(task)) tasks.retries.push(task)
       else tasks.settle(task, false)
     }
@@ -274,18 +266,15 @@ export class Runner<V, K> {
   }
 
   /** Ends the run if that is impossible. Never rejects. @returns whether the record is finished */
-  async #deadLetter({ record, held, seekEpoch }: Task, error: unknown): Promise<boolean> {
+  async #deadLetter({ record }: Task, error: unknown): Promise<boolean> {
     const { changed, onFailure } = this.#context
     if (record.signal.aborted) return false
-    const seekSignal = held.seekSignal(seekEpoch)
     this.#deadLetters++
     try {
       if (onFailure === undefined) throw error
-      if (seekSignal.aborted) return false
-      await onFailure(record, error, seekSignal)
+      await onFailure(record, error)
       return true
     } catch (last) {
-      if (seekSignal.aborted && last === seekSignal.reason) return false
       // The partition's next owner receives the record again.
       if (record.signal.aborted && isTransient(last)) return false
       this.#failure ??= { error: last }

@@ -198,7 +198,6 @@ export class Member {
     const retried = this.#deliveries.get(delivered)
     const reading = retried ?? this.readings.get(partitionName(delivered))
     check(reading !== undefined && !delivered.signal.aborted, `call after revocation: ${where}`)
-    check(reading === this.readings.get(partitionName(delivered)), `retry after a seek: ${where}`)
     const { source, first, calls, done, isPaused } = reading
     const record = source.records[delivered.offset] as PlannedRecord
     const unit = this.#unit(source, record)

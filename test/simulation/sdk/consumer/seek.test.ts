@@ -1,16 +1,14 @@
-// A seek ends the retries and dead letters of the records that were delivered before it.
+// A seek meets retries, dead letters and commits that are in flight.
 
 import { expect, it } from 'vitest'
 import { type Simulation, simulate } from '../simulation.ts'
 
 const group = { groupId: 'g', topics: 't', autoOffsetReset: 'earliest', as: 'json' } as const
-const hourMs = 3_600_000
 
-async function setUp(simulation: Simulation, values = ['0', '1', '2']) {
+async function setUp(simulation: Simulation) {
   const process = simulation.spawn()
   const client = await process.connect({ requestTimeoutMs: 1000, deliveryTimeoutMs: 1000 })
-  await client.admin().createTopic('dead')
-  await client.producer().sendBatch(values.map(value => ({ topic: 't', value })))
+  await client.producer().sendBatch(['0', '1', '2'].map(value => ({ topic: 't', value })))
   return { process, client }
 }
 
@@ -19,7 +17,7 @@ it.each([
   { during: 'the first attempt', handlerMs: 1000, maxRetries: 5 },
   { during: 'the last attempt', handlerMs: 1000, maxRetries: 0 },
 ])(
-  'neither retries nor dead-letters a record after a seek during $during',
+  'still retries and dead-letters a record after a seek during $during',
   ({ handlerMs, maxRetries }) =>
     simulate(1, {}, async simulation => {
       const { process, client } = await setUp(simulation)
@@ -33,14 +31,14 @@ it.each([
           throw new Error('failed')
         },
         {
-          retry: { maxRetries, backoffMs: hourMs, maxBackoffMs: hourMs },
+          retry: { maxRetries, backoffMs: 2000, maxBackoffMs: 2000 },
           deadLetter: () => calls.push('dead letter'),
         },
       )
       await process.sleep(500)
       consumer.seek('t', 0, 2)
-      await process.sleep(1000)
-      expect(calls).toEqual([0, 2])
+      await process.sleep(20_000)
+      expect(calls).toEqual([...Array(maxRetries + 1).fill(0), 'dead letter', 2])
     }),
 )
 
@@ -53,54 +51,6 @@ it('rejects without deadLetter if the last attempt seeks and throws', () =>
       throw new Error('failed')
     })
     await expect(running).rejects.toThrow('failed')
-  }))
-
-it.each([
-  { record: 'a failed record', value: '0', options: {} },
-  { record: 'an undecodable record', value: 'x', options: {} },
-  { record: 'onInvalid', value: 'x', options: { onInvalid: { deadLetter: 'dead' } } },
-])('stops retrying the dead letter of $record after a seek', ({ value, options }) =>
-  simulate(1, {}, async simulation => {
-    const { process, client } = await setUp(simulation, [value, '1'])
-    const consumer = client.consumer({ ...group, ...options })
-    await consumer.join()
-    await process.sleep(100)
-    const outage = simulation.outage(10_000)
-    await process.sleep(100)
-    let isHandled = false
-    void consumer.run(
-      ({ offset }) => {
-        if (offset === 0) throw new Error('failed')
-        isHandled = true
-      },
-      { deadLetter: 'dead' },
-    )
-    await process.sleep(3000)
-    consumer.seek('t', 0, 1)
-    await outage
-    await process.sleep(20_000)
-    expect(isHandled).toBe(true)
-    const letters = client.read('dead', { from: 'beginning', until: 'end' })
-    expect((await letters[Symbol.asyncIterator]().next()).done).toBe(true)
-  }),
-)
-
-it('does not call onInvalid for the rest of a batch after a seek', () =>
-  simulate(1, {}, async simulation => {
-    const { process, client } = await setUp(simulation, ['x', 'x', '2'])
-    const calls: number[] = []
-    const consumer = client.consumer({
-      ...group,
-      onInvalid: ({ offset }) => {
-        calls.push(offset)
-        return process.sleep(1000)
-      },
-    })
-    void consumer.run(({ offset }) => calls.push(offset))
-    await process.sleep(500)
-    consumer.seek('t', 0, 2)
-    await process.sleep(3000)
-    expect(calls).toEqual([0, 2])
   }))
 
 it('commits a backward seek that was made while a commit was in flight', () =>
