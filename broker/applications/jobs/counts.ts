@@ -52,16 +52,22 @@ export function workersPartition(
   return broker.shareGroup(workersGroupName(name))?.partitions.get(topicPartitionKey(id, partition))
 }
 
-/** A job that was replaced while it ran may be in backoff by now. Such records have the lowest offsets. */
-function cancelledWaiting(broker: ApplicationBroker, topicId: number): number {
+/** The jobs that were replaced or cancelled while they ran, and wait again. Such records have the lowest offsets. */
+export function releasedCancellations(
+  broker: ApplicationBroker,
+  topicId: number,
+): readonly Cancellation[] {
   const { store, view } = broker.machineOf(jobState)
-  const { cancelled, cancelledRunning = 0 } = store.counters(topicId)
-  if (cancelledRunning === 0) return cancelled
-  const released = store
+  if (!store.counters(topicId).cancelledRunning) return []
+  return store
     .scan(topicId, rangeOfPrefix(sectionKey(sections.cancelled)), scannedCancellationsMax)
     .map(([, value]) => unpackTrusted(value) as Cancellation)
     .filter(row => row.wasRunning && view.recordState(topicId, row) === 'waiting')
-  return cancelled - cancelledRunning + released.length
+}
+
+function cancelledWaiting(broker: ApplicationBroker, topicId: number): number {
+  const { cancelled, cancelledRunning = 0 } = broker.machineOf(jobState).store.counters(topicId)
+  return cancelled - cancelledRunning + releasedCancellations(broker, topicId).length
 }
 
 export function describeQueue(broker: ApplicationBroker, topic: TopicState): JobQueueListing {

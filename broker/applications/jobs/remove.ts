@@ -19,7 +19,7 @@ import {
   topicRule,
 } from '../../application-api.ts'
 import { rowsPerJob } from './batches.ts'
-import { describeQueue, workersPartition } from './counts.ts'
+import { describeQueue, releasedCancellations, workersPartition } from './counts.ts'
 import { requireJobTopic } from './open.ts'
 import { optDuration, parseId } from './requests.ts'
 import { type JobCommand, jobControlsLevel, type RemovalFilter } from './state/commands.ts'
@@ -207,12 +207,15 @@ async function skipRecords(
     (workersPartition(broker, topic, partition) ?? topic.partitions[partition])?.start ?? Infinity
   if (start < before) {
     await openReservedGroup(context, workersGroupName(topic.name), topicId)
+    const released = releasedCancellations(broker, topicId)
     const result = await propose(context, { type: 'skipJobs', topicId, partition, before })
     // The topic or the group was deleted meanwhile.
     if (result['to'] === undefined) return
     const { delivered, from, to } = result as SkipResult
+    const { view } = broker.machineOf(jobState)
+    const cancelled = released.filter(row => view.recordState(topicId, row) === 'gone')
     cursor.count +=
-      delivered +
+      Math.max(0, delivered - cancelled.length) +
       broker.lagRecords(topicId, partition, from) -
       broker.lagRecords(topicId, partition, to)
     if (delivered === skippedRecordsMax) return

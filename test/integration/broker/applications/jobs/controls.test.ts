@@ -284,6 +284,21 @@ it('restores the counts after a run was cancelled while it ran', async () => {
 })
 
 describe('clear', () => {
+  it('does not count a run that was cancelled while it ran, and is in backoff', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'tick', exclusive)
+    await new Promise<void>(resolve => {
+      void jobs.work(async job => {
+        await jobs.cancel('r')
+        job.retryLater(3_600_000)
+        resolve()
+      })
+    })
+    await jobs.close()
+    await jobs.add('waiting')
+    expect([(await jobs.counts()).waiting, await jobs.clear()]).toEqual([1, 1])
+  })
+
   it('empties all partitions before the first worker, and frees ids and bytes', async () => {
     const { client, jobs, store } = await start({ numPartitions: 3 })
     expect(await jobs.clear()).toBe(0)
