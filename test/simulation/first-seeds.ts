@@ -192,6 +192,29 @@ export const otherSeeds: SeedTable = {
       'trimLog TRIM_BLOCKED',
     ],
   },
+  'full-disk': {
+    seeds: 12,
+    states: [
+      'propose STORAGE_FULL',
+      'switch STORAGE_FULL',
+      'logged: cannot store the state: the disk is full',
+      'crash: torn',
+      'rebuilt',
+    ],
+  },
+  watermark: {
+    seeds: 4,
+    states: [
+      'one directory',
+      'several directories',
+      'produce STORAGE_FULL',
+      'restart while full',
+      'state above the watermark',
+      'state fills the disk',
+      'upgrade while full',
+      'relocated',
+    ],
+  },
 }
 
 /** Run by commands.long.test.ts. Together they must apply every command type. */
@@ -279,29 +302,6 @@ export const commandSeeds: SeedTable = {
       'member left',
       'former owner fenced',
       'applied deleteOffsets',
-    ],
-  },
-  'full-disk': {
-    seeds: 12,
-    states: [
-      'propose STORAGE_FULL',
-      'switch STORAGE_FULL',
-      'logged: cannot store the state: the disk is full',
-      'crash: torn',
-      'rebuilt',
-    ],
-  },
-  watermark: {
-    seeds: 4,
-    states: [
-      'one directory',
-      'several directories',
-      'produce STORAGE_FULL',
-      'restart while full',
-      'state above the watermark',
-      'state fills the disk',
-      'upgrade while full',
-      'relocated',
     ],
   },
   'zookeeper-server': {
