@@ -290,7 +290,7 @@ describe('clear', () => {
     await new Promise<void>(resolve => {
       void jobs.work(async job => {
         await jobs.cancel('r')
-        job.retryLater(3_600_000)
+        await job.retryLater(3_600_000)
         resolve()
       })
     })
