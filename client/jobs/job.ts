@@ -10,6 +10,7 @@ import { DeliveredRecord, type RecordOrigin } from '../queue/delivered-record.ts
 import type { QueueRecord } from '../queue/queue-record.ts'
 import type { JobAction, JobClient } from './job-client.ts'
 import { isLonger, jobIdOf, lastHeader } from './job-headers.ts'
+import { ProgressWriter } from './progress-writer.ts'
 
 /** One attempt of a job. */
 export class Job<V> {
@@ -24,6 +25,7 @@ export class Job<V> {
   readonly timestamp: number
   readonly #client: JobClient
   readonly #record: QueueRecord<V, unknown>
+  #progress: ProgressWriter | undefined
 
   /** Jobs come from {@link Jobs.work}. */
   constructor(client: JobClient, record: QueueRecord<V, unknown>) {
@@ -41,7 +43,10 @@ export class Job<V> {
     return this.#record.signal
   }
 
-  /** Stores up to 1 KiB of JSON for {@link Jobs.get}. A job without an id has no row, so this only validates it. */
+  /**
+   * Stores up to 1 KiB of JSON for {@link Jobs.get}. A job without an id has no row, so this only validates it. During
+   * an outage it resolves within 10 s, and the newest value is stored afterwards.
+   */
   readonly progress = async (progress: unknown): Promise<void> => {
     const fields = { progress: stringifyStrict(progress) }
     const { jobProgressBytesMax: limit } = jobLimits
@@ -49,14 +54,11 @@ export class Job<V> {
       throw invalidRequest(`progress has more than ${limit} bytes of JSON (jobProgressBytesMax)`, {
         field: 'progress',
       })
-    const { held } = originOf(this.#record)
+    const origin = originOf(this.#record)
     // After a lost lock, the row may belong to another attempt, or to the job of a newer topic.
-    if (this.id === undefined || held.isAborted) return
-    held.pendingWrite = this.#client.commit({
-      ...actionOf('progress', this.id, this.#record),
-      ...fields,
-    })
-    await held.pendingWrite
+    if (this.id === undefined || origin.held.isAborted) return
+    this.#progress ??= new ProgressWriter(this.#client, origin)
+    await this.#progress.write({ ...actionOf('progress', this.id, this.#record), ...fields })
   }
 
   /** Fails the job without further attempts. */

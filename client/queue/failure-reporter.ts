@@ -13,7 +13,15 @@ import type { QueueErrorInfo, QueueSettings } from './queue-options.ts'
 const warningIntervalMs = 10_000
 
 type Outcome = QueueErrorInfo['outcome']
-type WarningKind = Outcome | 'expired' | 'onError' | 'settled' | 'lost' | 'suspect' | 'unavailable'
+type WarningKind =
+  | Outcome
+  | 'expired'
+  | 'onError'
+  | 'settled'
+  | 'lost'
+  | 'progress'
+  | 'suspect'
+  | 'unavailable'
 
 interface RateLimit {
   readonly cancelTimer: () => void

@@ -41,11 +41,11 @@ export class QueueMember {
   readonly records: HeldRecords
   readonly dispatcher: Dispatcher
   readonly settler: Settler
+  readonly reporter: FailureReporter
   readonly #options: QueueMemberOptions
   readonly #memberId: string = randomId()
   readonly #stop = new AbortController()
   readonly #isolation: Isolation
-  readonly #reporter: FailureReporter
   readonly #fetcher: Fetcher
   #fetching: Promise<void> = Promise.resolve()
   #unsubscribe: (() => void) | undefined
@@ -98,7 +98,7 @@ export class QueueMember {
     })
     this.#fetcher = new Fetcher({ ...parts, dispatcher, receiver })
     this.#isolation = isolation
-    this.#reporter = reporter
+    this.reporter = reporter
     this.records = records
     this.dispatcher = dispatcher
     this.settler = settler
@@ -122,7 +122,7 @@ export class QueueMember {
 
   /** Warns about a handler that threw after it had settled its record, unless its signal had aborted. */
   reportLateError(held: HeldRecord, error: unknown): void {
-    if (!held.isAborted) this.#reporter.reportSettled(held, error)
+    if (!held.isAborted) this.reporter.reportSettled(held, error)
   }
 
   /**
@@ -167,7 +167,7 @@ export class QueueMember {
     for (const held of records) records.lose(held, error)
     for (const held of dispatcher.running) dispatcher.detach(held)
     this.#options.lane.close(error)
-    this.#reporter.close()
+    this.reporter.close()
   }
 
   /** One short attempt is enough. If it fails, the locks expire. */

@@ -108,13 +108,13 @@ function startAttempt({ model, loop }: HandlerContext, job: ModelJob) {
 }
 
 async function behave(
-  { client, loop: { process }, crash }: HandlerContext,
+  { client, model, loop: { process }, crash }: HandlerContext,
   job: ModelJob,
   delivery: Delivery,
 ): Promise<NonNullable<Attempt['outcome']>> {
   const { behavior, durationMs } = job
   const attempt = job.attempts.at(-1) as Attempt
-  if (behavior === 'progress') await delivery.progress?.(0.5)
+  if (behavior === 'progress') await reportProgress(model, job, delivery)
   if (behavior === 'extend') await delivery.extend(job.queue.plan.lockMs)
   if (job.queue.plan.speed === 'synchronous') process.block(durationMs)
   else if (durationMs > 0) await process.sleep(durationMs)
@@ -135,6 +135,15 @@ async function behave(
   if (behavior !== 'reject') return 'completed'
   await delivery.reject(new Error('the job is invalid'))
   return 'rejected'
+}
+
+async function reportProgress(model: Model, job: ModelJob, delivery: Delivery): Promise<void> {
+  await delivery.progress?.(0.5).catch((error: unknown) => {
+    // A closing client rejects it, and that attempt does not count.
+    const isClosed = (error as { readonly code?: string }).code === 'CONNECTION_CLOSED'
+    model.check('progress does not fail a job', isClosed, () => `${String(error)}: ${String(job)}`)
+    throw error
+  })
 }
 
 const resultOf = ({ id, value }: ModelJob) => (id === undefined ? {} : { result: value.job })
