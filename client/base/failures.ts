@@ -15,6 +15,14 @@ export function isMissingTopic(error: unknown): error is LogloomError {
   return error instanceof LogloomError && error.code === 'UNKNOWN_TOPIC'
 }
 
+/** A handler for `catch` that turns the error of a missing topic into `fallback`. */
+export const ifMissing =
+  <T>(fallback: T) =>
+  (error: unknown): T => {
+    if (!isMissingTopic(error)) throw error
+    return fallback
+  }
+
 export const isTooLarge = (error: unknown): error is LogloomError =>
   error instanceof LogloomError && error.code === 'MESSAGE_TOO_LARGE'
 

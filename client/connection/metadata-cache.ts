@@ -5,7 +5,7 @@
 // latest entries that no producer retains are kept.
 
 import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
-import { isMissingTopic, isTransient } from '../base/failures.ts'
+import { ifMissing, isMissingTopic, isTransient } from '../base/failures.ts'
 import type { CallOptions, Connection } from './connection.ts'
 import { isPartitionCount, partitionCount } from './validate-response.ts'
 
@@ -93,7 +93,9 @@ export class MetadataCache {
     } catch (error) {
       // The write that follows reports other errors.
       if (!isMissingTopic(error) || error.details['autoCreate'] !== true) return
-      const source = await this.#connection.call('describeTopic', { topic: like, brief: true })
+      const source = await this.#connection
+        .call('describeTopic', { topic: like, brief: true })
+        .catch(ifMissing({}))
       const bytesMax = Math.min(messageBytesOf(source), this.anyBatchBytesMax)
       if (!(bytesMax > this.batchBytesMax(topic))) return
       const config = { 'max.message.bytes': String(bytesMax) }

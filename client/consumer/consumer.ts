@@ -41,6 +41,7 @@ import {
   type OwnedPartition,
 } from './group-member.ts'
 import {
+  type BatchContext,
   batchOf,
   ConsumerRecord,
   checkedOffset,
@@ -49,7 +50,6 @@ import {
   type OffsetToCommit,
   type Origin,
   originOf,
-  type PartitionCommits,
   type TakenBatch,
 } from './group-record.ts'
 import { HeldPartition } from './held-partition.ts'
@@ -591,13 +591,14 @@ export class Consumer<V = string, K = string> {
       return
     }
     const from = offset ?? (autoOffsetReset === 'earliest' ? 'beginning' : 'end')
-    const onInvalid = this.#deadLetterPolicy.forReader(held.abort)
-    const reader = new PartitionReader(this.#connection, held, {
+    const onInvalid = this.#deadLetterPolicy.forReader(held.abort, () => reader.stored)
+    const reader: PartitionReader = new PartitionReader(this.#connection, held, {
       from,
       set: this.#set,
       window: this.#window(this.#held.size),
       settings: readSettings([topic], { onInvalid, ...read }),
       decoder: decoderOf(this.#typed.get(topic) ?? topic, read),
+      keepsBytes: () => this.#deadLetterPolicy.needsBytes,
       onStart: start => {
         held.onStart(start)
         held.lastDeliveryMs = this.#connection.clock.nowMs()
@@ -663,13 +664,14 @@ export class Consumer<V = string, K = string> {
   #open(held: HeldPartition, source: AnyBatch): TakenBatch {
     const { seekEpoch } = held
     const { signal } = held.abort
-    const commits: PartitionCommits = {
+    const context: BatchContext = {
+      stored: source.stored,
       originAt: (next, isBatch) => this.#originAt(held, next, isBatch),
       commitAt: (next, isBatch) => this.#commitAt(held, next, isBatch),
     }
-    const records = source.records.map(record => new ConsumerRecord(record, signal, commits))
+    const records = source.records.map(record => new ConsumerRecord(record, signal, context))
     if (this.#events.has('lag')) this.#events.lag(held, source.end - source.next)
-    return { held, commits, seekEpoch, records, source }
+    return { held, context, seekEpoch, records, source }
   }
 
   #originAt(held: HeldPartition, next: number, isBatch: boolean): Origin {

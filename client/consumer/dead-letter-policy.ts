@@ -14,6 +14,7 @@ import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
 import { ConsumerRecord } from './group-record.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
+import type { StoredBatches } from './stored-batches.ts'
 
 export class DeadLetterPolicy {
   readonly #deadLetters: DeadLetters
@@ -25,6 +26,8 @@ export class DeadLetterPolicy {
   readonly #topics = new Set<string>()
   /** The dead-letter handler of `run`. Records are decoded only once the application consumes, so it is set by then. */
   onFailure: GiveUp | undefined
+  /** True if that handler writes the stored bytes of records to a topic. */
+  needsBytes = false
 
   constructor(deadLetters: DeadLetters, settings: ConsumerSettings, connection: Connection) {
     this.#connection = connection
@@ -45,15 +48,18 @@ export class DeadLetterPolicy {
     if (deadLetter === undefined || typeof deadLetter === 'function') return deadLetter
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)
+    this.needsBytes = true
     const { groupId: group } = this.#settings
-    return (record, error) =>
-      this.#withRetry(deadLetter, record.signal, () =>
-        this.#deadLetters.forward(deadLetter, record, { group, error }),
+    return async (record, error) => {
+      const raw = await (ConsumerRecord.storedOf(record) as StoredBatches).read(record)
+      await this.#withRetry(deadLetter, record.signal, () =>
+        this.#deadLetters.send(deadLetter, raw, { group, error }),
       )
+    }
   }
 
   /** The reader's policy for undecodable records: `onInvalid` if set, otherwise the dead-letter handler of `run`. */
-  forReader(abort: AbortController): OnInvalid {
+  forReader(abort: AbortController, stored: () => StoredBatches | undefined): OnInvalid {
     const { onInvalid, groupId: group } = this.#settings
     if (typeof onInvalid === 'object')
       return (record, error) =>
@@ -64,7 +70,7 @@ export class DeadLetterPolicy {
     return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
-      await this.onFailure(new ConsumerRecord(record, abort.signal, undefined), error)
+      await this.onFailure(new ConsumerRecord(record, abort.signal, { stored: stored() }), error)
     }
   }
 

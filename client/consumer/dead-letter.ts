@@ -7,17 +7,10 @@
 // producer may have done. An auto-created dead-letter topic gets a higher `max.message.bytes` from the record's topic.
 
 import { invalidRequest } from '../../wire/errors.ts'
-import {
-  checkTopicName,
-  decodeBatch,
-  type Frame,
-  LogloomError,
-  supportedCodecs,
-} from '../../wire/index.ts'
+import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
 import { isTooLarge } from '../base/failures.ts'
-import type { Offset, PartitionOffset } from '../base/positions.ts'
+import type { PartitionOffset } from '../base/positions.ts'
 import { classTag } from '../base/values.ts'
-import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
@@ -46,54 +39,12 @@ const sendModes = ['traced', 'plain', 'compressed'] as const
 export type SendMode = (typeof sendModes)[number]
 
 export class DeadLetters {
-  readonly #connection: Connection
   readonly #metadata: MetadataCache
   readonly #producer: (mode: SendMode) => Producer
 
-  constructor(
-    connection: Connection,
-    metadata: MetadataCache,
-    producer: (mode: SendMode) => Producer,
-  ) {
-    this.#connection = connection
+  constructor(metadata: MetadataCache, producer: (mode: SendMode) => Producer) {
     this.#metadata = metadata
     this.#producer = producer
-  }
-
-  /** Rereads the record as raw bytes and sends it. @throws OFFSET_TRIMMED if it no longer exists */
-  async forward(to: string, { topic, partition, offset }: PartitionOffset, failure: FailureInfo) {
-    // A reader would need a subscription, and the consumer's partitions may use all that the broker allows.
-    const fields = {
-      topic,
-      partition,
-      from: offset,
-      maxBytes: 1,
-      codecs: [...supportedCodecs],
-      stored: false,
-    }
-    const { items } = await this.#connection.call('fetch', fields)
-    const [item] = items as readonly { readonly offset: number; readonly batch?: Uint8Array }[]
-    // After a failover, the broker may not have applied the record yet.
-    if (item === undefined)
-      throw new LogloomError('TIMEOUT', `${topic}[${partition}] ${offset} cannot be read yet`)
-    const record =
-      item.batch &&
-      (await decodeBatch(item.batch)).find(
-        ({ offsetDelta }) => item.offset + offsetDelta === offset,
-      )
-    if (record !== undefined) {
-      const { key, value, headers } = record
-      return this.send(
-        to,
-        { topic, partition, offset: offset as Offset, key, value, headers },
-        failure,
-      )
-    }
-    throw new LogloomError(
-      'OFFSET_TRIMMED',
-      `${topic}[${partition}] ${offset} no longer exists and cannot be written to ${to}`,
-      { topic, partition, offset },
-    )
   }
 
   /** Sends a dead letter. With `ack` (a field of `publish`), the same append acknowledges the original record. */

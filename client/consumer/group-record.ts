@@ -8,6 +8,7 @@ import type { ReadRecord, RecordFields } from '../reader/read-record.ts'
 import type { OffsetCommit } from './group-member.ts'
 import type { HeldPartition } from './held-partition.ts'
 import type { AnyBatch } from './partition-reader.ts'
+import type { StoredBatches } from './stored-batches.ts'
 
 /** A record delivered by a {@link Consumer}. */
 export interface GroupRecord<V, K = string> extends RecordFields<V, K> {
@@ -42,7 +43,7 @@ export interface OffsetToCommit extends PartitionOffset {
 /** A batch taken from its partition. */
 export interface TakenBatch {
   readonly held: HeldPartition
-  readonly commits: PartitionCommits
+  readonly context: BatchContext
   /** The partition's seek epoch when the batch was taken. */
   readonly seekEpoch: number
   readonly records: readonly GroupRecord<unknown, unknown>[]
@@ -50,12 +51,17 @@ export interface TakenBatch {
   readonly source: AnyBatch
 }
 
-/** Commits the records of one assigned partition. */
-export interface PartitionCommits {
+/** What the records of a taken batch share. */
+export interface BatchContext {
+  /** Defined if `run` has a dead-letter topic. */
+  readonly stored: StoredBatches | undefined
   /** The origin of the record or batch that ends before `next`. */
   originAt(next: number, isBatch: boolean): Origin
   commitAt(next: number, isBatch: boolean): Promise<void>
 }
+
+/** Without `commitAt`, the record's `commit` does nothing. */
+type RecordContext = Pick<BatchContext, 'stored'> & Partial<BatchContext>
 
 /** The methods are bound properties, so that handlers can destructure them. */
 export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
@@ -69,15 +75,10 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
   readonly header: (name: string) => string | undefined
   readonly signal: AbortSignal
   readonly commit: () => Promise<void>
-  readonly #commits: PartitionCommits | undefined
+  readonly #context: RecordContext
   readonly #next: number
 
-  /** Without `commits`, `commit` does nothing. */
-  constructor(
-    record: ReadRecord<V, K>,
-    signal: AbortSignal,
-    commits: PartitionCommits | undefined,
-  ) {
+  constructor(record: ReadRecord<V, K>, signal: AbortSignal, context: RecordContext) {
     const { headers, offset } = record
     this.topic = record.topic
     this.partition = record.partition
@@ -88,28 +89,32 @@ export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
     this.headers = headers
     this.header = name => headerText(headers, name)
     this.signal = signal
-    this.commit = () => commits?.commitAt(offset + 1, false) ?? Promise.resolve()
-    this.#commits = commits
+    this.commit = () => context.commitAt?.(offset + 1, false) ?? Promise.resolve()
+    this.#context = context
     this.#next = offset + 1
   }
 
+  static storedOf(record: object): StoredBatches | undefined {
+    return #context in record ? record.#context.stored : undefined
+  }
+
   static originOf(consumed: object): Origin | undefined {
-    return #commits in consumed ? consumed.#commits?.originAt(consumed.#next, false) : undefined
+    return #context in consumed ? consumed.#context.originAt?.(consumed.#next, false) : undefined
   }
 }
 
 /** A batch to yield. With `isWhole`, its commit also covers the gap after its records. */
 export function batchOf<V, K>(
-  { commits, held }: TakenBatch,
+  { context, held }: TakenBatch,
   records: readonly GroupRecord<V, K>[],
   next: number,
   isWhole: boolean,
 ): GroupBatch<V, K> {
   const { topic, partition, abort } = held
   const end = isWhole ? next : (records.at(-1) as GroupRecord<V, K>).offset + 1
-  const commit = (): Promise<void> => commits.commitAt(end, isWhole)
+  const commit = (): Promise<void> => context.commitAt(end, isWhole)
   const batch = { topic, partition, records, next, signal: abort.signal, commit }
-  batchOrigins.set(batch, commits.originAt(end, isWhole))
+  batchOrigins.set(batch, context.originAt(end, isWhole))
   return batch
 }
 

@@ -17,9 +17,10 @@ import {
 import { type FeedOptions, PartitionFeed } from '../reader/partition-feed.ts'
 import { ReadPositions } from '../reader/read-positions.ts'
 import type { ReadBatch } from '../reader/read-record.ts'
+import { StoredBatches } from './stored-batches.ts'
 
 export type AnyBatch = Omit<ReadBatch<unknown, unknown>, 'resumeToken'> &
-  Pick<Decoded<unknown, unknown>, 'bytes'>
+  Pick<Decoded<unknown, unknown>, 'bytes'> & { readonly stored: StoredBatches | undefined }
 
 /** How far the group and the application allow the partition to be read. */
 export interface Gate extends TopicPartition {
@@ -33,6 +34,8 @@ export interface Gate extends TopicPartition {
 export interface PartitionReaderOptions extends Pick<FeedOptions, 'from' | 'set' | 'window'> {
   readonly settings: DecodeSettings
   readonly decoder: Decoder
+  /** Whether batches keep their stored bytes, for dead letters. */
+  readonly keepsBytes: () => boolean
   /** Called once, with the start offset. */
   readonly onStart: (offset: number) => void
   /** Called when records have arrived or been decoded. They may be beyond the gate's limit. */
@@ -44,6 +47,8 @@ export interface PartitionReaderOptions extends Pick<FeedOptions, 'from' | 'set'
 const slowDecodeMs = 100
 
 export class PartitionReader {
+  /** The bytes of the delivery that is being decoded, if batches keep them. */
+  stored: StoredBatches | undefined
   readonly #gate: Gate
   readonly #options: PartitionReaderOptions
   readonly #feed: PartitionFeed
@@ -119,6 +124,7 @@ export class PartitionReader {
   #decode(): void {
     const delivery = this.isReadable ? this.#feed.take(this.#gate.limit, decodeBytesMax) : undefined
     if (delivery === undefined) return
+    if (this.#options.keepsBytes()) this.stored = new StoredBatches(delivery.items)
     const decoded = decodeDelivery(this.#feed, delivery, this.#context)
     if (!(decoded instanceof Promise)) {
       this.#store(decoded, delivery.end)
@@ -134,10 +140,20 @@ export class PartitionReader {
   }
 
   #store({ records, bytes, next, failure }: Decoded<unknown, unknown>, end: number): void {
+    const { stored } = this
+    this.stored = undefined
     const { topic, partition } = this.#gate
     this.#failure = failure
     if (failure === undefined || records.length > 0)
-      this.#decoded = { topic, partition, records, bytes, next, end: end as AnyBatch['end'] }
+      this.#decoded = {
+        topic,
+        partition,
+        records,
+        bytes,
+        next,
+        end: end as AnyBatch['end'],
+        stored,
+      }
   }
 
   #onChange(feed: PartitionFeed): void {

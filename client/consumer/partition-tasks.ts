@@ -106,7 +106,7 @@ export class PartitionTasks {
     this.#batch = batch
     this.#at = 0
     this.#seekEpoch = batch.seekEpoch
-    let { bytes } = batch.source
+    let bytes = batch.source.bytes + (batch.source.stored?.bytes ?? 0)
     for (const { headers } of batch.records) {
       for (const [name, value] of headers) bytes += name.length + (value?.length ?? 0)
     }

@@ -104,7 +104,7 @@ export class Runner<V, K> {
   readonly #scheduler: TaskScheduler
   readonly #yieldIfNeeded: YieldCheck
   #running = 0
-  /** The dead letters in flight. Each reads its record's batch again. */
+  /** The dead letters in flight. */
   #deadLetters = 0
   /** True while no handler starts, so that the event loop can run. */
   #isYielding = false

@@ -14,7 +14,7 @@ import {
 } from '../../wire/jobs.ts'
 import { checkRun } from '../base/check-options.ts'
 import type { CloseOptions } from '../base/close-deadline.ts'
-import { isMissingTopic } from '../base/failures.ts'
+import { ifMissing } from '../base/failures.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
 import { recordInput } from '../producer/record-input.ts'
@@ -339,11 +339,3 @@ function statusOf({ progress, result, ...rest }: JobDescription): JobStatus {
     ...(result !== undefined && { result: JSON.parse(result) as unknown }),
   }
 }
-
-/** A queue whose topic does not exist yet has no jobs. */
-const ifMissing =
-  <T>(fallback: T) =>
-  (error: unknown): T => {
-    if (!isMissingTopic(error)) throw error
-    return fallback
-  }

@@ -268,9 +268,7 @@ class Model {
   #checkTraffic(): void {
     let stored = 100_000
     for (const { records, valueBytes } of this.#partitions) {
-      // A dead letter rereads its batch.
-      for (const { failures } of records)
-        stored += valueBytes + 100 + (failures > 0 ? batchBytes : 0)
+      stored += records.length * (valueBytes + 100)
     }
     const sent = [...this.#clients.keys()].reduce(
       (sum, { network }) => sum + network.bytesToClient,
