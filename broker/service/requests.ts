@@ -253,7 +253,7 @@ export interface Requests {
     readonly keepsDead?: boolean | undefined
   }
   readonly shareFetch: ShareFetchRequest
-  readonly shareAcknowledge: AcknowledgeRequest
+  readonly shareAcknowledge: AcknowledgeRequest & { readonly backpressure?: boolean | undefined }
   readonly leaveShareGroup: MemberRef &
     Pick<AcknowledgeRequest, 'producer'> & { readonly except?: readonly RecordRun[] | undefined }
   readonly listGroups: { readonly topic?: string | undefined }

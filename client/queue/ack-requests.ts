@@ -49,6 +49,8 @@ export interface AckTarget {
   readonly group: string
   readonly memberId: string
   readonly timeoutMs: number
+  /** True if a delay beyond the broker's limit should stop further deliveries, instead of being rejected. */
+  readonly backpressure: boolean
   readonly tracing: Tracing | undefined
 }
 
@@ -79,12 +81,13 @@ export async function sendAcks(target: AckTarget, pending: readonly PendingAck[]
 
 async function sendRequest(target: AckTarget, pending: readonly PendingAck[]): Promise<void> {
   if (pending.length === 0) return
-  const { lane, group, memberId, timeoutMs, tracing } = target
+  const { backpressure, lane, group, memberId, timeoutMs, tracing } = target
   const acks = pending.map(({ ack }) => ack)
   const ack = { group, memberId, records: rangesOf(acks) }
   const jobs = acks[0]?.action && acks.map(({ action }) => action)
+  const fields = jobs ? { jobs, ack } : { ...ack, backpressure }
   const run = (): Promise<Frame> =>
-    lane.run(jobs ? 'commitJobs' : 'shareAcknowledge', jobs ? { jobs, ack } : ack, { timeoutMs })
+    lane.run(jobs ? 'commitJobs' : 'shareAcknowledge', fields, { timeoutMs })
   try {
     const settled = tracing ? acks.filter(({ type }) => outcomes.includes(type)) : []
     const isTraced = tracing !== undefined && settled.length > 0

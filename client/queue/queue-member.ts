@@ -66,6 +66,8 @@ export class QueueMember {
       lingerMs: settings.ackLingerMs,
       wasThrottled: () => connection.wasThrottled,
       timeoutMs: options.deliveryTimeoutMs,
+      // Only a loop can react to a rejected delay. Otherwise the lock would expire, which counts as a crash.
+      backpressure: options.concurrency !== undefined,
       tracing,
     })
     const isolation = Isolation.shared(clock)

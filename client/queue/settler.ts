@@ -137,7 +137,7 @@ export class Settler {
     } catch (cause) {
       reporter.report(held, error, 'retry')
       if (!isLast && asLogloomError(cause).code === 'LIMIT_EXCEEDED') {
-        // Too many records are delayed, so this one is redelivered when its lock expires.
+        // A loop or an older broker has too many delayed records. This one is redelivered when its lock expires.
         records.lose(held, asLogloomError(cause))
         return
       }

@@ -43,7 +43,10 @@ export const shareGroupParsers = {
     except: optRows(frame, 'except', runOf),
     producer: producerOf(frame),
   }),
-  shareAcknowledge: acknowledge,
+  shareAcknowledge: frame => ({
+    ...acknowledge(frame),
+    backpressure: optBool(frame, 'backpressure'),
+  }),
 } satisfies Partial<Parsers>
 
 /** Also parses the `ack` of a publish. */

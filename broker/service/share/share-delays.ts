@@ -2,7 +2,7 @@
 // gets an error and can release it without a delay or let the lock expire.
 //
 // The check runs before the command is proposed, so concurrent requests may exceed the limit by what is in flight. The
-// total state is bounded where records are acquired.
+// total state is bounded where records are acquired, so a member may choose that backpressure instead of this check.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { type AckRun, ackTypes, deferAckType, type ShareAck } from '../../state/share/commands.ts'

@@ -78,7 +78,9 @@ export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, r
   const missing: RecordRun[] = []
   const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing)
   return runOnLane(context, request, caller, prepare, async (producer, ack) => {
-    const { accepted, tooMany } = applyDelayLimit(context, ack)
+    const { accepted, tooMany } = request.backpressure
+      ? { accepted: ack.acks, tooMany: [] }
+      : applyDelayLimit(context, ack)
     const decision = await proposeOrThrow(context, {
       type: 'acknowledgeRecords',
       ...producer,

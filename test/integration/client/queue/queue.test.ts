@@ -2,7 +2,10 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
-import { delayedRecordsMax } from '../../../../broker/state/share/share-partition.ts'
+import {
+  delayedRecordsMax,
+  unfinishedRecordsMax,
+} from '../../../../broker/state/share/share-partition.ts'
 import type { Client, QueueOptions, QueueRecord } from '../../../../client/index.ts'
 import { topic as typed } from '../../../../client/index.ts'
 import { openChannel } from '../../../support/measure.ts'
@@ -44,7 +47,7 @@ async function letters(one: Client): Promise<(readonly [string, Record<string, s
   return found
 }
 
-const share = () => broker().broker.shareGroup('g')?.partitions.get('1/0')
+const share = (group = 'g') => broker().broker.shareGroup(group)?.partitions.get('1/0')
 const isDone = (acknowledged: number, deadLettered = 0): boolean =>
   share()?.acknowledged === acknowledged &&
   share()?.deadLettered === deadLettered &&
@@ -454,14 +457,34 @@ describe('a queue', () => {
   })
 })
 
+describe('a worker', () => {
+  it('delays its jobs beyond the limit on delayed records, instead of losing their locks', async () => {
+    const one = await client()
+    const jobs = one.jobs<number>('t')
+    const retry = { backoffMs: 3_600_000, maxBackoffMs: 3_600_000, onError() {} }
+    await jobs.add(0)
+    await jobs.work(() => jobs.close())
+    const producer = one.producer()
+    for (let i = 0; i < unfinishedRecordsMax + 10; i++) producer.enqueue('t', { value: `${i % 2}` })
+    await producer.close()
+    await delayAll('t.workers')
+    void jobs.work(
+      job => (job.value === 0 ? job.retryLater(3_600_000) : Promise.reject(job)),
+      retry,
+    )
+    await until(() => share('t.workers')?.delayed === unfinishedRecordsMax)
+    expect(await jobs.counts()).toMatchObject({ running: 0, failed: 0 })
+  })
+})
+
 /** Another member fills the limit on delayed records. */
-async function delayAll(): Promise<void> {
+async function delayAll(group = 'g'): Promise<void> {
   const { broker: state } = broker()
-  const who = { group: 'g', memberId: 'slow' }
+  const who = { group, memberId: 'slow' }
   const lease = { maxRecords: 1999, maxBytes: 1 << 30, lockMs: 60_000 }
   const { unfinishedMax = 0 } = state
   for (;;) {
-    const left = delayedRecordsMax - (share()?.delayed ?? 0)
+    const left = delayedRecordsMax - (share(group)?.delayed ?? 0)
     if (left === 0) return
     const fetches = { ...lease, maxRecords: Math.min(left, lease.maxRecords), unfinishedMax }
     const partitions = [[1, 0]] as const
