@@ -99,7 +99,7 @@ export class Client {
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }
     this.#sql = { connection, writes: new Set(), assertUsable: () => this.#assertUsable() }
-    this.#deadLetters = new DeadLetters(this.#metadata, mode => {
+    this.#deadLetters = new DeadLetters(connection, this.#metadata, mode => {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
         { lingerMs: 0, compressionType },

@@ -14,6 +14,7 @@ import { bytesOf } from './base/plain-bytes.ts'
 import { randomId } from './base/random-id.ts'
 import type { OutgoingRecord } from './base/records.ts'
 import { stringifyStrict } from './base/stringify.ts'
+import { isDate } from './base/values.ts'
 import { decodeUtf8 } from './reader/decoder.ts'
 
 type AttributeValue = string | number | boolean
@@ -100,8 +101,7 @@ export function ce(
 ): OutgoingRecord<string | Uint8Array> {
   checkOptions(cloudEventOptions, options)
   const time = options.time ?? new Date()
-  if (!(time instanceof Date) || Number.isNaN(time.getTime()))
-    throw invalid('time must be a valid Date')
+  if (!isDate(time) || Number.isNaN(time.getTime())) throw invalid('time must be a valid Date')
   const attributes: Record<string, AttributeValue> = {
     specversion: '1.0',
     id: options.id ?? randomId(),

@@ -4,6 +4,7 @@
 // validates the rest.
 
 import { invalidRequest } from '../../wire/errors.ts'
+import { isDate } from './values.ts'
 
 /** Either end of a partition. `earliest` is the same as `beginning`, and `latest` the same as `end`. */
 export type PartitionEnd = 'beginning' | 'end' | 'earliest' | 'latest'
@@ -27,9 +28,9 @@ export type OffsetSpec =
 export function toWirePosition(field: string, given: unknown): unknown {
   if (given === 'earliest') return 'beginning'
   if (given === 'latest') return 'end'
-  if (given instanceof Date) return { timestamp: timeOf(field, given) }
+  if (isDate(given)) return { timestamp: timeOf(field, given) }
   const timestamp = (given as { readonly timestamp?: unknown } | null | undefined)?.timestamp
-  return timestamp instanceof Date ? { timestamp: timeOf(field, timestamp) } : given
+  return isDate(timestamp) ? { timestamp: timeOf(field, timestamp) } : given
 }
 
 /** Converts to Kafka's term. The default is `latest`. */

@@ -5,7 +5,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { LogloomError } from '../../wire/index.ts'
-import { classTag } from './values.ts'
+import { classTag, isDate } from './values.ts'
 
 /** @throws INVALID_REQUEST with the path of the offending value and a hint */
 export function stringifyStrict(value: unknown): string {
@@ -63,7 +63,7 @@ function assertLossless(value: unknown, path: string): void {
 }
 
 function checkToJson(value: { toJSON(key: string): unknown }, path: string): void {
-  if (value instanceof Date) {
+  if (isDate(value)) {
     if (Number.isNaN(value.getTime())) throw lost(path, 'an invalid Date', 'send null or a string')
     return
   }

@@ -5,7 +5,7 @@
 // latest entries that no producer retains are kept.
 
 import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
-import { ifMissing, isMissingTopic, isTransient } from '../base/failures.ts'
+import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { CallOptions, Connection } from './connection.ts'
 import { isPartitionCount, partitionCount } from './validate-response.ts'
 
@@ -85,22 +85,10 @@ export class MetadataCache {
     }
   }
 
-  /** If the broker would auto-create `topic`, creates it with the batch size limit of `like`, if that is higher. */
-  async createLike(topic: string, like: string): Promise<void> {
+  /** Like {@link loadOrCreate}, without creating the topic. @throws UNKNOWN_TOPIC, TIMEOUT */
+  async load(topic: string): Promise<void> {
     if (this.#counts.has(topic)) return
-    try {
-      this.#store(topic, await this.#connection.call('describeTopic', { topic, brief: true }))
-    } catch (error) {
-      // The write that follows reports other errors.
-      if (!isMissingTopic(error) || error.details['autoCreate'] !== true) return
-      const source = await this.#connection
-        .call('describeTopic', { topic: like, brief: true })
-        .catch(ifMissing({}))
-      const bytesMax = Math.min(messageBytesOf(source), this.anyBatchBytesMax)
-      if (!(bytesMax > this.batchBytesMax(topic))) return
-      const config = { 'max.message.bytes': String(bytesMax) }
-      await this.#connection.call('createTopic', { topic, config, ifNotExists: true })
-    }
+    this.#store(topic, await this.#connection.call('describeTopic', { topic, brief: true }))
   }
 
   #fetch(topic: string, o: { readonly timeoutMs: number }): Promise<number> {
@@ -173,7 +161,7 @@ export class MetadataCache {
 }
 
 /** The `max.message.bytes` in a `describeTopic` response, or NaN. */
-function messageBytesOf(response: Frame): number {
+export function messageBytesOf(response: Frame): number {
   const config = response['config'] as { readonly [key: string]: unknown } | null | undefined
   return Number(config?.['max.message.bytes'] ?? Number.NaN)
 }

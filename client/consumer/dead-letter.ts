@@ -8,10 +8,11 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
-import { isTooLarge } from '../base/failures.ts'
+import { ifMissing, isMissingTopic, isTooLarge } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { classTag } from '../base/values.ts'
-import type { MetadataCache } from '../connection/metadata-cache.ts'
+import type { Connection } from '../connection/connection.ts'
+import { type MetadataCache, messageBytesOf } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
@@ -39,10 +40,16 @@ const sendModes = ['traced', 'plain', 'compressed'] as const
 export type SendMode = (typeof sendModes)[number]
 
 export class DeadLetters {
+  readonly #connection: Connection
   readonly #metadata: MetadataCache
   readonly #producer: (mode: SendMode) => Producer
 
-  constructor(metadata: MetadataCache, producer: (mode: SendMode) => Producer) {
+  constructor(
+    connection: Connection,
+    metadata: MetadataCache,
+    producer: (mode: SendMode) => Producer,
+  ) {
+    this.#connection = connection
     this.#metadata = metadata
     this.#producer = producer
   }
@@ -57,7 +64,7 @@ export class DeadLetters {
   ): Promise<void> {
     const { key, value, headers } = record
     checkDeadLetterTopic(to, [record.topic])
-    await this.#metadata.createLike(to, record.topic)
+    await this.#createLike(to, record.topic)
     for (const mode of sendModes) {
       const producer = this.#producer(mode)
       // The tracing headers are dropped last.
@@ -78,6 +85,24 @@ export class DeadLetters {
           )
         }
       }
+    }
+  }
+
+  /** If the broker would auto-create `topic`, creates it with the batch size limit of `like`, if that is higher. */
+  async #createLike(topic: string, like: string): Promise<void> {
+    const metadata = this.#metadata
+    try {
+      await metadata.load(topic)
+    } catch (error) {
+      // The write that follows reports other errors.
+      if (!isMissingTopic(error) || error.details['autoCreate'] !== true) return
+      const source = await this.#connection
+        .call('describeTopic', { topic: like, brief: true })
+        .catch(ifMissing({}))
+      const bytesMax = Math.min(messageBytesOf(source), metadata.anyBatchBytesMax)
+      if (!(bytesMax > metadata.batchBytesMax(topic))) return
+      const config = { 'max.message.bytes': String(bytesMax) }
+      await this.#connection.call('createTopic', { topic, config, ifNotExists: true })
     }
   }
 }

@@ -11,12 +11,14 @@ import { build } from 'esbuild'
 const dist = fileURLToPath(new URL('../../dist', import.meta.url))
 const msgpackrLicense = readFileSync(`${dist}/../node_modules/msgpackr/LICENSE`, 'utf8')
 
-// Jest's jsdom environment hides or replaces these globals.
+// Jest's jsdom environment hides or replaces these globals. That of Jest 29 also lacks the two methods.
 const banner = `/*! Contains a part of msgpackr:\n\n${msgpackrLicense}*/
 'use strict'
 const { TextDecoder, TextEncoder } = require('node:util')
 const { setImmediate } = require('node:timers')
-const Uint8Array = Object.getPrototypeOf(Buffer);`
+const Uint8Array = Object.getPrototypeOf(Buffer)
+URL.canParse ??= require('node:url').URL.canParse
+AbortSignal.prototype.throwIfAborted ??= function () { if (this.aborted) throw this.reason };`
 
 /** That environment also resolves `ws` to its stub for browsers. */
 const nodeWs = {

@@ -3,6 +3,7 @@
 //
 //   input { price: 5 }     output { price: 500, id: 'a7' }     stored { price: 5, id: 'a7' }
 
+import { isDate } from '../base/values.ts'
 import { toJson } from './json-values.ts'
 import { childAt, isPlainObject, type Path, replaceAt, valueAt } from './paths.ts'
 import { readBack, type StoredForm, type Validated, withIssues } from './read-back.ts'
@@ -44,7 +45,7 @@ function findAddedKeys(input: unknown, output: unknown, path: Path): readonly Pa
 /** True for a Date, an ISO 8601 string, or Unix time in ms or seconds, that is within a day of now. */
 function isNearNow(value: unknown): boolean {
   const isIsoDate = typeof value === 'string' && /^\d{4}-\d\d-\d\d/.test(value)
-  if (!isIsoDate && typeof value !== 'number' && !(value instanceof Date)) return false
+  if (!isIsoDate && typeof value !== 'number' && !isDate(value)) return false
   const time = isIsoDate ? Date.parse(value) : Number(value)
   return [time, time * 1000].some(ms => Math.abs(ms - Date.now()) <= dayMs)
 }

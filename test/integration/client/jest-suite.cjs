@@ -4,6 +4,7 @@ const { startBroker } = require('logloom')
 const sdk = require('logloom-client')
 
 const given = JSON.parse(process.env.GIVEN)
+const clone = require('node:vm').runInThisContext('structuredClone')
 let broker
 let client
 
@@ -48,9 +49,18 @@ describe('the SDK', () => {
     await working
   })
 
+  test('accepts a date that Node has created outside the sandbox', async () => {
+    const time = require('node:fs').statSync(__filename).mtime
+    await client.producer().send('events', sdk.ce('created', '/files', 1, { time }))
+    const offsets = []
+    for await (const { offset } of client.read('events', { from: time, until: 'end' }))
+      offsets.push(offset)
+    expect(offsets).toEqual([0])
+  })
+
   test('consumes a backlog under fake timers', async () => {
     // The clone belongs to another realm.
-    await client.admin().createTopic('t', structuredClone({ config: { 'retention.ms': '600000' } }))
+    await client.admin().createTopic('t', clone({ config: { 'retention.ms': '600000' } }))
     await client
       .producer()
       .sendBatch(Array.from({ length: 50 }, (_, value) => ({ topic: 't', value })))

@@ -192,24 +192,32 @@ describe('the installed package', () => {
   })
 })
 
-it('works in a CommonJS project with the default configuration of Jest', async () => {
+it.each([
+  ['node', ['jest@30.5.2']],
+  ['jsdom', ['jest@29.7.0', 'jest-environment-jsdom@29.7.0']],
+])("works in a CommonJS project in Jest's %s environment, with %j", async (name, packages) => {
   const cwd = mkdtempSync(join(tmpdir(), 'logloom-jest-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   writeFileSync(join(cwd, 'package.json'), '{"private":true}')
-  await install(cwd, 'jest@30.5.2', 'react@19.3.1')
+  await install(cwd, ...packages, 'react@19.3.1')
   symlinkSync(rootDirectory, join(cwd, 'node_modules/logloom'))
   cpSync(join(import.meta.dirname, 'jest-suite.cjs'), join(cwd, 'app.test.js'))
   const side = sideOf(kafka)
-  const topic = await topicWith(side, 'jest', [framings.lz4, framings.snappy, framings.zstd], 1)
+  const topic = await topicWith(
+    side,
+    `jest-${name}`,
+    [framings.lz4, framings.snappy, framings.zstd],
+    1,
+  )
   side.close()
   const given = { url: kafka.broker.url, topic, sdk: Object.keys(sdk), hooks: Object.keys(hooks) }
   const env = { ...process.env, NODE_OPTIONS: '', GIVEN: JSON.stringify(given) }
   const { stdout, stderr } = await execute(
     process.execPath,
-    ['node_modules/jest/bin/jest.js', '--json'],
+    ['node_modules/jest/bin/jest.js', '--json', `--env=${name}`],
     { cwd, env },
   )
-  expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 4 })
+  expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 5 })
   // A chunk that cannot be loaded has a fallback, and only warns.
   expect(stderr).not.toContain('LogloomWarning')
 })
