@@ -1,6 +1,7 @@
 // Validation of numeric options.
 
 import { LogloomError } from '../../wire/index.ts'
+import { formatValue } from './values.ts'
 
 /**
  * Validates a numeric option that must be at least `min`. Options that are sent to the broker also have a `max`, and
@@ -20,7 +21,7 @@ export function numberOption(
   const limit = isNumber && max !== undefined && given > max ? max : min
   if (isNumber && given >= min && given <= (max ?? Number.POSITIVE_INFINITY)) return given
   const range = max === undefined ? `a number ≥ ${min}` : `a number from ${min} to ${max}`
-  throw new LogloomError('INVALID_REQUEST', `${name} must be ${range}, not ${String(value)}`, {
+  throw new LogloomError('INVALID_REQUEST', `${name} must be ${range}, not ${formatValue(value)}`, {
     field: name,
     limit,
     actual: isNumber ? value : String(value),
@@ -41,7 +42,7 @@ export function nonNegativeInteger(name: string, value: unknown): number {
   if (Number.isSafeInteger(value) && (value as number) >= 0) return value as number
   throw new LogloomError(
     'INVALID_REQUEST',
-    `${name} must be an integer ≥ 0, not ${typeof value === 'string' ? JSON.stringify(value) : String(value)}`,
+    `${name} must be an integer ≥ 0, not ${formatValue(value)}`,
     { field: name, actual: String(value) },
   )
 }

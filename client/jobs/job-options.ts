@@ -13,7 +13,7 @@ import {
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { typeName } from '../base/values.ts'
+import { classTag, formatValue, typeName } from '../base/values.ts'
 import type { QueueErrorInfo } from '../queue/queue-options.ts'
 
 export interface AddJobOptions {
@@ -88,6 +88,14 @@ export const addOptions: KnownOptions<AddJobOptions> = {
   isStrict: true,
 }
 
+/** BullMQ's `add(name, data, options)` would add the name, with the data as its options. @throws INVALID_REQUEST */
+export function rejectJobName(extraArguments: readonly unknown[]): void {
+  if (classTag(extraArguments[0]) !== 'Object') return
+  throw invalidRequest('jobs.add takes two arguments, not three', {
+    hint: 'jobs have no name: use add(value, options)',
+  })
+}
+
 export const repeatOptions: KnownOptions = {
   call: 'jobs.repeat',
   names: { cron: true, timeZone: true, everyMs: true, overlap: true },
@@ -118,6 +126,8 @@ export const workOptions: KnownOptions<WorkOptions> = {
     retries: 'attempts',
     timeoutms: 'maxProcessingMs',
     lockduration: 'recordLockDurationMs',
+    rate: 'jobs.limit',
+    limit: 'jobs.limit',
   },
   unsupported: [
     [/^(limiter|ratelimit)$/i, 'use jobs.limit'],
@@ -169,32 +179,33 @@ export function finishedFields(jobs: FinishedJobs): Frame {
   if (jobs === 'all') return { all: true }
   const { id, olderThanMs } = Object(jobs) as { id?: string; olderThanMs?: number }
   if ((id === undefined) === (olderThanMs === undefined)) {
-    throw invalidRequest("select finished jobs with { id }, { olderThanMs } or 'all'")
+    const given =
+      classTag(jobs) === 'Object' ? `{ ${Object.keys(jobs).join(', ')} }` : formatValue(jobs)
+    throw invalidRequest(`select finished jobs with { id }, { olderThanMs } or 'all', not ${given}`)
   }
-  return id === undefined ? { olderThanMs } : { jobId: checkJobId(id) }
+  if (id !== undefined) return { jobId: checkJobId(id) }
+  return { olderThanMs: numberOption('olderThanMs', olderThanMs, 0, 0, jobLimits.jobDelayMsMax) }
 }
 
 /** The fields of `alterTopic` that replace a queue's limit. @throws INVALID_REQUEST */
 export function limitFields(limit: JobLimit): Frame {
-  if (
-    typeof limit !== 'object' ||
-    limit === null ||
-    (limit.perMs !== undefined && limit.rate === undefined)
-  ) {
-    throw invalidRequest(
-      'jobs.limit expects { rate, perMs }, { concurrency }, both, or {} for no limit',
-    )
+  const hint = 'use { rate, perMs }, { concurrency }, both, or {} for no limit'
+  if (typeof limit !== 'object' || limit === null) {
+    throw invalidRequest(`jobs.limit expects an object, not ${formatValue(limit)}`, { hint })
   }
   checkOptions(limitOptions, limit)
+  if (limit.perMs !== undefined && limit.rate === undefined) {
+    throw invalidRequest('jobs.limit has perMs, but no rate', { field: 'rate', hint })
+  }
   const config: Record<string, string> = {}
   for (const [name, key] of Object.entries(limitConfigKeys)) {
     const value = limit[name as keyof JobLimit]
     if (value === undefined) continue
     if (!Number.isSafeInteger(value) || value < 1) {
-      throw invalidRequest(
-        `${name} must be a whole number from 1, not the ${typeName(value)} ${value}`,
-        { field: name },
-      )
+      throw invalidRequest(`${name} must be a whole number from 1, not ${formatValue(value)}`, {
+        field: name,
+        hint: 'for a lower rate, raise perMs; for no limit, omit it; to stop the workers, use pause()',
+      })
     }
     config[key] = String(value)
   }

@@ -17,6 +17,7 @@ import type { CloseOptions } from '../base/close-deadline.ts'
 import { ifMissing } from '../base/failures.ts'
 import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
+import { formatValue } from '../base/values.ts'
 import { recordInput } from '../producer/record-input.ts'
 import type { Queue } from '../queue/queue.ts'
 import type { JobAction, JobClient } from './job-client.ts'
@@ -28,6 +29,7 @@ import {
   type FinishedJobs,
   finishedFields,
   limitFields,
+  rejectJobName,
   repeatFields,
   selectionFields,
   type WorkOptions,
@@ -80,7 +82,9 @@ export class Jobs<V = unknown, Input = V> {
    * @returns false if a job with this id exists, or with `ifExists: 'replace'` if it repeats; nothing has changed then
    * @throws INVALID_REQUEST, LIMIT_EXCEEDED; otherwise like {@link Producer.send}
    */
-  async add(value: Input, options?: AddJobOptions): Promise<boolean> {
+  add(value: Input, options?: AddJobOptions): Promise<boolean>
+  async add(value: Input, options?: AddJobOptions, ...extra: unknown[]): Promise<boolean> {
+    rejectJobName(extra)
     const client = this.#client
     client.options.committer.assertOpen()
     const action = options === undefined ? undefined : this.#addAction(value, options)
@@ -225,7 +229,14 @@ export class Jobs<V = unknown, Input = V> {
    * Removes the waiting and scheduled jobs, and frees their ids. Running, repeating and failed jobs stay.
    * @returns how many
    */
-  clear(): Promise<number> {
+  clear(): Promise<number>
+  async clear(selection?: unknown): Promise<number> {
+    // `clear('failed')` would otherwise remove the other jobs.
+    if (selection !== undefined) {
+      throw invalidRequest(`jobs.clear takes no argument, not ${formatValue(selection)}`, {
+        hint: "it removes waiting and scheduled jobs; for others, use discard('all') or removeFinished()",
+      })
+    }
     return this.#remove('clearJobs', {})
   }
 

@@ -10,7 +10,7 @@ import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
-import { typeName } from '../base/values.ts'
+import { formatValue } from '../base/values.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { type AckKind, ackOf, isLost, notHeld, rangesOf } from './ack-requests.ts'
@@ -74,9 +74,15 @@ export class Settler {
 
   /** Has the record deferred when its handler ends. @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
   requestDefer(held: HeldRecord, requested: number): void {
-    if (typeof requested !== 'number')
-      throw invalidRequest(`retryLater expects a number of ms, not ${typeName(requested)}`)
-    const ms = durationOf('retryLater: ms', requested, 0, releaseDelayMsMax)
+    const ms = Math.round(requested)
+    if (typeof requested !== 'number' || !(ms >= 0 && ms <= releaseDelayMsMax)) {
+      // A failed job keeps only the message, so the remedy is part of it.
+      throw invalidRequest(
+        `retryLater: ms must be a number from 0 to ${releaseDelayMsMax}, not ${formatValue(requested)}; ` +
+          'pass a duration, not a time',
+        { field: 'ms' },
+      )
+    }
     if (!held.fetched.hasLevel25) {
       throw new LogloomError(
         'UNSUPPORTED_VERSION',

@@ -8,7 +8,7 @@ const offsetHelp = 'select a failed job by its offset in `job list --state faile
 const jsonValuesHelp = 'with --format json, embed JSON values instead of quoting them'
 
 export function addJobCommand(program: Command): void {
-  const job = program.command('job').description('inspect background jobs, and retry failed ones')
+  const job = program.command('job').description('inspect, retry and remove background jobs')
   const add = subcommandFactory(job)
   const inspect = () => import('./inspect.ts')
   const change = () => import('./change.ts')

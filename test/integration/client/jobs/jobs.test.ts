@@ -188,6 +188,7 @@ describe('adding and working', () => {
     [{ id: '\ud800' }, /Unicode/],
     [{ id: 'x'.repeat(257) }, /257 bytes .* 256 \(jobIdBytesMax\)/],
     [{ delayMs: -1 }, /delayMs must be a number from 0/],
+    [{ delayMs: '500' }, /not "500"/],
     [{ delayMs: Number.NaN }, /not NaN/],
     [{ at: new Date('never') }, /valid Date/],
     [{ at: '2030-01-01' }, /valid Date/],
@@ -203,6 +204,21 @@ describe('adding and working', () => {
     expect(await jobs.counts()).toEqual({ ...none, waiting: 20 })
   })
 })
+
+it.each([
+  ['add', ['welcome', { id: 'u7' }, { delay: 60_000 }], /two arguments, not three/],
+  ['clear', ['failed'], /takes no argument, not "failed"/],
+  ['removeFinished', [{ olderThan: 5 }], /not \{ olderThan \}/],
+  ['removeFinished', [{ olderThanMs: -1 }], /olderThanMs must be a number from 0 to \d+, not -1/],
+] as const)(
+  'rejects %s with the arguments %j, and changes nothing',
+  async (name, args, message) => {
+    const jobs = (await newClient()).jobs('work')
+    await jobs.add(1)
+    await expect(Reflect.apply(jobs[name], jobs, args)).rejects.toThrow(message)
+    expect(await jobs.counts()).toEqual({ ...none, waiting: 1 })
+  },
+)
 
 describe('cancel', () => {
   it('keeps a scheduled, waiting or retrying job from running, and frees its id', async () => {

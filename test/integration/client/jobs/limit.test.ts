@@ -50,12 +50,12 @@ describe('limit', () => {
   })
 
   it.each([
-    [{ rate: 0 }, /rate must be a whole number from 1, not the number 0/],
-    [{ rate: 0.5 }, /not the number 0.5/],
-    [{ concurrency: '3' }, /not the string 3/],
-    [{ perMs: 1000 }, /expects \{ rate, perMs \}/],
+    [{ rate: 0 }, /rate must be a whole number from 1, not 0/],
+    [{ rate: 0.5 }, /not 0.5/],
+    [{ concurrency: '3' }, /not "3"/],
+    [{ perMs: 1000 }, /has perMs, but no rate/],
     [{ max: 10, duration: 1000 }, /use rate/],
-    [undefined, /\{\} for no limit/],
+    [undefined, /expects an object, not undefined/],
   ])('rejects %j', async (limit, message) => {
     await expect((await newClient()).jobs('work').limit(limit as never)).rejects.toThrow(message)
   })
@@ -81,6 +81,7 @@ describe('retryLater', () => {
 
   it.each([
     [-1, true, /ms must be a number from 0/],
+    [1_800_000_000_000, true, /pass a duration, not a time/],
     [1, false, /needs feature level 25/],
   ])('fails the attempt for %i ms; with the level: %s', async (ms, hasLevel, message) => {
     const jobs = await queueWith(1)
