@@ -71,8 +71,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   #deferredError: { readonly error: unknown } | undefined
   /** Why the reader was closed before it started, or before reaching the end that its caller is waiting for. */
   #closeReason: unknown
-  /** True while the caller is waiting for a batch. */
-  #isAwaited = false
+  /** The calls of `next` that are waiting for a batch, or for the next time slice. */
+  #loads = 0
   #feeds: readonly PartitionFeed[] = []
   /** The index of each feed in `#feeds` and `#positions`. */
   #indexes: ReadonlyMap<PartitionFeed, number> = new Map()
@@ -191,7 +191,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   closeEarly(reason: LogloomError): Promise<void> {
     const { limit, topics, untilEnd } = this.#settings
     const isBounded = untilEnd || limit !== undefined
-    if ((this.#isAwaited && isBounded) || topics.some(isStreamTopic)) this.#closeReason ??= reason
+    if ((this.#loads > 0 && isBounded) || topics.some(isStreamTopic)) this.#closeReason ??= reason
     return this.close()
   }
 
@@ -211,21 +211,20 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#iterated = true
     let loading: Promise<unknown> = Promise.resolve()
     const yieldIfNeeded = yieldCheckFor(this.#connection.clock)
-    let loads = 0
-    const onLoaded = (): void => void loads--
+    const onLoaded = (): void => void this.#loads--
     const resultOf = (value: T | undefined): IteratorResult<T> =>
       value === undefined ? { done: true, value } : { done: false, value }
     const iterator: AsyncIterableIterator<T> = {
       next: () => {
         const nextSlice = yieldIfNeeded()
-        const value = nextSlice || loads > 0 ? undefined : buffered?.()
+        const value = nextSlice || this.#loads > 0 ? undefined : buffered?.()
         if (value !== undefined) return Promise.resolve({ done: false, value })
         // Run one load at a time, even if `next` is called again before it has settled.
         if (nextSlice) {
           loading = loading.then(() => nextSlice)
           this.#feeds[0]?.onYield()
         }
-        loads++
+        this.#loads++
         const next = loading.then(load).then(resultOf)
         loading = next.then(onLoaded, onLoaded)
         return next
@@ -480,7 +479,6 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** The next batch with at least one record, or undefined at the end. */
   async #nextBatch(): Promise<DeliveredBatch<V, K> | undefined> {
     if (this.#closeReason !== undefined) throw this.#closeReason
-    this.#isAwaited = true
     try {
       await this.#started()
       while (true) {
@@ -518,8 +516,6 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       if (this.#closeReason !== undefined) throw this.#closeReason
       if (wasClosed) return undefined
       throw error
-    } finally {
-      this.#isAwaited = false
     }
   }
 
