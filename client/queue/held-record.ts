@@ -19,6 +19,8 @@ export class HeldRecord {
   readonly deliveryCount: number
   /** The earliest time at which the lock can expire, in monotonic ms. */
   lockedUntilMs: number
+  /** Since when no renewal has been confirmed although one was sent, in ms. */
+  renewingSinceMs: number | undefined
   readonly fetched: Fetched
   /** The action that completes a job with an id. */
   completion: Frame | undefined
@@ -60,6 +62,10 @@ export class HeldRecord {
 
   get isAborted(): boolean {
     return this.#abortedBy !== undefined
+  }
+
+  get hasSignal(): boolean {
+    return this.#controller !== undefined
   }
 
   get signal(): AbortSignal {

@@ -12,6 +12,8 @@ import type { QueueSettings } from './queue-options.ts'
 
 /** A record that is settled within this time costs no request to report its start, in ms. */
 const reportStartAfterMs = 50
+/** A short lock is not given up while its renewal may only be slow, in ms. */
+const renewalWaitMsMin = 1000
 
 export interface HeldRecordsOptions {
   readonly clock: ClientClock
@@ -105,10 +107,26 @@ export class HeldRecords {
     const nowMs = clock.nowMs()
     for (const held of this.#records) {
       if (held.lockedUntilMs - nowMs > (lockMs * 3) / 4) continue
+      held.renewingSinceMs ??= nowMs
       acks.enqueue(ackOf(held, 'renew', lockMs), true, error => {
-        if (error === undefined) held.lockedUntilMs = Math.max(held.lockedUntilMs, nowMs + lockMs)
-        else this.#loseIfNotHeld(held, error)
+        if (error !== undefined) return this.#loseIfNotHeld(held, error)
+        held.lockedUntilMs = Math.max(held.lockedUntilMs, nowMs + lockMs)
+        held.renewingSinceMs = undefined
       })
+    }
+  }
+
+  /**
+   * Aborts the handlers whose locks expire while no broker responds, because another member may get their records.
+   * A handler that does not use its signal cannot stop, so its record is kept: a late acknowledgment may still succeed.
+   */
+  loseExpired(nowMs: number): void {
+    for (const held of this.#records) {
+      const { lockedUntilMs, renewingSinceMs = nowMs } = held
+      if (lockedUntilMs > nowMs || nowMs - renewingSinceMs < renewalWaitMsMin) continue
+      if (held.isSettled || !held.hasSignal) continue
+      this.needsRelease = true
+      this.lose(held)
     }
   }
 

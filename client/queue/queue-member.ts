@@ -211,6 +211,7 @@ export class QueueMember {
       held.abort(this.#timeoutError(held))
       dispatcher.detach(held)
     }
+    records.loseExpired(nowMs)
     records.reportStarts(nowMs)
     dispatcher.releaseStale(nowMs)
   }

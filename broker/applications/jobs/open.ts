@@ -12,6 +12,7 @@ import {
   cleanupPolicy,
   existingTopic,
   numberOf,
+  proposeOrThrow,
   type TopicState,
   topicRule,
 } from '../../application-api.ts'
@@ -68,26 +69,31 @@ async function openFailed(
   source: TopicState,
 ): Promise<void> {
   const name = failedTopicName(source.name)
-  const failed = await findOrCreate(context, caller, name, failedTopicConfig(context, source), 1)
-  if (isFailedTopic(failed)) return
-  throw new LogloomError(
-    'INVALID_CONFIG',
-    `${name} exists, and is not a topic of failed jobs`,
-    { topic: name, key: jobsConfigKey },
-    {
-      hint: `delete it, or if it has one partition: logloom topic alter ${name} --config ${jobsConfigKey}=failed`,
-    },
+  const { batchBytesMax, topicBatchBytesMax } = context.settings
+  const sizeLimit = (topic: TopicState): number =>
+    numberOf(topic, 'max.message.bytes', batchBytesMax)
+  const bytes = Math.min(sizeLimit(source) + failureHeadersBytes, topicBatchBytesMax)
+  const config = { 'max.message.bytes': `${bytes}` }
+  const failed = await findOrCreate(
+    context,
+    caller,
+    name,
+    { [jobsConfigKey]: 'failed', ...config },
+    1,
   )
-}
-
-function failedTopicConfig(
-  { settings }: ApplicationContext,
-  source: TopicState,
-): TopicState['config'] {
-  const bytes = numberOf(source, 'max.message.bytes', settings.batchBytesMax) + failureHeadersBytes
-  return {
-    [jobsConfigKey]: 'failed',
-    'max.message.bytes': `${Math.min(bytes, settings.topicBatchBytesMax)}`,
+  if (!isFailedTopic(failed)) {
+    throw new LogloomError(
+      'INVALID_CONFIG',
+      `${name} exists, and is not a topic of failed jobs`,
+      { topic: name, key: jobsConfigKey },
+      {
+        hint: `delete it, or if it has one partition: logloom topic alter ${name} --config ${jobsConfigKey}=failed`,
+      },
+    )
+  }
+  // The queue's limit may have been raised. A large job could then never fail, and would stop each worker.
+  if (sizeLimit(failed) < Math.min(sizeLimit(source), topicBatchBytesMax)) {
+    await proposeOrThrow(context, { type: 'alterTopic', topicId: failed.id, config })
   }
 }
 

@@ -66,3 +66,36 @@ it('a handler that blocks the event loop beyond its lock causes a warning', () =
     await simulation.until('the job runs again', 50_000, () => calls === 2)
     expect(process.warnings.join()).toMatch(/lost its lock .* recordLockDurationMs/)
   }))
+
+it('the signal of a disconnected worker aborts before another worker gets its job', () =>
+  simulate(1, {}, async simulation => {
+    const [first, second] = [simulation.spawn(), simulation.spawn()]
+    const jobs = (await first.connect()).jobs('reports')
+    await jobs.add({}, { id: 'a' })
+    const events: string[] = []
+    void jobs.work(async ({ signal }) => {
+      first.stall(180_000)
+      await new Promise(resolve => signal.addEventListener('abort', resolve))
+      events.push('aborted')
+    })
+    await simulation.sleep(1000)
+    const others = (await second.connect()).jobs('reports')
+    void others.work(() => second.sleep(100).then(() => events.push('retried')))
+    await others.result('a')
+    expect(events).toEqual(['aborted', 'retried'])
+  }))
+
+it('a job fails without ending its worker after the size limit of its queue was raised', () =>
+  simulate(1, {}, async simulation => {
+    const client = await simulation.spawn().connect()
+    const jobs = client.jobs<string>('imports')
+    void jobs.work(() => Promise.reject(new Error('bad file')), { attempts: 1, onError() {} })
+    await jobs.add('small')
+    await simulation.sleep(1000)
+    await client.admin().alterTopic('imports', { 'max.message.bytes': '4000000' })
+    // A dead letter would fit if it could be compressed.
+    const bytes = Buffer.from(Array.from({ length: 1_500_000 }, () => simulation.rng.int(256)))
+    await (await simulation.spawn().connect()).jobs('imports').add(bytes.toString('base64'))
+    await simulation.sleep(5000)
+    expect(await jobs.counts()).toMatchObject({ waiting: 0, running: 0, failed: 2 })
+  }))
