@@ -293,6 +293,7 @@ export class Consumer<V = string, K = string> {
       onStarved: () => this.#set.suspendBlocked(),
       maxBytes: this.#settings.maxBytes,
       clock: this.#connection.clock,
+      signal: this.#stop.signal,
       isEnding: () => this.#closing !== undefined,
     })
     this.#claim()

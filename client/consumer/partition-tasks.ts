@@ -41,6 +41,9 @@ export interface TopicFailures {
   inRow: number
   /** The partitions that were denied a record because of these. */
   readonly blocked: Set<PartitionTasks>
+  /** True while probes are scheduled, and while one record may start as a probe. */
+  isProbing: boolean
+  hasProbe: boolean
 }
 
 /** The heap size of a decoded record, in addition to its contents. */

@@ -87,6 +87,8 @@ export interface RunnerContext {
   readonly onStarved: () => void
   readonly clock: ClientClock
   readonly maxBytes: number
+  /** Aborts when the consumer starts to close. */
+  readonly signal: AbortSignal
   /** If true, queued records are no longer started. */
   readonly isEnding: () => boolean
 }
@@ -141,6 +143,7 @@ export class Runner<V, K> {
       isByKey: this.isByKey,
       maxBytes: context.maxBytes,
       clock: context.clock,
+      signal: context.signal,
       take: context.take,
       isOpen: () => this.#failure === undefined && !context.isEnding(),
       onChange: () => this.#schedule(),

@@ -6,8 +6,9 @@
 // While handlers are very fast, a batch is decoded only when the earlier ones cannot fill the slots. No partition waits
 // long then, and records that are decoded early would survive minor GCs, which nearly doubles their CPU time.
 
+import { backoffMs } from '../../wire/async/backoff.ts'
 import { getOrInsert } from '../../wire/get-or-insert.ts'
-import type { ClientClock } from '../base/clock.ts'
+import { type ClientClock, sleep } from '../base/clock.ts'
 import type { TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
 import {
@@ -24,6 +25,8 @@ export interface SchedulerOptions {
   /** Bounds the records that wait for their keys. */
   readonly maxBytes: number
   readonly clock: ClientClock
+  /** Aborts when the consumer starts to close. */
+  readonly signal: AbortSignal
   /** The partition's next batch, if there is one now. */
   readonly take: (held: HeldPartition) => TakenBatch | undefined
   /** False once only retries may start. */
@@ -42,6 +45,8 @@ const smallBytesMax = 1 << 20
 const recordsPerSlot = 16
 /** This many failures in a row, and one per slot, suggest that a service is down. */
 const outageFailuresMin = 4
+/** The time until one more record may start to find that out. It doubles with each such probe. */
+const probeBackoff = { baseMs: 500, maxMs: 30_000 }
 /** Handlers are very fast while this many finish per quantum. */
 const fastRecordsMin = 256
 
@@ -82,6 +87,8 @@ export class TaskScheduler {
         failing: 0,
         inRow: 0,
         blocked: new Set<PartitionTasks>(),
+        isProbing: false,
+        hasProbe: false,
       }))
       tasks ??= new PartitionTasks(held, this.#options.isByKey, this.usage, topic)
       tasks.dropStale()
@@ -163,7 +170,9 @@ export class TaskScheduler {
   #next(tasks: PartitionTasks): Task | undefined {
     if (tasks.retries[0] !== undefined && !mayRetry(tasks.retries[0])) tasks.dropStale()
     if (tasks.retries.length > 0) return tasks.retries.shift()
-    return this.#mayStart(tasks) ? tasks.next() : undefined
+    const task = this.#mayStart(tasks) ? tasks.next() : undefined
+    if (task !== undefined) tasks.topic.hasProbe = false
+    return task
   }
 
   /** Decodes batches until one has a record that may start. */
@@ -200,11 +209,31 @@ export class TaskScheduler {
   }
 
   #mayStart(tasks: PartitionTasks): boolean {
-    if (this.#seemsDown(tasks.topic)) {
-      tasks.topic.blocked.add(tasks)
+    const { topic } = tasks
+    if (this.#seemsDown(topic) && !topic.hasProbe) {
+      topic.blocked.add(tasks)
+      if (!topic.isProbing) void this.#probe(topic)
       return false
     }
     return tasks.failing < this.#recordsMax && this.#options.isOpen()
+  }
+
+  /** The failures may be those of a few keys, so further records are tried, from the healthiest partition first. */
+  async #probe(topic: TopicFailures): Promise<void> {
+    const { clock, onChange, signal } = this.#options
+    topic.isProbing = true
+    for (let probes = 0; ; ) {
+      await sleep(clock, backoffMs(probeBackoff, probes), signal)
+      if (signal.aborted || !this.#seemsDown(topic)) break
+      if (topic.hasProbe) continue
+      topic.hasProbe = true
+      probes++
+      const blocked = [...topic.blocked].sort((a, b) => a.failing - b.failing)
+      topic.blocked.clear()
+      for (const tasks of blocked) this.offer(tasks)
+      onChange()
+    }
+    topic.isProbing = false
   }
 
   #mayTake(tasks: PartitionTasks): boolean {

@@ -72,6 +72,31 @@ it('spends the retries of few records while a service is down, and serves other 
     await simulation.until('all records are handled', 2000, () => handled === 110)
   }))
 
+it.each([0, 1])('a few failing keys with a long backoff do not block partition %i', partition =>
+  simulate(1, {}, async simulation => {
+    const process = simulation.spawn()
+    const client = await process.connect()
+    await client.admin().createTopic('t', { partitions: 2 })
+    const send = (to: number, value: string, length: number) =>
+      client
+        .producer()
+        .sendBatch(
+          Array.from({ length }, (_, i) => ({ topic: 't', partition: to, key: value + i, value })),
+        )
+    await send(0, 'bad', partition === 0 ? 4 : 40)
+    let handled = 0
+    void client
+      .consumer({ ...group, topics: 't' })
+      .run(({ value }) => (value === 'bad' ? Promise.reject(new Error('bad')) : handled++), {
+        concurrency: 4,
+        retry: { maxRetries: 5, backoffMs: 3_600_000, maxBackoffMs: 3_600_000 },
+      })
+    await process.sleep(200)
+    await send(partition, 'good', 20)
+    await simulation.until('the other records are handled', 1000, () => handled === 20)
+  }),
+)
+
 it('stays in the shared window if the broker allows no further subscription', () =>
   simulate(1, { subscriptionsMax: 2 }, async simulation => {
     const process = simulation.spawn()
