@@ -14,6 +14,8 @@ import type { QueueSettings } from './queue-options.ts'
 const reportStartAfterMs = 50
 /** A short lock is not given up while its renewal may only be slow, in ms. */
 const renewalWaitMsMin = 1000
+/** Exceeds the interval between checks, so that the abort precedes the redelivery, in ms. */
+const abortAheadMs = 100
 
 export interface HeldRecordsOptions {
   readonly clock: ClientClock
@@ -123,7 +125,8 @@ export class HeldRecords {
   loseExpired(nowMs: number): void {
     for (const held of this.#records) {
       const { lockedUntilMs, renewingSinceMs = nowMs } = held
-      if (lockedUntilMs > nowMs || nowMs - renewingSinceMs < renewalWaitMsMin) continue
+      if (lockedUntilMs > nowMs + abortAheadMs || nowMs - renewingSinceMs < renewalWaitMsMin)
+        continue
       if (held.isSettled || !held.hasSignal) continue
       this.needsRelease = true
       this.lose(held)

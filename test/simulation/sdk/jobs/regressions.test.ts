@@ -80,7 +80,7 @@ it('the signal of a disconnected worker aborts before another worker gets its jo
     })
     await simulation.sleep(1000)
     const others = (await second.connect()).jobs('reports')
-    void others.work(() => second.sleep(100).then(() => events.push('retried')))
+    void others.work(() => events.push('retried'))
     await others.result('a')
     expect(events).toEqual(['aborted', 'retried'])
   }))
