@@ -192,16 +192,6 @@ export const otherSeeds: SeedTable = {
       'trimLog TRIM_BLOCKED',
     ],
   },
-  'full-disk': {
-    seeds: 12,
-    states: [
-      'propose STORAGE_FULL',
-      'switch STORAGE_FULL',
-      'logged: cannot store the state: the disk is full',
-      'crash: torn',
-      'rebuilt',
-    ],
-  },
   watermark: {
     seeds: 4,
     states: [
@@ -267,6 +257,16 @@ export const commandSeeds: SeedTable = {
       'checkpoint checked',
       'crash: torn',
       'switch',
+    ],
+  },
+  'full-disk': {
+    seeds: 12,
+    states: [
+      'propose STORAGE_FULL',
+      'switch STORAGE_FULL',
+      'logged: cannot store the state: the disk is full',
+      'crash: torn',
+      'rebuilt',
     ],
   },
   kafka: {
