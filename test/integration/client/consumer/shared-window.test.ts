@@ -244,7 +244,16 @@ it('delivers each record once and in order under pauses, seeks and cut connectio
       await proxy.stop()
     }
   })
-  await fc.assert(property, { numRuns: 12 })
+  // Whether a random plan drops records depends on timing. Here the second partition cannot be read without that.
+  const write = { type: 'write', count: 5, bytes: 20_000, isCompressed: false } as const
+  const actions = [
+    { type: 'pause', partition: 0 },
+    { ...write, partition: 0 },
+    { ...write, partition: 1 },
+    { type: 'catch up' },
+  ] as const
+  const example = { actions: [...actions], cutAfter: [], concurrency: 1 as const }
+  await fc.assert(property, { numRuns: 13, examples: [[example]] })
   expect(drops).toBeGreaterThan(0)
   expect(cuts).toBeGreaterThan(0)
 })

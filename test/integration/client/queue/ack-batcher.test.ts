@@ -61,7 +61,9 @@ async function setUp(options: Partial<QueueOptions> = {}) {
 it('sends acknowledgments without a linger while idle, those of one iteration together', async () => {
   const { take, link } = await setUp()
   await (await take()).ack()
-  await Promise.all([(await take()).ack(), (await take()).nack()])
+  // The queue may yield to the event loop before it delivers a record.
+  const [second, third] = [await take(), await take()]
+  await Promise.all([second.ack(), third.nack()])
   expect(link.ackRequests).toBe(2)
 })
 
