@@ -294,7 +294,6 @@ export class Consumer<V = string, K = string> {
       maxBytes: this.#settings.maxBytes,
       clock: this.#connection.clock,
       signal: this.#stop.signal,
-      isEnding: () => this.#closing !== undefined,
     })
     this.#claim()
     this.#deadLetterPolicy.onFailure = onFailure

@@ -81,16 +81,14 @@ export interface RunnerContext {
   readonly take: (held: HeldPartition) => TakenBatch | undefined
   /** Why reading has stopped, if it has. */
   readonly inputError: () => Error | undefined
-  /** Notified when `ready`, `inputError` or `isEnding` may have changed. */
+  /** Notified when `ready`, `inputError` or `signal` may have changed. */
   readonly changed: Notifier
   /** Called when a slot is free and no record can use it. */
   readonly onStarved: () => void
   readonly clock: ClientClock
   readonly maxBytes: number
-  /** Aborts when the consumer starts to close. */
+  /** Aborts when the consumer starts to close. Queued records are then no longer started. */
   readonly signal: AbortSignal
-  /** If true, queued records are no longer started. */
-  readonly isEnding: () => boolean
 }
 
 export class Runner<V, K> {
@@ -145,7 +143,7 @@ export class Runner<V, K> {
       clock: context.clock,
       signal: context.signal,
       take: context.take,
-      isOpen: () => this.#failure === undefined && !context.isEnding(),
+      isOpen: () => this.#failure === undefined && !context.signal.aborted,
       onChange: () => this.#schedule(),
     })
   }
@@ -157,7 +155,7 @@ export class Runner<V, K> {
 
   /** Resolves when the input has ended and all handlers have finished. Rejects as soon as one record fails. */
   async run(): Promise<void> {
-    const { changed, inputError, isEnding } = this.#context
+    const { changed, inputError, signal } = this.#context
     // A handler may close the consumer, which must know by then that it is running.
     await Promise.resolve()
     for (;;) {
@@ -165,7 +163,7 @@ export class Runner<V, K> {
       const error = inputError()
       if (error !== undefined) this.#failure ??= { error }
       if (this.#failure !== undefined) throw this.#failure.error
-      if (this.#scheduler.usage.records === 0 && isEnding()) return
+      if (this.#scheduler.usage.records === 0 && signal.aborted) return
       await changed.wait()
     }
   }
@@ -177,7 +175,7 @@ export class Runner<V, K> {
 
   /** Starts as many records as possible. */
   #schedule(): void {
-    const { changed, isEnding, onStarved, ready } = this.#context
+    const { changed, onStarved, ready, signal } = this.#context
     const scheduler = this.#scheduler
     for (;;) {
       if (ready.size > 0) {
@@ -195,7 +193,7 @@ export class Runner<V, K> {
     }
     if (scheduler.usage.records > 0) return
     this.#idle.notify()
-    if (isEnding()) changed.notify()
+    if (signal.aborted) changed.notify()
   }
 
   #start(tasks: PartitionTasks, task: Task): void {

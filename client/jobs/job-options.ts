@@ -89,8 +89,8 @@ export const addOptions: KnownOptions<AddJobOptions> = {
 }
 
 /** BullMQ's `add(name, data, options)` would add the name, with the data as its options. @throws INVALID_REQUEST */
-export function rejectJobName(extraArguments: readonly unknown[]): void {
-  if (classTag(extraArguments[0]) !== 'Object') return
+export function rejectJobName(thirdArgument: unknown): void {
+  if (thirdArgument === undefined || classTag(thirdArgument) !== 'Object') return
   throw invalidRequest('jobs.add takes two arguments, not three', {
     hint: 'jobs have no name: use add(value, options)',
   })

@@ -83,7 +83,7 @@ export class Jobs<V = unknown, Input = V> {
    * @throws INVALID_REQUEST, LIMIT_EXCEEDED; otherwise like {@link Producer.send}
    */
   add(value: Input, options?: AddJobOptions): Promise<boolean>
-  async add(value: Input, options?: AddJobOptions, ...extra: unknown[]): Promise<boolean> {
+  async add(value: Input, options?: AddJobOptions, extra?: unknown): Promise<boolean> {
     rejectJobName(extra)
     const client = this.#client
     client.options.committer.assertOpen()

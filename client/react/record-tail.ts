@@ -4,7 +4,7 @@
 // Records that cannot be read become gaps, so that one bad value does not stop the app for every user.
 
 import type { LogloomError } from '../../wire/index.ts'
-import { asLogloomError, closedError, isMissingTopic } from '../base/failures.ts'
+import { asLogloomError, closedError, ifMissing } from '../base/failures.ts'
 import { formatResumeToken } from '../base/positions.ts'
 import type { Topic } from '../base/topic.ts'
 import type { ReadAs, ReadableTopic } from '../reader/decoder.ts'
@@ -72,9 +72,7 @@ export class RecordTail<V> {
   async #readLast(): Promise<ReadFrom> {
     const { last } = this.#settings
     const reader = this.#read({ from: { last }, until: 'end' }, gap => this.#window.addGap(gap))
-    const positions = await reader.opened().catch((error: unknown) => {
-      if (!isMissingTopic(error)) throw error
-    })
+    const positions = await reader.opened().catch(ifMissing(undefined))
     // The next read waits for the topic to be created.
     if (positions === undefined) return 'beginning'
     for (const { partition, next } of positions) this.#window.begin(partition, next)

@@ -11,7 +11,7 @@ import {
 import { asLogloomError } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
-import { classTag, typeName } from '../base/values.ts'
+import { isDate, typeName } from '../base/values.ts'
 
 /** The value of a parameter. A `Date` is sent in ISO 8601, and other objects and arrays, except bytes, as JSON. */
 export type SqlValue = SqlParameter | object
@@ -39,8 +39,7 @@ function parameterOf(value: unknown, index: number): SqlParameter {
     return value as SqlParameter
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? value : String(value)
   try {
-    const isDate = classTag(value) === 'Date'
-    return isDate ? (value as Date).toISOString() : (bytesOf(value) ?? stringifyStrict(value))
+    return isDate(value) ? value.toISOString() : (bytesOf(value) ?? stringifyStrict(value))
   } catch (error) {
     const hint = error instanceof LogloomError ? error.hint : 'pass a valid Date, or null'
     throw invalid(`cannot be sent: ${asLogloomError(error).message}`, hint)
