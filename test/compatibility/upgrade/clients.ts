@@ -17,6 +17,7 @@ const burst = 4
 const backlogMax = 200
 /** One in this many records fails once in the worker and is redelivered. */
 const failsEvery = 10
+
 export class Clients {
   private readonly checker = new KafkaChecker()
   private readonly faults: string[] = []
@@ -28,7 +29,10 @@ export class Clients {
   private readonly stop = new AbortController()
   private readonly urls: readonly string[]
   private readonly ends: (() => Promise<void>)[] = []
-  private readonly running: Promise<void>[] = []
+  /** The producers, readers and admins, which end by themselves after {@link stop}. */
+  private readonly stoppable: Promise<void>[] = []
+  /** The group members and queue workers, which run until they are closed. */
+  private readonly consuming: Promise<void>[] = []
 
   constructor(urls: readonly string[]) {
     this.urls = urls
@@ -38,11 +42,17 @@ export class Clients {
   async begin({ connect }: Release['client'], release: string, id: number): Promise<void> {
     const client = await connect(this.urls)
     this.ends.push(() => client.close())
-    this.run(`producer of ${release}`, onProgress => this.produce(client, id, onProgress))
-    this.run(`member of ${release}`, onProgress => this.sum(client, onProgress))
-    this.run(`worker of ${release}`, onProgress => this.answer(client, onProgress))
-    this.run(`admin of ${release}`, onProgress => this.administer(client, `of-${id}`, onProgress))
-    this.run(`reader of ${release}`, onProgress => this.follow(client, id, onProgress))
+    this.stoppable.push(
+      this.run(`producer of ${release}`, onProgress => this.produce(client, id, onProgress)),
+      this.run(`admin of ${release}`, onProgress =>
+        this.administer(client, `of-${id}`, onProgress),
+      ),
+      this.run(`reader of ${release}`, onProgress => this.follow(client, id, onProgress)),
+    )
+    this.consuming.push(
+      this.run(`member of ${release}`, onProgress => this.sum(client, onProgress)),
+      this.run(`worker of ${release}`, onProgress => this.answer(client, onProgress)),
+    )
   }
 
   /** Resolves once each client has made progress since the call. @throws if a client failed */
@@ -62,6 +72,8 @@ export class Clients {
   /** Stops the clients once all records are processed. @returns their faults and the checker's findings */
   async end(client: Client): Promise<{ readonly faults: readonly string[]; found: Findings }> {
     this.leave()
+    // A lag of 0 is final only after the last ack, and closing a client would fail its requests in flight.
+    await Promise.all(this.stoppable)
     const admin = client.admin()
     await until(async () => {
       this.check()
@@ -78,7 +90,7 @@ export class Clients {
   async close(): Promise<void> {
     this.leave()
     for (const end of this.ends.splice(0).reverse()) await end()
-    await Promise.all(this.running)
+    await Promise.all([...this.stoppable, ...this.consuming])
   }
 
   private check(): void {
@@ -91,12 +103,12 @@ export class Clients {
     this.wake()
   }
 
-  private run(name: string, work: (onProgress: () => void) => Promise<void>): void {
+  private run(name: string, work: (onProgress: () => void) => Promise<void>): Promise<void> {
     this.progress.set(name, 0)
     const onProgress = (): void =>
       void this.progress.set(name, (this.progress.get(name) as number) + 1)
     const fail = (error: Error): void => void this.faults.push(`${name}: ${error.message}`)
-    this.running.push(work(onProgress).catch(fail))
+    return work(onProgress).catch(fail)
   }
 
   private wake(): void {
