@@ -1,10 +1,10 @@
-// Runs the stages of a test list one after another, in the root of a checkout that `.ci/setup` has prepared. The last
-// line is `N passed, N failed, N skipped`. Exits with 1 if a test failed or was skipped.
+// Runs the stages of a test list, in the root of a checkout that `.ci/setup` has prepared. The last line is
+// `N passed, N failed, N skipped`. Exits with 1 if a test failed or was skipped.
 // Usage: node dist/test/ci/main.js run|full [STAGE…]
 
 import { fullList } from './full-list.ts'
 import { runList } from './run-list.ts'
-import { type Counts, runStage, sumCounts } from './steps.ts'
+import { type Counts, runStage, scheduleStages, sumCounts } from './steps.ts'
 
 const [listName, ...names] = process.argv.slice(2)
 const list = listName === 'full' ? fullList() : runList
@@ -17,22 +17,19 @@ if (unknown.length > 0) {
 const format = ({ passed, failed, skipped }: Counts): string =>
   `${passed} passed, ${failed.length} failed, ${skipped.length} skipped`
 
-const results: Counts[] = []
-const summary: string[] = []
-for (const [name, stage] of Object.entries(list)) {
-  if (names.length > 0 && !names.includes(name)) continue
+const selected = Object.entries(list).filter(([name]) => names.length === 0 || names.includes(name))
+const results = await scheduleStages(Object.fromEntries(selected), async (name, stage) => {
   console.log(`== ${name}`)
   const startMs = performance.now()
   const counts = await runStage(stage)
-  results.push(counts)
-  summary.push(
-    `== ${name}: ${format(counts)} in ${Math.round((performance.now() - startMs) / 1000)} s`,
-  )
-}
+  const seconds = Math.round((performance.now() - startMs) / 1000)
+  const note = stage.schedule === 'background' ? ', in the background' : ''
+  return { counts, summary: `== ${name}: ${format(counts)} in ${seconds} s${note}` }
+})
 
 // Failures come last, where a truncated log still shows them.
-const total = sumCounts(results)
-for (const line of summary) console.log(line)
+const total = sumCounts(results.map(({ counts }) => counts))
+for (const { summary } of results) console.log(summary)
 if (list === runList) {
   const parts = Object.values(fullList())
   const count = (kind: 'files' | 'programs'): number =>

@@ -10,12 +10,8 @@ export const runList: TestList = {
   quick: { script: 'test' },
   // Three workers, because many of these wait for timers and disks.
   components: { workers: 3, files: divideTestFiles().components },
-  simulation: {
-    files: longFiles({
-      simulation: 'commands determinism',
-      'simulation/mutations': 'mutations',
-    }),
-  },
+  // It uses virtual time, and takes the CPU time that the next stages leave idle.
+  simulation: { schedule: 'background', files: longFiles({ simulation: 'commands determinism' }) },
   integration: {
     files: longFiles({
       'chaos/acceptance': 'applications',
@@ -41,6 +37,7 @@ export const runList: TestList = {
       'integration/sql': `clients/libraries clients/node-postgres differential/events differential/imports
         differential/round-trip postgres/differential postgres/translation read/schemas read/times read/types
         write-model write-values writes`,
+      'simulation/mutations': 'mutations',
       'unit/broker/applications': 'tables/table-model',
       'unit/broker/cluster': 'repair/repair',
       'unit/loglets': 'crash-points file/crash-points',
@@ -81,6 +78,7 @@ export const runList: TestList = {
   },
   // These assert on latency or memory.
   timing: {
+    schedule: 'exclusive',
     workers: 1,
     files: longFiles({
       'integration/broker/gateway': 'stalled-consumer stalled-stream',

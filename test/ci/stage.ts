@@ -20,6 +20,11 @@ export interface Stage {
   readonly guard?: ReleaseName
   /** How many files or programs run at once. Default: 2. */
   readonly workers?: number
+  /**
+   * `background`: its files run beside the later stages at a low CPU priority, so their results must not depend on
+   * timing. `exclusive`: it starts once the background stages have ended.
+   */
+  readonly schedule?: 'background' | 'exclusive'
 }
 
 export type TestList = Readonly<Record<string, Stage>>

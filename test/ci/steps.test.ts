@@ -1,7 +1,8 @@
 // A stage is green only if all its tests ran and passed.
 
+import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { countTests, type Report, runStage } from './steps.ts'
+import { countTests, type Report, runStage, scheduleStages } from './steps.ts'
 
 function report(message: string, ...statuses: readonly string[]): Report {
   const assertionResults = statuses.map(status => ({
@@ -34,4 +35,22 @@ it('fails for a program that exits with an error', async () => {
     passed: 0,
     failed: [expect.stringContaining('exited with 2: usage')],
   })
+})
+
+it('overlaps a background stage with the next ones, but not with an exclusive one', async () => {
+  const events: string[] = []
+  const list = {
+    a: { schedule: 'background' },
+    b: {},
+    c: {},
+    d: { schedule: 'exclusive' },
+  } as const
+  const results = await scheduleStages(list, async name => {
+    events.push(`start ${name}`)
+    for (let turns = name === 'a' ? 5 : 1; turns > 0; turns--) await setImmediate()
+    events.push(`end ${name}`)
+    return name
+  })
+  expect(events.join(', ')).toBe('start a, start b, end b, start c, end c, end a, start d, end d')
+  expect(results).toEqual(['a', 'b', 'c', 'd'])
 })

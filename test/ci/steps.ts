@@ -9,7 +9,7 @@ import { inspect } from 'node:util'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import type { ReleaseName } from '../compatibility/upgrade/releases.ts'
 import { withDirectory } from '../support/broker-process.ts'
-import { type Stage, toolsDirectory } from './stage.ts'
+import { type Stage, type TestList, toolsDirectory } from './stage.ts'
 
 export interface Counts {
   readonly passed: number
@@ -36,24 +36,46 @@ type Command = readonly [program: string, ...args: string[]]
 /** Only detects hangs. */
 const stepTimeoutMs = 45 * 60_000
 const outputLengthMax = 100_000
-/** The cache saves each stage from transforming the sources again. `npm ci` deletes it. */
+/** The cache saves each stage from transforming the sources again, if they share a config file. `npm ci` deletes it. */
 const vitest = [
   'node',
   'node_modules/vitest/vitest.mjs',
   'run',
   '--experimental.fsModuleCache',
+  '--config=vitest.all.config.ts',
 ] as const
+/** Beside a busy process, it gets a tenth of a core: enough for vitest's own timeouts, but not for those of tests. */
+const backgroundVitest = ['nice', '-n', '10', ...vitest, `--testTimeout=${stepTimeoutMs}`] as const
+
+/**
+ * Starts the stages in order, each after the previous one unless that runs in the background.
+ * @returns their results, in the same order
+ */
+export async function scheduleStages<T>(
+  list: TestList,
+  run: (name: string, stage: Stage) => Promise<T>,
+): Promise<readonly T[]> {
+  const results: Promise<T>[] = []
+  for (const [name, stage] of Object.entries(list)) {
+    if (stage.schedule === 'exclusive') await Promise.all(results)
+    const result = run(name, stage)
+    results.push(result)
+    if (stage.schedule !== 'background') await result
+  }
+  return Promise.all(results)
+}
 
 export async function runStage(stage: Stage): Promise<Counts> {
-  const { script, onNode, files, longer, programs = [], guard, workers = 2 } = stage
+  const { script, onNode, files, longer, programs = [], guard, workers = 2, schedule } = stage
   const env = { VITEST_MAX_WORKERS: String(workers) }
   const counts: Counts[] = []
   if (script === 'check') counts.push(await runCommand(['npm', 'run', 'check']))
   if (script === 'test') counts.push(await runTests(['npm', 'test', '--'], [], {}))
   for (const major of onNode?.majors ?? []) {
-    counts.push(await runTests(vitest, onNode?.paths ?? [], { ...env, PATH: pathWithNode(major) }))
+    const quick = [...vitest, '--project=quick'] as const
+    counts.push(await runTests(quick, onNode?.paths ?? [], { ...env, PATH: pathWithNode(major) }))
   }
-  const all = [...vitest, '--config', 'vitest.all.config.ts'] as const
+  const all = schedule === 'background' ? backgroundVitest : vitest
   if (files !== undefined) counts.push(await runTests(all, files, env))
   if (longer !== undefined)
     counts.push(await runTests(all, longer.files, { ...env, ...longer.env }))

@@ -1,15 +1,8 @@
-// Rolling upgrades from the oldest release that supports them, and from the last one.
+// The rolling upgrade from the last release. feature-gates.long.test.ts has the earlier ones.
 
 import { it } from 'vitest'
 import { lastRelease } from './releases.ts'
 import { checkRollingUpgrade } from './rolling-upgrade.ts'
-import { checkOldBrokerRejectsTokens, checkSubjectUpgrade } from './subject-gates.ts'
 
-it.each(['0.2.0', lastRelease] as const)(
-  'upgrades from %s under load, and can roll back until the last node',
-  checkRollingUpgrade,
-)
-
-it('allows subjects and record keys only after the last node', checkSubjectUpgrade)
-
-it('0.9.1 rejects tokens with a subject or a record key', checkOldBrokerRejectsTokens)
+it(`upgrades from ${lastRelease} under load, and can roll back until the last node`, () =>
+  checkRollingUpgrade(lastRelease))
