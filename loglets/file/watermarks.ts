@@ -22,9 +22,14 @@ export function availableBytes({ free, total }: DiskSpace, reservedBytes = 0): n
   return bytes <= 0 ? bytes : Math.max(0, bytes - reservedBytes)
 }
 
-/** The bytes by which the state may still grow on its disk. It may use headroom, since the log may be elsewhere. */
+/**
+ * The bytes by which the state may still grow on its disk. It may use headroom, since the log may be elsewhere. There,
+ * a checkpoint takes at most half of the free space above what a trim and a start need.
+ */
 export function stateAvailableBytes({ free, total }: DiskSpace, reservedBytes: number): number {
-  return free - reservedBytes - Math.min(reservedBytes, gainBytesMin(watermarkBytes(total)))
+  const watermark = watermarkBytes(total)
+  const marginBytes = reservedBytes + reserveBytes(watermark) / 4
+  return free - reservedBytes - Math.min(marginBytes, gainBytesMin(watermark))
 }
 
 /** Less space than this is not worth an extra checkpoint, or a compaction of the state store. */
