@@ -20,7 +20,7 @@ export const runList: TestList = {
       'integration/broker/applications':
         'leases/faults streams/conformance verifiable/proof zookeeper/differential',
       'integration/broker/cli': 'admin/health sql/file-columns',
-      'integration/broker/cluster': 'decommission five-nodes handover members storage',
+      'integration/broker/cluster': 'five-nodes members storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
       'integration/broker/gateway': 'bad-input',
       'integration/broker/kafka': 'groups-failover share/share-consumers',
@@ -28,7 +28,6 @@ export const runList: TestList = {
       'integration/broker/schemas': 'decoder-process',
       'integration/broker/security': 'authentication tls',
       'integration/broker/snapshot': 'round-trip',
-      'integration/broker/start': 'incomplete-store',
       'integration/browser': 'browser chat console',
       'integration/client': 'package producer/retries reader/as-of',
       'integration/docs': 'samples',

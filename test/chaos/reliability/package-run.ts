@@ -7,6 +7,8 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
+import { publint } from 'publint'
+import { formatMessage } from 'publint/utils'
 import { deadLinks } from '../../repo/links.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 
@@ -55,6 +57,7 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     '{"name":"empty","version":"1.0.0","private":true,"type":"module"}',
   )
   const tarball = join(directory, packed.filename.replaceAll('/', '-').replace('@', ''))
+  faults.push(...(await lintTarball(tarball)))
   await npm(home, ['install', tarball])
   const pages = paths.filter(path => path.endsWith('.md') && !path.startsWith('node_modules/'))
   faults.push(
@@ -69,6 +72,13 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     recordsRead: used.records,
     faults: [...faults, ...used.faults],
   }
+}
+
+/** `npm run check` lints only the checkout, because packing takes most of a minute. */
+async function lintTarball(path: string): Promise<readonly string[]> {
+  const tarball = new Uint8Array(readFileSync(path)).buffer
+  const { messages, pkg } = await publint({ pack: { tarball }, level: 'warning' })
+  return messages.map(message => formatMessage(message, pkg, { color: false }) ?? message.code)
 }
 
 async function npm(home: string, args: readonly string[]): Promise<void> {
