@@ -59,7 +59,7 @@ describe('version ages', () => {
 describe('the package', () => {
   it('runs from an empty directory and contains no unneeded files', async () => {
     const { passed, notes, counts } = await run({ form: 'short', seed: 1 })
-    expect({ passed, notes }).toMatchObject({ passed: true })
+    expect(passed, notes).toBe(true)
     expect(counts['recordsRead']).toBe(2)
   })
 })
