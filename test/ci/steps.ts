@@ -35,6 +35,8 @@ type Command = readonly [program: string, ...args: string[]]
 
 /** Only detects hangs. */
 const stepTimeoutMs = 45 * 60_000
+/** A background step can last as long as all the stages beside it. */
+const backgroundTimeoutMs = 2 * stepTimeoutMs
 const outputLengthMax = 100_000
 /** The cache saves each stage from transforming the sources again, if they share a config file. `npm ci` deletes it. */
 const vitest = [
@@ -76,9 +78,10 @@ export async function runStage(stage: Stage): Promise<Counts> {
     counts.push(await runTests(quick, onNode?.paths ?? [], { ...env, PATH: pathWithNode(major) }))
   }
   const all = schedule === 'background' ? backgroundVitest : vitest
-  if (files !== undefined) counts.push(await runTests(all, files, env))
+  const timeoutMs = schedule === 'background' ? backgroundTimeoutMs : stepTimeoutMs
+  if (files !== undefined) counts.push(await runTests(all, files, env, timeoutMs))
   if (longer !== undefined)
-    counts.push(await runTests(all, longer.files, { ...env, ...longer.env }))
+    counts.push(await runTests(all, longer.files, { ...env, ...longer.env }, timeoutMs))
   await forEachConcurrent(programs, workers, async ([module, ...args]) => {
     counts.push(await runCommand(['node', `dist/test/${module}.js`, ...args]))
   })
@@ -126,6 +129,7 @@ function runTests(
   [program, ...args]: Command,
   paths: readonly string[],
   env: Readonly<Record<string, string>>,
+  timeoutMs = stepTimeoutMs,
 ): Promise<Counts> {
   return withDirectory(async directory => {
     const file = join(directory, 'report.json')
@@ -133,7 +137,7 @@ function runTests(
     const child = spawn(program, [...args, ...paths, ...reporters], {
       env: { ...process.env, ...env },
       stdio: ['ignore', 'inherit', 'inherit'],
-      timeout: stepTimeoutMs,
+      timeout: timeoutMs,
     })
     const [code] = (await once(child, 'exit')) as [number | null]
     const report = existsSync(file)
