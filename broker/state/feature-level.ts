@@ -64,6 +64,8 @@ export const subjectsLevel = 23
 export const longRunLevel = 24
 /** Release 0.12.0, with limits for share groups: UPGRADING.md lists what it adds. */
 export const shareLimitsLevel = 25
+/** Tokens that can read only some record keys. */
+export const readKeysLevel = 26
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

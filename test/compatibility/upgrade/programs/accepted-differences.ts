@@ -75,16 +75,4 @@ const from091: readonly AcceptedDifference[] = [
 
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
-  '0.11.1': [
-    {
-      reason:
-        'The first expired lock is retried normally, so a poison record crashes its worker once more.',
-      checks: [
-        [
-          'test/integration/client/queue/handlers.test.ts: a suspect is reported when it is dropped after crashing its workers',
-          '[ 3, 1 ] to deeply equal [ 2, 1 ]',
-        ],
-      ],
-    },
-  ],
 }
