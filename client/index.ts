@@ -150,6 +150,7 @@ export type { BatchOptions } from './reader/batch-options.ts'
 export type { ReadAs } from './reader/decoder.ts'
 export type {
   OnInvalid,
+  ReadFilter,
   ReadFrom,
   ReadGap,
   ReadOptions,

@@ -26,7 +26,7 @@ const fastGzipBytesMax = 4 << 20
  * for the sake of slow links, with gzip because all consumers support it. Level 1 takes half the time of the default
  * level, for 10 to 20% more bytes.
  */
-function gzipLevel(original: KafkaCodec, bodyBytes: number): number | undefined {
+export function gzipLevel(original: KafkaCodec, bodyBytes: number): number | undefined {
   if (original === 'none' || bodyBytes < gzipBytesMin) return undefined
   return bodyBytes <= fastGzipBytesMax ? 1 : 6
 }

@@ -7,10 +7,10 @@ import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { Grant } from '../security/grant.ts'
 import type { Principal } from '../security/principal.ts'
 import { readScope } from '../security/scope.ts'
-import { needsVersion2 } from '../security/scoped-tokens.ts'
+import { tokenVersionFor } from '../security/scoped-tokens.ts'
 import { checkSubject, isMinter } from '../security/subject.ts'
 import type { ServiceContext } from '../service/context.ts'
-import { subjectsLevel } from '../state/feature-level.ts'
+import { readKeysLevel, subjectsLevel } from '../state/feature-level.ts'
 import { principalReply } from './hello.ts'
 import type { Session } from './session.ts'
 
@@ -45,12 +45,14 @@ export async function mintToken(
   { principal }: Session,
 ): Promise<ServiceResponse<'mintToken'>> {
   const { authenticator, broker } = context
-  if (!authenticator.required || !needsVersion2(subject, scope))
+  const tokenVersion = tokenVersionFor(subject, scope)
+  if (!authenticator.required || tokenVersion === 1)
     return { ...authenticator.mint(principal, scope, ttlMs) }
   const isInherited = subject === undefined || subject === principal.subject
   const issuer = isInherited ? principal : await withSubject(context, principal, subject)
   broker.levels.require('a token with a subject or a key', subjectsLevel)
-  return { ...authenticator.mint(issuer, scope, ttlMs), tokenVersion: 2 }
+  if (tokenVersion === 3) broker.levels.require('a token with a read key', readKeysLevel)
+  return { ...authenticator.mint(issuer, scope, ttlMs), tokenVersion }
 }
 
 async function withSubject(

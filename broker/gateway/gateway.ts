@@ -27,6 +27,7 @@ import { createTopic } from '../service/admin/topic-admin.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
+import { FilteredReads } from '../service/read/filter/filtered-reads.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
@@ -153,6 +154,7 @@ export class Gateway {
       topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
       createTopic: (request, caller) => createTopic(this.context, request, caller),
       reads: new SharedReads(broker, converter),
+      filtered: new FilteredReads(broker, this.timers),
       pushLoop: new PushLoop(this.clock),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,

@@ -12,8 +12,8 @@ import type { Principal } from '../security/principal.ts'
 import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 
 const protocolVersions = [1]
-/** The operations that older brokers lack, and that a client may use only if they are announced. */
-const features = ['produceMany', 'subscribeMany']
+/** The operations and fields that older brokers lack, and that a client may use only if they are announced. */
+const features = ['produceMany', 'subscribeMany', 'filter']
 const clientNameLengthMax = 100
 
 /** What a client says about itself. */

@@ -4,9 +4,10 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type Operation, operations as serviceOperations } from '../service/operations.ts'
-import { anyPrincipal, topic } from '../service/permissions.ts'
+import { anyPrincipal, mayRead } from '../service/permissions.ts'
 import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
 import { credentialOf } from './hello.ts'
+import { hasFilter } from './parse/fields.ts'
 import { parsers } from './parse/parsers.ts'
 import { parseProduceMany } from './produce-many.ts'
 import type { Session } from './session.ts'
@@ -37,20 +38,23 @@ const withParser = <R>(
 ): SessionOperation => ({ parse, ...operation }) as SessionOperation
 
 const sessionOperations: Record<string, SessionOperation> = {
-  // Replaces the service operation.
+  // The first two replace the service operations.
   publish: {
     ...withParser(parsers.publish, serviceOperations.publish),
     hasByteStrings: ({ records }) => records !== undefined,
   },
+  fetch: { ...withParser(parsers.fetch, serviceOperations.fetch), hasByteStrings: hasFilter },
   // The parser returns one `produce` request per batch, and the rest handles each of them.
   produceMany: { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation,
-  subscribe: withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),
+  subscribe: {
+    ...withParser(parseSubscribe, { api: 'fetch', rule: mayRead, handle: subscribe }),
+    hasByteStrings: hasFilter,
+  },
   // Each partition is authorized on its own.
-  subscribeMany: withParser(parseSubscribeMany, {
-    api: 'fetch',
-    rule: anyPrincipal,
-    handle: subscribeMany,
-  }),
+  subscribeMany: {
+    ...withParser(parseSubscribeMany, { api: 'fetch', rule: anyPrincipal, handle: subscribeMany }),
+    hasByteStrings: hasFilter,
+  },
   unsubscribe: withParser(parseUnsubscribe, {
     api: 'fetch',
     rule: anyPrincipal,

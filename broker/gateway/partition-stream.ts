@@ -1,16 +1,19 @@
 // A subscriber's position in one partition, and the reads that advance it. It knows nothing about credit or frames.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { packField } from '../../wire/frames/frame.ts'
+import { type Frame, packField } from '../../wire/frames/frame.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
+import { readDenial } from '../security/record-key.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
+import type { RecordFilter } from '../service/read/filter/record-filter.ts'
 import type { ReadFormat } from '../service/read/items.ts'
 import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
 import type { PackedRead } from '../service/read/shared-reads.ts'
 import { managerOf } from '../service/topic-hooks.ts'
 import { forTopic } from '../service/write/record-limits.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
+import { FilteredStream } from './filtered-stream.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 
 export interface StreamStart {
@@ -22,6 +25,9 @@ export interface StreamStart {
   /** The log position of a point-in-time subscription. */
   readonly asOf: number | undefined
   readonly format: ReadFormat
+  readonly filter: RecordFilter | undefined
+  /** With a filter, the number of matches before the end at which to start. `next` is then provisional. */
+  readonly last: number | undefined
 }
 
 /** The client of a stream. */
@@ -41,8 +47,9 @@ export class PartitionStream {
   private readonly until: number | undefined
   private readonly asOf: number | undefined
   private readonly format: ReadFormat
-  private readonly reader: ReplayReader
-  private readonly stopListening: () => void
+  private readonly filter: RecordFilter | undefined
+  private readonly reader: ReplayReader | FilteredStream
+  private readonly stopListening: (() => void) | undefined
   /** The partition count last sent to the client. */
   private partitions: number
 
@@ -50,7 +57,7 @@ export class PartitionStream {
   constructor(
     context: ServiceContext,
     subscriber: Subscriber,
-    { topic, partition, next, until, asOf, format }: StreamStart,
+    { topic, partition, next, until, asOf, format, filter, last }: StreamStart,
     onChange: () => void,
   ) {
     this.context = context
@@ -62,9 +69,27 @@ export class PartitionStream {
     this.format = format
     this.partitions = topic.partitions.length
     this.state = context.topics.partition(topic, partition)
-    this.isAtTail = next >= lastStableOffset(this.state)
-    this.stopListening = context.broker.onAppend(topic.id, partition, onChange)
-    this.reader = subscriber.pushes.replay.open(this.state, next)
+    this.filter = filter
+    const { state } = this
+    const { pushes } = subscriber
+    if (filter === undefined) {
+      this.isAtTail = next >= lastStableOffset(state)
+      this.stopListening = context.broker.onAppend(topic.id, partition, onChange)
+      this.reader = pushes.replay.open(state, next)
+    } else {
+      const past =
+        asOf === undefined
+          ? undefined
+          : { asOf, end: context.broker.past(topic.id, partition, asOf).end }
+      const start = { state, filter, past, next, until, last }
+      this.reader = new FilteredStream(context, pushes, topic, start, onChange)
+      this.isAtTail = this.reader.isAtTail
+    }
+  }
+
+  /** True if there is something to read, or to prepare. */
+  get isReady(): boolean {
+    return this.reader instanceof FilteredStream ? this.reader.isReady : this.next < this.end
   }
 
   /** The offset up to which the subscriber may read. */
@@ -79,11 +104,7 @@ export class PartitionStream {
 
   /** The error that ends the stream if the client has lost its permission. */
   get denial(): LogloomError | undefined {
-    const { access } = this.subscriber
-    const { name } = this.topic
-    return access?.may('topic', name, 'read') === false
-      ? access.denial('topic', name, 'read')
-      : undefined
+    return readDenial(this.subscriber.access, this.topic.name, this.filter)
   }
 
   /** The error that ends the subscription if it has reached the end of a closed topic. */
@@ -95,34 +116,47 @@ export class PartitionStream {
 
   /**
    * Call this before each read. The client must learn of added partitions before any record written afterwards.
-   * @returns the topic's partition count if it has changed since the last call
-   * @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC
+   * @returns the fields to push first: a changed partition count, or the start that a search has found
+   * @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC, and the error of a search
    */
-  check(): number | undefined {
+  check(): Frame | undefined {
+    const { denial, reader } = this
     const { id, name } = this.topic
-    this.subscriber.access?.require('topic', name, 'read')
+    if (denial !== undefined) throw denial
     const count = this.context.broker.topicById(id)?.partitions.length
     if (count === undefined) {
       const error = managerOf(this.context, name)?.notFoundError(name)
       throw error ?? new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
     }
+    if (reader instanceof FilteredStream && reader.isSearching) {
+      const found = reader.takeStart()
+      if (found === undefined) return undefined
+      this.next = found.offset
+      if (this.until === undefined) this.partitions = count
+      return { ...found, partitions: this.partitions, topicId: id }
+    }
     if (this.until !== undefined || count === this.partitions) return undefined
     this.partitions = count
-    return count
+    return { partitions: count }
   }
 
   /** @returns a promise, which never rejects, if a read should wait for a scan of the log; call this again then */
   prepare(maxBytes: number): Promise<void> | undefined {
+    if (this.reader instanceof FilteredStream) return this.reader.prepare()
     const isDirect = this.isAtTail || this.next < this.state.start
     return isDirect ? undefined : this.reader.prepare(this.end, maxBytes)
   }
 
   /**
-   * Reads about `maxBytes` at {@link next}, which MUST be before {@link end}. One read may be in flight at a time.
+   * Reads about `maxBytes` at {@link next}. The stream MUST be ready, and one read may be in flight at a time.
    * @throws the errors of {@link SharedReads.read}
    */
   read(maxBytes: number): PackedRead | Promise<PackedRead> {
     const { context, end, next, reader, state, topic } = this
+    const { pushes } = this.subscriber
+    const format = forTopic(context, topic, this.format)
+    if (reader instanceof FilteredStream)
+      return pushes.trackRead(this.expectedBytes(maxBytes), reader.read(maxBytes, format))
     const start = Math.min(state.start, end)
     if (next < start) return trimmedGap(next, start, end)
     const reading = context.reads.read({
@@ -132,27 +166,28 @@ export class PartitionStream {
       maxBytes,
       until: this.until,
       asOf: this.asOf,
-      format: forTopic(context, topic, this.format),
+      format,
       reader,
     })
     return reading instanceof Promise
-      ? this.subscriber.pushes.trackRead(this.expectedBytes(maxBytes), reading)
+      ? pushes.trackRead(this.expectedBytes(maxBytes), reading)
       : reading
   }
 
   /** Call this when a read is pushed. */
   advance({ bytes, end, items, next, records }: PackedRead): void {
-    this.context.stats.fetched(this.topic.name, records, bytes)
+    const { reader } = this
+    this.context.stats.fetched(this.topic.name, records, records === 0 ? 0 : bytes)
     managerOf(this.context, this.topic.name)?.onRead(this.topic)
     if (bytes > 0) this.batchBytes = Math.ceil(bytes / items)
-    this.isAtTail = next >= end
     this.next = next
-    this.reader.advance(next)
+    reader.advance(next)
+    this.isAtTail = reader instanceof FilteredStream ? reader.isAtTail : next >= end
   }
 
   close(): void {
     this.reader.end()
-    this.stopListening()
+    this.stopListening?.()
   }
 
   /** Estimates the size of a read, which returns at least one batch however large it is. */

@@ -8,10 +8,12 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import { count } from '../load/count.ts'
+import { readDenial } from '../security/record-key.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { asOfPosition } from '../service/read/as-of.ts'
 import { startOffset } from '../service/read/fetch.ts'
+import type { RecordFilter } from '../service/read/filter/record-filter.ts'
 import { type ReadFormat, readFormat } from '../service/read/items.ts'
 import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
@@ -19,7 +21,7 @@ import type { CatchUp } from '../service/topic-directory.ts'
 import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
 import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
-import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
+import { filterOf, formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
 import { read } from './parse/records.ts'
 import type { StreamStart } from './partition-stream.ts'
 import type { PushScheduler, PushSource } from './push-scheduler.ts'
@@ -44,6 +46,7 @@ interface WantedPartition {
   readonly from: OffsetSpec
   /** The exclusive end offset, unless the partition ends earlier. */
   readonly until: number | undefined
+  readonly filter?: RecordFilter | undefined
 }
 
 interface SubscribeManyRequest extends FormatOptions {
@@ -71,6 +74,10 @@ export async function subscribe(
   const asOf = await asOfPosition(context, request.asOf)
   const format = readFormat(request, kafkaCodecs)
   const manager = managerOf(context, request.topic)
+  if (manager !== undefined && request.filter !== undefined)
+    throw invalidRequest(`${request.topic} is not a topic, so it cannot be read with a filter`, {
+      field: 'filter',
+    })
   const start = await (manager !== undefined && asOf === undefined
     ? resolveManagedStart(context, manager, request, format)
     : resolveStart(context, request, asOf, format))
@@ -86,13 +93,14 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
     if (optUint(frame, field) !== undefined)
       throw invalid(frame, `${field} is set when the subscription is created: omit it`, field)
   const slots = new Set<number>()
+  const filter = filterOf(frame)
   const partitions = rows(frame, 'partitions', row => {
     const slot = uint(row, 'slot')
     if (slots.has(slot)) throw invalid(frame, `slot ${slot} is listed twice`, 'partitions')
     slots.add(slot)
     const { topic, partition } = topicPartitionOf(row)
     const [from, until] = [offsetSpec(row, 'from'), optUint(row, 'until')]
-    return { slot, topic, partition, from, until, stored: optBool(row, 'stored') }
+    return { slot, topic, partition, from, until, filter, stored: optBool(row, 'stored') }
   })
   const credit = sub === undefined ? uint(frame, 'credit') : 0
   return { sub, credit, asOf: optUint(frame, 'asOf'), partitions, ...formatOf(frame) }
@@ -140,7 +148,7 @@ export async function subscribeMany(
     const fail = (cause: unknown): void =>
       set.fail(member, toClientError(context, cause, 'subscribe'))
     try {
-      authorize(caller, wanted.topic, denials)
+      authorize(caller, wanted, denials)
       const options = { ...request, stored: wanted.stored ?? request.stored }
       const format = readFormat(options, caller.kafkaCodecs)
       const start = await resolveStart(context, wanted, set.asOf, format, fresh)
@@ -169,14 +177,15 @@ async function createSet(
 }
 
 /** Reports a denial once per topic. @throws AUTHORIZATION_FAILED */
-function authorize(caller: Receiver, topic: string, denials: Map<string, LogloomError>): void {
-  if (caller.access?.may('topic', topic, 'read') !== false) return
-  let denial = denials.get(topic)
-  if (denial === undefined) {
-    denial = caller.access.denial('topic', topic, 'read')
-    denials.set(topic, denial)
-    caller.reportDenied('subscribeMany', denial)
-  }
+function authorize(
+  caller: Receiver,
+  { topic, filter }: WantedPartition,
+  denials: Map<string, LogloomError>,
+): void {
+  const denial = denials.get(topic) ?? readDenial(caller.access, topic, filter)
+  if (denial === undefined) return
+  if (!denials.has(topic)) caller.reportDenied('subscribeMany', denial)
+  denials.set(topic, denial)
   throw denial
 }
 
@@ -208,7 +217,7 @@ async function resolveManagedStart(
 async function startIn(
   context: ServiceContext,
   topic: TopicState,
-  { partition, from, until: limit }: WantedPartition,
+  { partition, from, until: limit, filter }: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
@@ -218,17 +227,19 @@ async function startIn(
   let next = await startOffset(context, from, topic, partition, past, fresh)
   const until =
     limit === undefined ? past?.end : Math.min(limit, past?.end ?? lastStableOffset(state))
-  if (until !== undefined && typeof from === 'object' && 'last' in from)
-    next = Math.max(past?.start ?? state.start, until - from.last)
+  const last = typeof from === 'object' && 'last' in from ? from.last : undefined
+  if (until !== undefined && last !== undefined)
+    next = Math.max(past?.start ?? state.start, until - last)
   if (typeof from === 'number' && past === undefined)
     count(context.stats.resumes, next < state.start ? 'trimmed' : 'resumed')
-  return { topic, partition, next, until, asOf, format }
+  return { topic, partition, next, until, asOf, format, filter, last: filter && last }
 }
 
 function startFields(context: ServiceContext, start: StreamStart): Frame {
   const { next, partition, topic, until } = start
   const end = until ?? lastStableOffset(context.topics.partition(topic, partition))
-  return { offset: next, end, partitions: topic.partitions.length, topicId: topic.id }
+  const offset = start.last === undefined ? { offset: next } : {}
+  return { ...offset, end, partitions: topic.partitions.length, topicId: topic.id }
 }
 
 interface UnsubscribeRequest {

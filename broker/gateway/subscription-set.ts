@@ -107,11 +107,11 @@ export class SubscriptionSet implements PushSource {
     return added
   }
 
-  /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first. */
+  /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first, if they are known. */
   start(member: Member, start: StreamStart, fields: Frame): void {
     if (!this.has(member)) return
     member.stream = new PartitionStream(this.context, this.receiver, start, () => this.wake(member))
-    this.deliveries.push({ fields: { slot: member.slot, ...fields } })
+    if (start.last === undefined) this.deliveries.push({ fields: { slot: member.slot, ...fields } })
     this.wake(member)
   }
 
@@ -215,10 +215,9 @@ export class SubscriptionSet implements PushSource {
 
   private read(member: Member, stream: PartitionStream, maxBytes: number): void {
     try {
-      const partitions = stream.check()
-      if (partitions !== undefined)
-        this.deliveries.push({ fields: { slot: member.slot, partitions } })
-      if (stream.next >= stream.end) return
+      const fields = stream.check()
+      if (fields !== undefined) this.deliveries.push({ fields: { slot: member.slot, ...fields } })
+      if (!stream.isReady) return
       const scanning = stream.prepare(maxBytes)
       const read = scanning ?? stream.read(maxBytes)
       if (read instanceof Promise) void this.addWhenRead(member, read, scanning ? 0 : maxBytes)
@@ -260,7 +259,7 @@ export class SubscriptionSet implements PushSource {
     this.credit -= read.bytes
     this.deliveries.push({ slot: member.slot, read })
     this.deliveryBytes += read.bytes
-    if (stream.next < stream.end) this.ready.add(member)
+    if (stream.isReady) this.ready.add(member)
     // Only sent frames count toward a quota, whose push size can be far below a frame.
     if (this.deliveryBytes >= Math.min(frameBytesSoftMax, this.receiver.pushes.pushBytes))
       this.flush()

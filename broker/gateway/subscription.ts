@@ -76,13 +76,13 @@ export class Subscription implements PushSource {
   private run(): void {
     const { id: sub, receiver, stream } = this
     const { pushes } = receiver
-    const partitions = stream.check()
-    if (partitions !== undefined) {
+    const fields = stream.check()
+    if (fields !== undefined) {
       const { end, next } = stream
-      receiver.push({ op: 'deliver', sub, items: [], next, bytes: 0, end, partitions })
+      receiver.push({ op: 'deliver', sub, items: [], next, bytes: 0, end, ...fields })
     }
     let deadline: number | undefined
-    for (let isFirst = true; !this.ended && this.credit > 0 && stream.next < stream.end; ) {
+    for (let isFirst = true; !this.ended && this.credit > 0 && stream.isReady; ) {
       // This queues up after the subscriptions that are still waiting for the send buffer.
       if (!pushes.mayPush(this)) return pushes.pumpLater(this)
       if (!isFirst) {

@@ -180,7 +180,7 @@ export class Access {
     return this.authorizer.allows(this.principal, permission, this.address)
   }
 
-  /** Ignores the token's scope. Use it only after finding a `row` grant, which stands in for a grant on the topic. */
+  /** Ignores the token's scope. Use it only after finding a grant on rows or keys, which stands in for the topic's. */
   mayUnscoped(topic: string, operation: AclOperation): boolean {
     const permission: Permission = { resource: 'topic', name: topic, operation }
     return this.authorizer.allowsUnscoped(this.principal, permission, this.address)

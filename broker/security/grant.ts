@@ -60,6 +60,30 @@ export interface Grant {
   readonly operations: readonly GrantOperation[]
   /** Limits `write` to records with this key (record-key.ts). */
   readonly key?: string
+  /** Limits `read` to a filter on this key, or on keys with this prefix. A grant has at most one of the two. */
+  readonly readKey?: string
+  readonly readKeyPrefix?: string
+}
+
+export function limitsReads({ readKey, readKeyPrefix }: Grant): boolean {
+  return readKey !== undefined || readKeyPrefix !== undefined
+}
+
+/** The keys that a read selects; without both fields, all. */
+export interface KeySelection {
+  readonly key?: Buffer | undefined
+  readonly keyPrefix?: Buffer | undefined
+}
+
+/** True if the grant's `read` covers all selected keys. */
+export function coversKeys(
+  { readKey, readKeyPrefix }: Grant,
+  { key, keyPrefix }: KeySelection,
+): boolean {
+  if (readKey !== undefined) return key?.equals(Buffer.from(readKey)) === true
+  if (readKeyPrefix === undefined) return true
+  const prefix = Buffer.from(readKeyPrefix)
+  return (key ?? keyPrefix)?.subarray(0, prefix.length).equals(prefix) === true
 }
 
 /** Splits the name of a `row` grant. A key may contain slashes, but a table's name cannot. */
@@ -86,7 +110,7 @@ export function implies(granted: AclOperation, requested: AclOperation): boolean
   return granted === requested || impliedBy[requested]?.includes(granted) === true
 }
 
-/** True if any of the grants includes the permission. One with a key does not allow `write` as such. */
+/** True if any of the grants includes the permission. One that fixes keys does not allow `write` or `read` as such. */
 export function allows(
   grants: readonly Grant[],
   { resource, name, operation }: Permission,
@@ -95,6 +119,7 @@ export function allows(
     grant =>
       grant.resource === resource &&
       (grant.key === undefined || operation !== 'write') &&
+      (operation !== 'read' || !limitsReads(grant)) &&
       covers(grant.pattern, grant.name, name) &&
       grant.operations.some(granted => implies(granted, includedIn[operation] ?? operation)),
   )

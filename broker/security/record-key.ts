@@ -1,10 +1,12 @@
-// Write grants that fix the record key, which makes it a verified sender (protocol.md 12.1).
+// Grants that fix the record key (protocol.md 12.1): of writes, which makes it a verified sender, and of reads.
 //
-// `Access.may` denies `write` for such a grant. A write path accepts it only by calling `requireWrite` and checking
-// each record, so a path that does neither is closed to these tokens.
+// `Access.may` denies `write` or `read` for such a grant. A write path accepts it only by calling `requireWrite` and
+// checking each record, and a read path by calling `requireRead` and applying the filter. So a path that does neither
+// is closed to these tokens.
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Access } from './authorizer.ts'
+import { covers, coversKeys, type KeySelection, limitsReads } from './grant.ts'
 
 type RecordKey = Uint8Array | string | null | undefined
 
@@ -60,4 +62,40 @@ export function requireWrite(access: Access | undefined, topic: string): Allowed
   const keys = grantedKeys(access, topic)
   if (keys === undefined) throw access.denial('topic', topic, 'write')
   return keys
+}
+
+/** The error for a read of these keys, or undefined if it is allowed. The caller MUST return no other keys. */
+export function readDenial(
+  access: Access | undefined,
+  topic: string,
+  selection: KeySelection = {},
+): LogloomError | undefined {
+  if (access === undefined || access.may('topic', topic, 'read')) return undefined
+  const grants = (access.principal.scope ?? []).filter(
+    grant => limitsReads(grant) && covers(grant.pattern, grant.name, topic),
+  )
+  if (grants.length === 0 || !access.mayUnscoped(topic, 'read'))
+    return access.denial('topic', topic, 'read')
+  if (grants.some(grant => coversKeys(grant, selection))) return undefined
+  const { message, details } = access.denial('topic', topic, 'read')
+  const shown = grants.map(
+    ({ readKey, readKeyPrefix = '' }) =>
+      `${readKey === undefined ? 'keyPrefix' : 'key'} ${JSON.stringify((readKey ?? readKeyPrefix).slice(0, shownKeyLength))}`,
+  )
+  return new LogloomError(
+    'AUTHORIZATION_FAILED',
+    `${message}, except with ${shown.join(' or ')}`,
+    details,
+    { hint: 'pass that filter to the read' },
+  )
+}
+
+/** @throws the error of {@link readDenial} */
+export function requireRead(
+  access: Access | undefined,
+  topic: string,
+  selection: KeySelection | undefined,
+): void {
+  const denial = readDenial(access, topic, selection)
+  if (denial !== undefined) throw denial
 }

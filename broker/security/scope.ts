@@ -7,16 +7,19 @@
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { array, str } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { grantFields, grantKeyFields } from '../../wire/responses/security.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { isTopicName } from '../../wire/topic-name.ts'
 import {
   aclOperations,
   allows,
   covers,
+  coversKeys,
   type Grant,
   type GrantOperation,
   grantResources,
   implies,
+  type KeySelection,
   patternTypes,
   splitRowName,
 } from './grant.ts'
@@ -38,6 +41,10 @@ export function readScope(frame: Frame): readonly Grant[] {
   return grants.map(value => {
     if (typeof value !== 'object' || value === null || Array.isArray(value))
       throw invalid('each grant must be a map')
+    // A misspelled restriction must not result in a wider token.
+    const unknown = Object.keys(value).find(field => !grantFields.includes(field))
+    if (unknown !== undefined)
+      throw invalid(`a grant has no field ${unknown.slice(0, 60)}: use ${grantFields.join(', ')}`)
     const grant = { ...(value as Frame), op: 'mintToken' }
     const parsed: Grant = {
       resource: oneOf(grantResources, str(grant, 'resource'), 'resource'),
@@ -47,7 +54,9 @@ export function readScope(frame: Frame): readonly Grant[] {
         ...new Set(array(grant, 'operations').map(op => oneOf(aclOperations, op, 'operations'))),
       ],
       // Null is rejected, because a missing user id must not result in a wider token.
-      ...('key' in grant ? { key: str(grant, 'key') } : {}),
+      ...Object.fromEntries(
+        grantKeyFields.filter(field => field in grant).map(field => [field, str(grant, field)]),
+      ),
     }
     const problem = problemOf(parsed) ?? keyProblem(parsed)
     if (problem !== undefined) throw invalid(problem)
@@ -82,6 +91,7 @@ export function isWithin(inner: readonly Grant[], outer: readonly Grant[]): bool
             wider.resource === grant.resource &&
             containsPattern(wider, grant) &&
             (operation !== 'write' || wider.key === undefined || wider.key === grant.key) &&
+            (operation !== 'read' || coversKeys(wider, readKeysOf(grant))) &&
             wider.operations.some(granted => implies(granted, operation)),
         ) ||
         (grant.resource === 'row' &&
@@ -124,15 +134,29 @@ function problemOf({ resource, pattern, name, operations }: Grant): string | und
     : 'the operations of a row grant are read and write'
 }
 
-function keyProblem({ resource, operations, key }: Grant): string | undefined {
-  if (key === undefined) return undefined
-  if (['group', 'cluster', 'row'].includes(resource)) return `a ${resource} grant cannot have a key`
-  if (!operations.includes('write')) return 'a key limits only write: add write, or remove the key'
-  if (malformedText.test(key)) return 'the key of a grant must be valid UTF-8'
-  const bytes = Buffer.byteLength(key)
-  return bytes >= 1 && bytes <= grantKeyBytesMax
-    ? undefined
-    : `the key of a grant has ${bytes} bytes: use 1 to ${grantKeyBytesMax} (grantKeyBytesMax)`
+function readKeysOf({ readKey, readKeyPrefix }: Grant): KeySelection {
+  if (readKey !== undefined) return { key: Buffer.from(readKey) }
+  return readKeyPrefix === undefined ? {} : { keyPrefix: Buffer.from(readKeyPrefix) }
+}
+
+function keyProblem(grant: Grant): string | undefined {
+  const { resource, operations } = grant
+  if (grant.readKey !== undefined && grant.readKeyPrefix !== undefined)
+    return 'a grant has readKey or readKeyPrefix, not both'
+  for (const field of grantKeyFields) {
+    const key = grant[field]
+    if (key === undefined) continue
+    if (resource !== 'topic') return `a ${resource} grant cannot have a ${field}`
+    if (field === 'key' && !operations.includes('write'))
+      return 'a key limits only write: add write, or remove the key; readKey limits read'
+    if (field !== 'key' && !operations.includes('read'))
+      return `a ${field} limits only read: add read, or remove it; key limits write`
+    if (malformedText.test(key)) return `the ${field} of a grant must be valid UTF-8`
+    const bytes = Buffer.byteLength(key)
+    if (bytes < 1 || bytes > grantKeyBytesMax)
+      return `the ${field} of a grant has ${bytes} bytes: use 1 to ${grantKeyBytesMax} (grantKeyBytesMax)`
+  }
+  return undefined
 }
 
 function checkCount(count: number): void {

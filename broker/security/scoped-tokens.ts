@@ -5,18 +5,18 @@
 // derive it from the cluster secret (HKDF, RFC 5869), and a standalone broker keeps it in its data directory.
 //
 // Brokers below feature level 23 would ignore a subject or a record key. Tokens with either have version 2, which those
-// brokers reject: `llt_<claims>.<mac>.2`, whose MAC also covers the suffix.
+// brokers reject: `llt_<claims>.<mac>.2`, whose MAC also covers the suffix. Likewise, a token that can read only some
+// keys has version 3, which brokers below level 26 reject.
 
 import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { invalidConfig } from '../config/setting-value.ts'
-import type { Grant } from './grant.ts'
+import { type Grant, limitsReads } from './grant.ts'
 import type { Principal } from './principal.ts'
 import { secretFile } from './secret-file.ts'
 
 const prefix = 'llt_'
-const version2Suffix = '.2'
 const keyBytes = 32
 const keyPattern = /^[A-Za-z0-9_-]{43}$/
 
@@ -39,9 +39,10 @@ interface Claims {
   readonly n: string
 }
 
-/** Whether a token needs version 2. */
-export function needsVersion2(subject: string | undefined, scope: readonly Grant[]): boolean {
-  return subject !== undefined || scope.some(({ key }) => key !== undefined)
+/** The lowest version that can express a token's restrictions. */
+export function tokenVersionFor(subject: string | undefined, scope: readonly Grant[]): 1 | 2 | 3 {
+  if (scope.some(limitsReads)) return 3
+  return subject !== undefined || scope.some(({ key }) => key !== undefined) ? 2 : 1
 }
 
 export class ScopedTokens {
@@ -77,13 +78,14 @@ export class ScopedTokens {
       n: randomBytes(6).toString('base64url'),
     }
     const text = Buffer.from(JSON.stringify(claims)).toString('base64url')
-    const suffix = needsVersion2(issuer.subject, scope) ? version2Suffix : ''
+    const version = tokenVersionFor(issuer.subject, scope)
+    const suffix = version === 1 ? '' : `.${version}`
     return `${prefix}${text}.${macOf(this.key, text + suffix).toString('base64url')}${suffix}`
   }
 
   /** Returns the token's principal, or the failure reason, which is for the broker's log only. */
   check(token: string, now: number): Principal | string {
-    const suffix = token.endsWith(version2Suffix) ? version2Suffix : ''
+    const suffix = /^\.[23]$/.exec(token.slice(-2))?.[0] ?? ''
     const signed = token.slice(prefix.length, token.length - suffix.length)
     const [text = '', mac = '', ...rest] = signed.split('.')
     const presented = Buffer.from(mac, 'base64url')

@@ -27,6 +27,7 @@ import type { ApplicationContext } from './application-context.ts'
 import type { Call, Caller } from './caller.ts'
 import type { JoinBatcher } from './groups/join-batcher.ts'
 import type { BatchConverter } from './read/batch-converter.ts'
+import type { FilteredReads } from './read/filter/filtered-reads.ts'
 import type { PushLoop } from './read/push-loop.ts'
 import type { SharedReads } from './read/shared-reads.ts'
 import type { Requests } from './requests.ts'
@@ -111,6 +112,7 @@ export interface ServiceContext extends ApplicationContext {
   readonly authenticator: Authenticator
   readonly topics: TopicDirectory
   readonly reads: SharedReads
+  readonly filtered: FilteredReads
   readonly pushLoop: PushLoop
   readonly readAhead: ReadAheadBudget
   readonly converter: BatchConverter

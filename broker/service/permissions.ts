@@ -8,13 +8,14 @@ import { sourceTopicName } from '../../wire/topic-name.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { AclOperation } from '../security/grant.ts'
 import { literalPrefix } from '../security/literal-prefix.ts'
-import { type AllowedKeys, requireWrite } from '../security/record-key.ts'
+import { type AllowedKeys, requireRead, requireWrite } from '../security/record-key.ts'
 import type {
   AcknowledgeRequest,
   AlterTopicRequest,
   CommitRequest,
   JoinGroupRequest,
   PublishRequest,
+  ReadRequest,
   ResetOffsetsRequest,
 } from './requests.ts'
 
@@ -33,9 +34,15 @@ export const topic =
   (access, request) =>
     access.require('topic', request.topic, operation)
 
-/** An internal topic has the permissions of its source. */
-export const mayFetch: Rule<HasTopic> = (access, request) =>
-  access.require('topic', sourceTopicName(request.topic), 'read')
+type FilteredTopic = Pick<ReadRequest, 'topic' | 'filter'>
+
+/** For a handler that applies the request's filter. */
+export const mayRead: Rule<FilteredTopic> = (access, request) =>
+  requireRead(access, request.topic, request.filter)
+
+/** An internal topic has the permissions of its source, and cannot be read with a filter. */
+export const mayFetch: Rule<FilteredTopic> = (access, request) =>
+  requireRead(access, sourceTopicName(request.topic), request.filter)
 
 export const group =
   (operation: AclOperation): Rule<{ readonly group: string }> =>

@@ -11,6 +11,7 @@ import type { Quota } from '../security/quota.ts'
 import type { SaltedPassword } from '../security/scram.ts'
 import type { ScramMechanism } from '../security/scram-credential.ts'
 import type { ProducerIdentity } from '../state/producers/producer-identity.ts'
+import type { RecordFilter } from './read/filter/record-filter.ts'
 
 /** Keys and values as received; the code that uses them validates them. */
 export type Configuration = Readonly<Record<string, unknown>>
@@ -96,6 +97,7 @@ export interface ReadRequest extends PartitionRef, FormatOptions {
   readonly from: OffsetSpec
   /** Reads the partition as of this log position. */
   readonly asOf?: number | undefined
+  readonly filter?: RecordFilter | undefined
 }
 
 interface Poll extends FormatOptions {

@@ -5,9 +5,14 @@
 
 import { formatApiKey } from '../../wire/api-key.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
-import type { AclBinding, ScopeGrant, TokenListing } from '../../wire/responses/security.ts'
+import {
+  type AclBinding,
+  grantKeyFields,
+  type ScopeGrant,
+  type TokenListing,
+} from '../../wire/responses/security.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import type { KnownOptions } from '../base/check-options.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import type { AdminCalls, AdminOptions } from './admin-calls.ts'
 import { scramVerifiers } from './scram-verifiers.ts'
 
@@ -42,6 +47,21 @@ export const newScopedTokenFields: KnownOptions<NewScopedToken> = {
   names: { grants: true, subject: true, ttlMs: true },
   critical: ['grants', 'subject', 'ttlMs'],
   aliases: { ttl: 'ttlMs', sub: 'subject', user: 'subject' },
+}
+
+const scopeGrantFields: KnownOptions<ScopeGrant> = {
+  call: 'mintToken: a grant',
+  names: {
+    resource: true,
+    pattern: true,
+    name: true,
+    operations: true,
+    key: true,
+    readKey: true,
+    readKeyPrefix: true,
+  },
+  isStrict: true,
+  aliases: { keyprefix: 'readKeyPrefix', prefix: 'readKeyPrefix' },
 }
 
 export interface RevokeSubjectOptions extends AdminOptions {
@@ -106,11 +126,14 @@ export async function mintToken(
 ): Promise<{ readonly token: string; readonly expiresAt: number }> {
   const { grants, subject, ttlMs } = token
   // Anything but a list of objects is left for the broker to reject.
+  const objects = (Array.isArray(grants) ? grants : []).filter(
+    (grant: unknown): grant is object => typeof grant === 'object' && grant !== null,
+  )
+  // Older brokers ignore unknown fields, so a misspelled restriction would result in a wider token.
+  for (const grant of objects) checkOptions(scopeGrantFields, grant)
   const restrictions = [
     [token, 'subject'] as const,
-    ...(Array.isArray(grants) ? grants : []).map(
-      grant => [Object(grant) as object, 'key'] as const,
-    ),
+    ...objects.flatMap(grant => grantKeyFields.map(field => [grant, field] as const)),
   ].filter(([fields, name]) => name in fields)
   // A missing user id must not result in a wider token.
   for (const [fields, field] of restrictions) {
@@ -118,11 +141,12 @@ export async function mintToken(
       throw invalidRequest(`mintToken: ${field} is undefined: pass a string, or omit it`, { field })
   }
   const fields = withoutUndefined({ grants, subject, ttlMs })
-  const { tokenVersion, ...minted } = await calls.query('mintToken', fields, o)
-  if (restrictions.length === 0 || tokenVersion !== undefined) return minted
+  const { tokenVersion = 1, ...minted } = await calls.query('mintToken', fields, o)
+  const limitsReads = restrictions.some(([, field]) => field.startsWith('read'))
+  if (restrictions.length === 0 || tokenVersion >= (limitsReads ? 3 : 2)) return minted
   throw new LogloomError(
     'UNSUPPORTED_VERSION',
-    'mintToken: this broker does not support a subject or a key',
+    `mintToken: this broker does not support ${limitsReads ? 'read keys' : 'a subject or a key'}`,
     {},
     { hint: 'upgrade all brokers' },
   )

@@ -7,12 +7,7 @@ import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-p
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
-import {
-  type OnInvalid,
-  type OnLost,
-  type ReadGap,
-  unsupportedFilters,
-} from '../reader/read-options.ts'
+import { type OnInvalid, type OnLost, type ReadGap } from '../reader/read-options.ts'
 import { checkDeadLetterTopic } from './dead-letter.ts'
 
 /** The longest session timeout that brokers accept, in ms. */
@@ -92,7 +87,13 @@ export const consumerOptions: KnownOptions<ConsumerOptions> = {
     stalledAfterMs: true,
   },
   critical: ['groupId', 'topics'],
-  unsupported: [unsupportedFilters, [/^(partitions?|until|asof)$/i, 'use client.read']],
+  unsupported: [
+    [
+      /^(keys?|(key)?prefix|filter|where|match|headers?)$/i,
+      'skip the other records in your code, or use client.read',
+    ],
+    [/^(partitions?|until|asof)$/i, 'use client.read'],
+  ],
   aliases: { frombeginning: "autoOffsetReset: 'earliest'", from: 'autoOffsetReset' },
 }
 

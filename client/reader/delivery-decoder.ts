@@ -58,7 +58,8 @@ export interface DecodeContext {
 export type DecodeSettings = Pick<
   ReadSettings,
   'asOf' | 'onTrimmed' | 'onLost' | 'onCorrupt' | 'onInvalid' | 'onGap'
->
+> &
+  Partial<Pick<ReadSettings, 'filter'>>
 
 /** A batch's records, the error if it is corrupt, or undefined for a Kafka batch that the broker has to convert. */
 type Found = readonly BatchRecord[] | LogloomError | undefined
@@ -139,11 +140,12 @@ class DeliveryDecoder<V, K> {
     if (item['gap'] !== undefined) {
       const { topic, partition } = this.#source
       const offset = Math.max(base, this.#cursor)
-      this.#skip({
-        ...gapOf(topic, partition, item),
-        offset,
-        next: Math.min(following, this.#limit),
-      })
+      if (item['gap'] !== 'filtered')
+        this.#skip({
+          ...gapOf(topic, partition, item),
+          offset,
+          next: Math.min(following, this.#limit),
+        })
       this.#cursor = Math.max(this.#cursor, following)
       return undefined
     }
@@ -168,7 +170,8 @@ class DeliveryDecoder<V, K> {
       this.#skip({ topic, partition, offset: base, next: following, type: 'corrupt' }, found)
       return undefined
     }
-    if (this.#settings.asOf !== undefined)
+    // With a filter, the broker reports these gaps.
+    if (this.#settings.asOf !== undefined && !this.#settings.filter)
       for (const hole of holesIn(found, base, from, Math.min(following, this.#limit)))
         this.#skip({ topic, partition, type: 'compacted', ...hole })
     const invalid = this.#collect(found, 0, base, from)

@@ -352,6 +352,11 @@ export class PartitionFeed implements SetMember {
     this.#link = link
     this.#onDenial = link.tokenRefresh?.denialHandler()
     const { topic, partition, asOf, set, until } = this.#options
+    // An older broker would ignore the filter, and send all records.
+    if (set?.filter && !link.features.has('filter')) {
+      this.#failUnsupported('filter records', 'upgrade it')
+      return
+    }
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
     if (until !== undefined) fields['until'] = until
@@ -388,9 +393,10 @@ export class PartitionFeed implements SetMember {
   #begin(offset: number, end: number): void {
     const { until = end } = this.#options
     if (end > until && typeof this.#from === 'object' && 'last' in (this.#from as object)) {
-      const message = 'this broker cannot read the last records before an offset'
-      const hint = 'upgrade it, or pass an offset as from'
-      this.#fail(new LogloomError('UNSUPPORTED_VERSION', message, {}, { hint }))
+      this.#failUnsupported(
+        'read the last records before an offset',
+        'upgrade it, or pass an offset as from',
+      )
       return
     }
     this.#attempt = 0
@@ -539,6 +545,12 @@ export class PartitionFeed implements SetMember {
     } catch {
       // An exception in the callback must not stop the feed.
     }
+  }
+
+  #failUnsupported(action: string, hint: string): void {
+    this.#fail(
+      new LogloomError('UNSUPPORTED_VERSION', `this broker cannot ${action}`, {}, { hint }),
+    )
   }
 
   #fail(error: LogloomError): void {

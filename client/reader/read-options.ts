@@ -1,7 +1,8 @@
 // Reader options and their defaults.
 
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
-import { errorOrSkip, type KnownOptions, type Unsupported } from '../base/check-options.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
+import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
 import { isResumeToken, parseResumeToken, type TopicPartition } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import { nonNegativeInteger, numberOption } from '../base/validate-number.ts'
@@ -26,8 +27,18 @@ export interface ReadGap extends TopicPartition {
 /** Whether to stop at lost records or to skip them. */
 export type OnLost = 'error' | 'skip'
 
-/** Options of {@link Client.read}. */
-export interface ReadOptions extends DecodeOptions {
+/** The records that the broker sends: those that meet all conditions. Strings are compared as UTF-8. */
+export interface ReadFilter {
+  /** Only records with this key. */
+  readonly key?: string | Uint8Array
+  /** Only records whose key starts with this. */
+  readonly keyPrefix?: string | Uint8Array
+  /** Only records with these header values. A repeated header counts with its last value. */
+  readonly headers?: Readonly<Record<string, string | Uint8Array>>
+}
+
+/** Options of {@link Client.read}. With a filter, `from: { last }` and `limit` count the matching records. */
+export interface ReadOptions extends DecodeOptions, ReadFilter {
   /** Reads only this partition. Default: all partitions. */
   readonly partition?: number
   /** Where to start. Default: `'end'` (new records only), or `'beginning'` with `asOf` or an offset as `until`. */
@@ -78,12 +89,6 @@ export interface ReadOptions extends DecodeOptions {
   readonly onRetry?: (retry: ReadRetry) => void
 }
 
-/** Readers and consumers get every record of their partitions. */
-export const unsupportedFilters: Unsupported[number] = [
-  /^(keys?|(key)?prefix|filter|where|match|headers?)$/i,
-  'skip the other records in your code, or look up a key with table.get',
-]
-
 export const readOptions: KnownOptions<ReadOptions> = {
   call: 'read',
   names: {
@@ -94,6 +99,9 @@ export const readOptions: KnownOptions<ReadOptions> = {
     limit: true,
     maxBytes: true,
     signal: true,
+    key: true,
+    keyPrefix: true,
+    headers: true,
     ...decodeOptionNames,
     onLost: errorOrSkip,
     onTrimmed: errorOrSkip,
@@ -102,7 +110,7 @@ export const readOptions: KnownOptions<ReadOptions> = {
     onGap: true,
     onRetry: true,
   },
-  critical: ['partition', 'from', 'asOf', 'until', 'limit'],
+  critical: ['partition', 'from', 'asOf', 'until', 'limit', 'key', 'keyPrefix', 'headers'],
   aliases: {
     autooffsetreset: 'from',
     offset: 'from',
@@ -112,7 +120,7 @@ export const readOptions: KnownOptions<ReadOptions> = {
     end: 'until',
   },
   unsupported: [
-    unsupportedFilters,
+    [/^(keys?|(key)?prefix|filter|where|match|headers?)$/i, 'use key, keyPrefix or headers'],
     [/^frombeginning$/i, "use from: 'beginning'"],
     [/^(last|tail)$/i, 'use from: { last: N }'],
     [/^(after|timestamp|resumetoken)$/i, 'use from'],
@@ -149,6 +157,7 @@ export interface ReadSettings {
   readonly until: number | undefined
   readonly limit: number | undefined
   readonly asOf: number | undefined
+  readonly filter: ReadFilter | undefined
   /** The buffer limit across all partitions. */
   readonly maxBytes: number
   /** The limit while the application keeps up. */
@@ -164,7 +173,8 @@ export interface ReadSettings {
 /** Validates options and applies defaults. @throws INVALID_REQUEST */
 export function readSettings(topics: readonly string[], o: ReadOptions): ReadSettings {
   if (topics.length === 0) throw invalidRequest('read needs at least one topic')
-  const { asOf } = o
+  const { asOf, key, keyPrefix, headers } = o
+  const filter = withoutUndefined({ key, keyPrefix, headers })
   if (asOf !== undefined && !(Number.isSafeInteger(asOf) && asOf >= 0))
     throw invalidRequest(`asOf ${String(asOf)}: a log position must be an integer ≥ 0`)
   if (typeof o.until === 'string' && o.until !== 'end')
@@ -182,6 +192,7 @@ export function readSettings(topics: readonly string[], o: ReadOptions): ReadSet
     until,
     limit: optionalInteger('limit', o.limit),
     asOf,
+    filter: Object.keys(filter).length > 0 ? filter : undefined,
     maxBytes,
     fastMaxBytes: o.maxBytes === undefined ? readAheadBytesMax : maxBytes,
     onTrimmed: o.onTrimmed ?? (o.onGap ? 'skip' : 'error'),

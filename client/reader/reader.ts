@@ -109,7 +109,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#left = settings.limit ?? Number.POSITIVE_INFINITY
     this.#decoders = decoders
     this.#signal = o.signal
-    this.#set = new SubscriptionSet(connection, feeds => this.#window(feeds), settings.asOf)
+    this.#set = new SubscriptionSet(connection, feeds => this.#window(feeds), settings)
     this.#tracing = o.tracing
     this.#onClosed = o.onClosed
   }
@@ -261,7 +261,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** `feeds` is their number, this one included. */
   #feed(topic: string, partition: number, from: unknown, feeds: number): PartitionFeed {
-    const { asOf, onTrimmed, onRetry, start, until } = this.#settings
+    const { asOf, filter, onTrimmed, onRetry, start, until } = this.#settings
     return new PartitionFeed(this.#connection, {
       topic,
       partition,
@@ -269,7 +269,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       until,
       topicId: start.topicIds?.get(topic),
       window: this.#window(feeds),
-      set: feeds > 1 ? this.#set : undefined,
+      set: feeds > 1 || filter ? this.#set : undefined,
       limit: () => this.#limit({ topic, partition }),
       asOf,
       skipTrimmed: onTrimmed === 'skip',

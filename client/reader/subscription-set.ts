@@ -11,6 +11,7 @@ import type { Connection } from '../connection/connection.ts'
 import { checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
 import type { WindowBounds } from './adaptive-window.ts'
+import type { ReadFilter, ReadSettings } from './read-options.ts'
 import { ReceiveWindow } from './receive-window.ts'
 
 /** A partition, as seen by its set. */
@@ -55,6 +56,8 @@ const rowBytesMax = 400
 
 export class SubscriptionSet {
   readonly window: ReceiveWindow
+  /** The members of a set with a filter MUST NOT subscribe on their own. */
+  readonly filter: ReadFilter | undefined
   /** Called periodically and after each push, while at least half of the window is queued. */
   onBacklog: ((members: ReadonlySet<SetMember>, share: WindowBounds) => void) | undefined
   readonly #connection: Connection
@@ -77,7 +80,12 @@ export class SubscriptionSet {
   #cancelCheck: (() => void) | undefined
 
   /** `boundsOf` gives each member's share of the window. */
-  constructor(connection: Connection, boundsOf: (members: number) => WindowBounds, asOf?: number) {
+  constructor(
+    connection: Connection,
+    boundsOf: (members: number) => WindowBounds,
+    { asOf, filter }: Partial<ReadSettings> = {},
+  ) {
+    this.filter = filter
     this.#connection = connection
     this.#boundsOf = boundsOf
     this.#asOf = asOf
@@ -190,6 +198,7 @@ export class SubscriptionSet {
   async #request(link: Link, partitions: readonly { readonly slot: number }[]): Promise<void> {
     const options = { timeoutMs: this.#connection.requestTimeoutMs }
     const fields: Frame = { partitions, codecs: [...supportedCodecs] }
+    if (this.filter) fields['filter'] = this.filter
     const isFirst = this.#sub === undefined
     try {
       if (isFirst) {

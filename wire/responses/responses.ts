@@ -131,7 +131,7 @@ export interface Responses {
   revokeToken: { tokenId: string; principal: string }
   revokeSubject: RevokedSubject
   /** `tokenVersion` confirms that the broker has applied the request's subject and keys. */
-  mintToken: { token: string; expiresAt: number; tokenVersion?: 2 }
+  mintToken: { token: string; expiresAt: number; tokenVersion?: 2 | 3 }
   createAcls: { created: number }
   deleteAcls: { deleted: readonly AclBinding[]; more: boolean }
   listAcls: { bindings: readonly AclBinding[] }

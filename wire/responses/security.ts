@@ -9,7 +9,21 @@ export interface ScopeGrant {
   readonly operations: readonly ('read' | 'write' | 'create' | 'delete' | 'alter' | 'describe')[]
   /** Limits `write` to records with exactly this key, so that readers can trust `record.key` as the sender. */
   readonly key?: string
+  /** Limits `read` to reads with this `key` option. Other ways to read the topic are denied. */
+  readonly readKey?: string
+  /** Like `readKey`, for reads whose `key` or `keyPrefix` starts with this. End it with a separator, as in `ann/`. */
+  readonly readKeyPrefix?: string
 }
+
+/** The optional fields of a grant, which restrict it. */
+export const grantKeyFields = ['key', 'readKey', 'readKeyPrefix'] as const
+export const grantFields: readonly string[] = [
+  'resource',
+  'pattern',
+  'name',
+  'operations',
+  ...grantKeyFields,
+]
 
 export interface RevokedSubject {
   readonly subject: string

@@ -28,6 +28,8 @@ interface MintOptions {
   readonly row?: readonly string[]
   readonly subject?: string
   readonly key?: string
+  readonly readKey?: string
+  readonly readKeyPrefix?: string
   readonly operation: readonly ScopeGrant['operations'][number][]
   readonly ttl?: number
 }
@@ -87,6 +89,7 @@ export function addTokenCommand(program: Command): void {
     "mint --topic 'orders-*' --group page --operation read",
     "mint --row 'carts/ann/*' --operation read,write",
     'mint --topic chat --operation read,write --subject ann --key ann',
+    'mint --topic feed --operation read --subject ann --read-key ann',
   )
     .option('--topic <name>', 'topic name, or PREFIX*; repeatable', collect)
     .option('--group <name>', 'group name, or PREFIX*; repeatable', collect)
@@ -98,6 +101,8 @@ export function addTokenCommand(program: Command): void {
     )
     .option('--subject <name>', 'end user, who gets their own quota and can be revoked')
     .option('--key <key>', 'the only record key that the token may write to its topics')
+    .option('--read-key <key>', 'the only record key that the token may read from its topics')
+    .option('--read-key-prefix <prefix>', 'the prefix of the record keys that it may read')
     .option('--ttl <time>', 'lifetime: 90s, 15m, 24h (default: 15m)', ttl)
     .action((_, command: Command) => mint(command.optsWithGlobals()))
 }
@@ -149,10 +154,10 @@ function revokeSubject(subject: string, o: RevokeSubjectOptions & GlobalOptions)
 }
 
 function mint(o: MintOptions & GlobalOptions): Promise<void> {
-  const { subject, key } = o
-  if (key !== undefined && o.topic === undefined)
-    throw new UsageError('token mint: --key needs --topic')
-  const keyed = key === undefined ? {} : { key }
+  const { subject, key, readKey, readKeyPrefix } = o
+  const keyed = withoutUndefined({ key, readKey, readKeyPrefix })
+  if (Object.keys(keyed).length > 0 && o.topic === undefined)
+    throw new UsageError(`token mint: ${key === undefined ? '--read-key' : '--key'} needs --topic`)
   const grants = [
     ...(o.topic ?? []).map(name => ({ ...grant('topic', name, o.operation), ...keyed })),
     ...(o.group ?? []).map(name => grant('group', name, o.operation)),

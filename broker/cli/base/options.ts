@@ -109,3 +109,13 @@ export function subcommandFactory(parent: Command) {
       .description(description)
       .addHelpText('after', examples(...lines.map(line => `logloom ${parent.name()} ${line}`)))
 }
+
+/** Collects `--header name=value`. */
+export function header(
+  text: string,
+  previous: readonly (readonly [string, string])[] = [],
+): readonly (readonly [string, string])[] {
+  const at = text.indexOf('=')
+  if (at < 1) throw new InvalidArgumentError('It must have the form name=value.')
+  return [...previous, [text.slice(0, at), text.slice(at + 1)]]
+}

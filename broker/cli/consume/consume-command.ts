@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { examples, integer } from '../base/options.ts'
+import { examples, header, integer } from '../base/options.ts'
 import { parseStartOffset } from '../base/start-offset.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 
@@ -35,6 +35,9 @@ export function addConsumeCommand(program: Command): void {
     .option('--json-values', 'with --format json, embed JSON values instead of quoting them')
     .option('--decode', "print Avro, Protobuf and JSON Schema as JSON, using the broker's registry")
     .option('-p, --partition <n>', 'read this partition only (default: all)', integer(0))
+    .option('--key <key>', 'only records with this key; -o -N then counts those')
+    .option('--key-prefix <prefix>', 'only records whose key starts with this')
+    .option('-H, --header <name=value>', 'only records with this header; repeatable', header)
     .addHelpText(
       'after',
       String.raw`
@@ -50,6 +53,7 @@ ${examples(
   'logloom consume orders -o @-1h -n 100 --format json',
   'logloom consume orders refunds -o @2026-01-31 --until @2026-02-01',
   "logloom consume --pattern 'orders-.*' -e --format json --json-values | jq .value.total",
+  'logloom consume orders --key user-7 -o -10',
   'logloom consume orders --decode -e | jq .total',
   'logloom consume orders --as-of 48210',
 )}`,

@@ -17,4 +17,7 @@ export interface ConsumeOptions extends GlobalOptions {
   readonly group?: string
   readonly queue?: string
   readonly asOf?: number
+  readonly key?: string
+  readonly keyPrefix?: string
+  readonly header?: readonly (readonly [string, string])[]
 }

@@ -4,17 +4,19 @@
 // the others. If the stop time is in the future, the command waits for it.
 
 import { setTimeout } from 'node:timers/promises'
+import { formatResumeToken } from '../../../client/base/positions.ts'
 import type { Client, Position, ReadBatch } from '../../../client/index.ts'
 import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 
 /** Timer delays cannot exceed 2^31 - 1. */
 const delayMaxMs = 2 ** 30
+const pollMs = 500
 const keyOf = (topic: string, partition: number): string => `${topic}-${partition}`
 
 /** Tracks the stop offset and the read position of each partition. */
 export class StopOffsets {
-  readonly #positions = new Map<string, number>()
+  readonly #positions = new Map<string, Position>()
   #endOf: ((key: string) => number | undefined) | undefined
 
   /** Sets the stop offsets once they are known. */
@@ -23,8 +25,14 @@ export class StopOffsets {
   }
 
   begin(positions: readonly Position[]): void {
-    for (const { topic, partition, next } of positions)
-      this.#positions.set(keyOf(topic, partition), next)
+    for (const position of positions)
+      this.#positions.set(keyOf(position.topic, position.partition), position)
+  }
+
+  /** Resumes after the last batch. */
+  get resumeToken(): string {
+    const byTopic = (a: Position, b: Position): number => a.topic.localeCompare(b.topic)
+    return formatResumeToken([...this.#positions.values()].sort(byTopic))
   }
 
   /** Advances the position and returns the records before the stop offset. */
@@ -33,8 +41,9 @@ export class StopOffsets {
       readonly records: readonly R[]
     },
   ): readonly R[] {
-    const key = keyOf(batch.topic, batch.partition)
-    this.#positions.set(key, batch.next)
+    const { topic, partition, next } = batch
+    const key = keyOf(topic, partition)
+    this.#positions.set(key, { ...this.#positions.get(key), topic, partition, next })
     const end = this.#endOf?.(key)
     return end === undefined ? batch.records : batch.records.filter(({ offset }) => offset < end)
   }
@@ -42,7 +51,7 @@ export class StopOffsets {
   get areReached(): boolean {
     const endOf = this.#endOf
     if (endOf === undefined) return false
-    for (const [key, next] of this.#positions) if (next < (endOf(key) ?? 0)) return false
+    for (const [key, { next }] of this.#positions) if (next < (endOf(key) ?? 0)) return false
     return true
   }
 }
@@ -86,6 +95,23 @@ export async function resolveStopOffsets(
     for (const each of await client.admin().listOffsets(topic, until, o))
       found.set(keyOf(topic, each.partition), each.offset)
   ends.resolve(key => found.get(key))
+}
+
+/** With an offset as the stop position, waits until each partition has reached it. */
+export async function waitForOffset(
+  client: Client,
+  topics: readonly string[],
+  { until, partition }: ConsumeOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  if (typeof until !== 'number') return
+  for (const topic of topics) {
+    while (!signal.aborted) {
+      const ends = await client.admin().listOffsets(topic, 'end', withoutUndefined({ partition }))
+      if (ends.every(({ offset }) => offset >= until)) break
+      await sleepUntil(Date.now() + pollMs, signal)
+    }
+  }
 }
 
 async function sleepUntil(atMs: number, signal: AbortSignal): Promise<void> {

@@ -4,7 +4,8 @@
 // grants no credit while output is pending. One write is in flight at a time, and records never wait for later ones.
 // Gaps are reported on stderr.
 
-import type { ReadBatch, ReadOptions } from '../../../client/index.ts'
+import type { ReadBatch, ReadFilter, ReadOptions } from '../../../client/index.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { writeBytes } from '../base/output.ts'
@@ -13,7 +14,7 @@ import { resolveTopics } from '../base/topic-names.ts'
 import { ByteSink } from './byte-sink.ts'
 import { type Decode, openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
-import { isInPast, resolveStopOffsets, StopOffsets } from './consume-until.ts'
+import { isInPast, resolveStopOffsets, StopOffsets, waitForOffset } from './consume-until.ts'
 import { RetryWarnings, reportGap } from './read-warnings.ts'
 import { compileFormat, type RecordWriter } from './record-format.ts'
 import { writeRecordJson, writeRecordWithJson } from './record-json.ts'
@@ -32,6 +33,10 @@ export async function consume(named: readonly string[], options: ConsumeOptions)
   if (asOf !== undefined)
     throw new UsageError(
       `--as-of cannot be used with a ${mode}, which resumes from its own position`,
+    )
+  if (filterOf(options) !== undefined)
+    throw new UsageError(
+      `--key, --key-prefix and --header cannot be used with a ${mode}, which handles all records`,
     )
   if (until !== undefined && until !== 'end')
     throw new UsageError(
@@ -62,8 +67,10 @@ async function read(
       finished.abort()
     })
     const isPast = isInPast(o.until)
+    const filter = filterOf(o)
     const options: ReadOptions & { as: 'bytes' } = {
       as: 'bytes',
+      ...filter,
       from: o.offset,
       maxBytes: creditBytes,
       signal: stop.signal,
@@ -83,12 +90,22 @@ async function read(
       const reader = client.read(topics, options)
       // Fail on a missing topic instead of waiting for it.
       ends.begin(await reader.opened())
+      // A filter's reader does not report the offsets that it skips, so it cannot tell that it has reached the stop.
+      const mayMissEnds =
+        filter !== undefined && o.until !== undefined && options.until === undefined
       // Once the stop time has passed, stop waiting for more records.
       const found = finding.then(async () => {
-        if (ends.areReached) await reader.close()
+        if (mayMissEnds) await waitForOffset(client, topics, o, finished.signal)
+        if (mayMissEnds || ends.areReached) await reader.close()
       })
       found.catch(() => reader.close())
-      await print(reader.batches(), write, decode, o.count, ends, () => warnings.end())
+      const batches = async function* (): Batches {
+        yield* reader.batches()
+        if (!mayMissEnds) return
+        await found
+        yield* client.read(topics, { ...options, from: ends.resumeToken, until: 'end' }).batches()
+      }
+      await print(batches(), write, decode, o.count, ends, () => warnings.end())
       finished.abort()
       await found
     } catch (error) {
@@ -98,6 +115,17 @@ async function read(
       release()
     }
   })
+}
+
+/** @throws UsageError */
+function filterOf({ header, key, keyPrefix }: ConsumeOptions): ReadFilter | undefined {
+  if (key !== undefined && keyPrefix !== undefined)
+    throw new UsageError('--key and --key-prefix are mutually exclusive', 'choose one of them')
+  const headers = header && Object.fromEntries(header)
+  if (header !== undefined && Object.keys(headers ?? {}).length < header.length)
+    throw new UsageError('--header names the same header twice', 'give one value for each name')
+  const filter = withoutUndefined({ key, keyPrefix, headers })
+  return Object.keys(filter).length === 0 ? undefined : filter
 }
 
 function writerOf({ format, jsonValues, output }: ConsumeOptions): RecordWriter {

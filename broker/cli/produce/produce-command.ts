@@ -1,9 +1,9 @@
 // Declares `logloom produce`. The implementation in produce.ts is loaded on demand.
 
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
-import { duration, examples, integer } from '../base/options.ts'
-import type { Header, ProduceOptions } from './produce.ts'
+import { duration, examples, header, integer } from '../base/options.ts'
+import type { ProduceOptions } from './produce.ts'
 
 export function addProduceCommand(program: Command): void {
   program
@@ -61,12 +61,6 @@ ${examples(
       const { produce } = await import('./produce.ts')
       await produce(topic, o)
     })
-}
-
-function header(text: string, previous: readonly Header[] = []): readonly Header[] {
-  const at = text.indexOf('=')
-  if (at < 1) throw new InvalidArgumentError('It must have the form name=value.')
-  return [...previous, [text.slice(0, at), text.slice(at + 1)]]
 }
 
 /** @throws UsageError if options conflict */

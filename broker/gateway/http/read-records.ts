@@ -4,7 +4,8 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { type DecodedFields, hasSchema, schemaMembers } from '../../../wire/schemas.ts'
 import { base64In, jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
 import { type DecodedRecord, RecordBudget } from '../../service/read/items.ts'
-import { parseQuery, parseStart, parseUintParam } from '../query.ts'
+import { parseStart, parseUintParam } from '../query.ts'
+import { findLastMatches, parseFilterQuery } from './filter-query.ts'
 import { invalid } from './http-error.ts'
 import { type HttpRequest, respond } from './request.ts'
 
@@ -17,8 +18,8 @@ export const decodedPageLength = 4 << 20
 export const pageElementsMax = 80_000
 
 export async function readRecords(http: HttpRequest, topic: string): Promise<void> {
-  const query = parseQuery(http.query, ['partition', 'max', 'wait', 'as', 'from'])
-  const { from = 'beginning' } = query
+  const known = ['partition', 'max', 'wait', 'as', 'from']
+  const { filter, filterText, query } = parseFilterQuery(http.query, known)
   const max = parseUintParam('max', query['max']) ?? recordsDefault
   if (max < 1 || max > recordsMax) throw invalid(`max=${max}: use 1 to ${recordsMax}`)
   const asJson = wantsJson(query['as'])
@@ -29,10 +30,15 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     recordsMax: max,
     convert: record => recordItem(http, record, partition, asJson),
   })
+  const from = parseStart(query['from'] ?? 'beginning')
   const request = {
     topic,
     partition,
-    from: parseStart(from),
+    filter,
+    from:
+      filter !== undefined && typeof from === 'object' && 'last' in from
+        ? await findLastMatches(http, { topic, partition, filter }, from.last)
+        : from,
     maxWaitMs: parseUintParam('wait', query['wait']) ?? 0,
     maxBytes,
     format: 'records',
@@ -54,7 +60,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
   })
   const lost = lostOffsets(gaps)
   const headers = {
-    link: `<?${parameters.toString()}>; rel="next"`,
+    link: `<?${parameters.toString()}${filterText}>; rel="next"`,
     ...(lost === '' ? {} : { [lostHeader]: lost }),
   }
   if (/application\/(x-)?(ndjson|jsonl)/.test(http.message.headers.accept ?? ''))

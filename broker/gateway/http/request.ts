@@ -8,6 +8,7 @@ import { LargeRequestPermit } from '../../load/large-request-permit.ts'
 import type { Handler, ServiceContext } from '../../service/context.ts'
 import { type GeneralOperation, type Operation, operations } from '../../service/operations.ts'
 import { type FetchOptions, fetch } from '../../service/read/fetch.ts'
+import { fetchFiltered } from '../../service/read/filter/fetch-filtered.ts'
 import {
   type IncomingRequest,
   type Outcome,
@@ -67,7 +68,8 @@ export class HttpRequest {
   }
 
   fetch(request: Requests['fetch'], options: FetchOptions): Promise<Frame> {
-    return this.call('fetch', request, { handle: (...args) => fetch(...args, options) })
+    const read = request.filter === undefined ? fetch : fetchFiltered
+    return this.call('fetch', request, { handle: (...args) => read(...args, options) })
   }
 
   /** Like {@link call}, for an application's operation, with the fields of its WebSocket frame. */

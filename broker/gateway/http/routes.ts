@@ -65,6 +65,8 @@ export const routes: readonly Route[] = [
       partition: 'required if the topic has several partitions; a stream reads all by default',
       max: 'maximum number of records, up to 10000',
       wait: 'ms to wait for records if there are none',
+      key: 'only records with this key; header.NAME=VALUE filters by a header',
+      keyPrefix: 'only records whose key starts with this',
       as,
     },
     responseSchema: 'Page',

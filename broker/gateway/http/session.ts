@@ -43,14 +43,7 @@ function readOnlyScope(scope: readonly Grant[] = readOnly): readonly Grant[] {
   const grants = scope
     .filter(({ resource }) => resource === 'topic' || resource === 'row')
     .filter(({ operations }) => operations.includes('read'))
-    .map(
-      ({ resource, pattern, name: granted }): Grant => ({
-        resource,
-        pattern,
-        name: granted,
-        operations: ['read'],
-      }),
-    )
+    .map(({ key: _, ...grant }): Grant => ({ ...grant, operations: ['read'] }))
   return grants.length === 0 ? readOnly : grants
 }
 

@@ -10,8 +10,13 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { requireRead } from '../../security/record-key.ts'
 import { appendOrTimeout, existingTopic } from '../../service/read/fetch.ts'
+import { readCursor } from '../../service/read/filter/fetch-filtered.ts'
+import type { FilterCursor } from '../../service/read/filter/filter-cursor.ts'
+import type { RecordFilter } from '../../service/read/filter/record-filter.ts'
 import { RecordBudget } from '../../service/read/items.ts'
 import { Replay } from '../../service/read/replay/replay.ts'
 import type { ReplayReader } from '../../service/read/replay/replay-reader.ts'
@@ -21,7 +26,8 @@ import {
   type PartitionState,
   type TopicState,
 } from '../../state/topics/topics.ts'
-import { parseQuery, parseStart, parseUintParam } from '../query.ts'
+import { parseStart, parseUintParam } from '../query.ts'
+import { findLastMatches, parseFilterQuery } from './filter-query.ts'
 import { errorBody, invalid } from './http-error.ts'
 import { decodeItems, pageElementsMax, recordItem, wantsJson } from './read-records.ts'
 import type { HttpRequest } from './request.ts'
@@ -40,12 +46,12 @@ interface StreamItem {
 
 export async function streamRecords(http: HttpRequest, name: string): Promise<void> {
   const { response, context, message } = http
-  const query = parseQuery(http.query, ['partition', 'as', 'from'])
+  const { filter, query } = parseFilterQuery(http.query, ['partition', 'as', 'from'])
   const asJson = wantsJson(query['as'])
-  const { topic, position } = await startPosition(http, name, query)
+  const { topic, position } = await startPosition(http, name, query, filter)
   const id = message.headers['last-event-id']
   const deleted = id === undefined ? undefined : position.resume(String(id))
-  const stream = new EventStream(http, topic, position, asJson)
+  const stream = new EventStream(http, topic, position, asJson, filter)
   const gaps = [...(deleted ?? [])].map(([partition, offset]) =>
     stream.gapEvent(partition, { gap: 'deleted', offset, next: 0 }),
   )
@@ -67,12 +73,23 @@ class EventStream {
   private readonly topic: TopicState
   private readonly position: StreamPosition
   private readonly asJson: boolean
+  private readonly filter: RecordFilter | undefined
   private readonly replay: Replay
   private readonly readers = new Map<number, ReplayReader>()
+  /** They replace the readers if there is a filter. */
+  private readonly cursors = new Map<number, FilterCursor>()
+  private onCursorChange: (() => void) | undefined
   /** The partitions that had no more records to send after their last read. */
   private readonly atTail = new Set<number>()
 
-  constructor(http: HttpRequest, topic: TopicState, position: StreamPosition, asJson: boolean) {
+  constructor(
+    http: HttpRequest,
+    topic: TopicState,
+    position: StreamPosition,
+    asJson: boolean,
+    filter: RecordFilter | undefined,
+  ) {
+    this.filter = filter
     this.http = http
     this.topic = topic
     this.position = position
@@ -92,7 +109,7 @@ class EventStream {
       caller.isClosing || this.isDeleted || !context.authenticator.isCurrent(caller.principal)
     let isIdle = false
     while (!isDone()) {
-      caller.access?.require('topic', topic.name, 'read')
+      requireRead(caller.access, topic.name, this.filter)
       position.addPartitions()
       checkCount(topic.name, position.offsets.size)
       const partitions = [...position.offsets.keys()]
@@ -104,8 +121,11 @@ class EventStream {
       if (ready.length === 0) {
         // An SSE comment as a keepalive for proxies.
         if (isIdle && !http.response.writableNeedDrain) http.response.write(':\n\n')
-        const watched = partitions.map(partition => [topic.id, partition] as const)
-        await appendOrTimeout(context, caller, watched, waitMs)
+        const watched = this.filter ? [] : partitions.map(each => [topic.id, each] as const)
+        await appendOrTimeout(context, caller, watched, waitMs, wake => {
+          this.onCursorChange = wake
+          return [() => (this.onCursorChange = undefined)]
+        })
       }
       isIdle = ready.length === 0
     }
@@ -113,6 +133,7 @@ class EventStream {
 
   close(): void {
     for (const reader of this.readers.values()) reader.end()
+    for (const cursor of this.cursors.values()) cursor.close()
   }
 
   gapEvent(partition: number, gap: object): string {
@@ -120,6 +141,7 @@ class EventStream {
   }
 
   private hasRecords(partition: number): boolean {
+    if (this.cursorOf(partition)?.isReady === false) return false
     return (this.position.offsets.get(partition) ?? 0) < this.endOf(partition)
   }
 
@@ -130,7 +152,7 @@ class EventStream {
 
   /** @returns a promise if the partition waits for a scan of the log */
   private prepare(partition: number): Promise<void> | undefined {
-    if (this.atTail.has(partition)) return undefined
+    if (this.filter !== undefined || this.atTail.has(partition)) return undefined
     return this.readerOf(partition).prepare(this.endOf(partition), maxBytes)
   }
 
@@ -141,6 +163,16 @@ class EventStream {
       this.replay.open(state, this.position.offsets.get(partition) ?? 0)
     this.readers.set(partition, reader)
     return reader
+  }
+
+  private cursorOf(partition: number): FilterCursor | undefined {
+    const { filter, http, position, topic } = this
+    if (filter === undefined) return undefined
+    return getOrInsert(this.cursors, partition, () => {
+      const state = topic.partitions[partition] as PartitionState
+      const start = { state, filter, next: position.offsets.get(partition) ?? 0 }
+      return http.context.filtered.open(topic, start, () => this.onCursorChange?.())
+    })
   }
 
   private async sendNext(partition: number): Promise<void> {
@@ -162,7 +194,8 @@ class EventStream {
           : `id: ${idAt(after)}\ndata: ${item.text}\n\n`
     }
     position.offsets.set(partition, Math.min(next, limit))
-    this.readerOf(partition).advance(Math.min(next, limit))
+    const reader = this.cursorOf(partition) ?? this.readerOf(partition)
+    reader.advance(Math.min(next, limit))
     if (next >= end && limit === Number.POSITIVE_INFINITY) this.atTail.add(partition)
     else this.atTail.delete(partition)
     await this.http.write(text + position.checkpoint)
@@ -172,16 +205,22 @@ class EventStream {
     partition: number,
     from: number,
   ): Promise<{ readonly items: readonly StreamItem[]; readonly next: number }> {
-    const { http, topic } = this
-    const reader = this.readerOf(partition)
+    const { filter, http, topic } = this
+    const cursor = this.cursorOf(partition)
     const budget = new RecordBudget({
       elementsMax: pageElementsMax,
       convert: record => recordItem(http, record, partition, this.asJson),
     })
-    const request = { topic: topic.name, partition, from, maxWaitMs: 0, maxBytes }
+    const fields = { partition, from, filter, maxWaitMs: 0, maxBytes, format: 'records' } as const
+    const request = { ...fields, topic: topic.name }
     let reply: Frame
     try {
-      reply = await http.fetch({ ...request, format: 'records' }, { reader, budget })
+      reply = await (cursor === undefined
+        ? http.fetch(request, { reader: this.readerOf(partition), budget })
+        : http.call('fetch', request, {
+            handle: (context, _, caller, call) =>
+              readCursor(context, { ...fields, topic }, cursor, caller, call, budget),
+          }))
     } catch (error) {
       const gap = error instanceof LogloomError ? gapOf(error, from) : undefined
       if (gap === undefined) throw error
@@ -205,6 +244,7 @@ async function startPosition(
   http: HttpRequest,
   name: string,
   query: Readonly<Record<string, string | undefined>>,
+  filter: RecordFilter | undefined,
 ): Promise<{ readonly topic: TopicState; readonly position: StreamPosition }> {
   const { from = 'end' } = query
   const start = parseStart(from)
@@ -221,9 +261,16 @@ async function startPosition(
       `topic ${name} has ${pluralize(rows.length, 'partition')}, so partition ${requested} does not exist`,
     )
   checkCount(name, chosen.length)
-  http.caller.access?.require('topic', name, 'read')
+  requireRead(http.caller.access, name, filter)
   const topic = await existingTopic(http.context, name)
   const starts = new Map(chosen.map(({ partition, offset }) => [partition, offset]))
+  if (filter !== undefined && typeof at === 'object' && 'last' in at) {
+    for (const partition of starts.keys())
+      starts.set(
+        partition,
+        await findLastMatches(http, { topic: name, partition, filter }, at.last),
+      )
+  }
   return { topic, position: new StreamPosition(topic, starts, requested === undefined) }
 }
 

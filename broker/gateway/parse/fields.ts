@@ -1,9 +1,19 @@
 // Parses lists in frames, and fields that many operations share.
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
-import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/frames/fields.ts'
+import {
+  array,
+  map,
+  optArray,
+  optBool,
+  optMap,
+  optStr,
+  str,
+  uint,
+} from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { OffsetSpec } from '../../engine/read/reader.ts'
+import { RecordFilter } from '../../service/read/filter/record-filter.ts'
 import type { FormatOptions, Requests } from '../../service/requests.ts'
 import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 
@@ -107,3 +117,36 @@ export function formatOf(frame: Frame): FormatOptions {
     )
   return { format, codecs: optArray(frame, 'codecs'), stored: optBool(frame, 'stored') }
 }
+
+const filterFields = ['key', 'keyPrefix', 'headers']
+
+/** The `filter` of a read (protocol.md 6.8). @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function filterOf(frame: Frame): RecordFilter | undefined {
+  const fields = optMap(frame, 'filter')
+  if (fields === undefined) return undefined
+  // Ignoring a field or a nil value would return the records of other users.
+  const unknown = Object.keys(fields).find(name => !filterFields.includes(name))
+  if (unknown !== undefined) {
+    const reason = `a filter has no field ${unknown.slice(0, 60)}: use ${filterFields.join(', ')}`
+    throw invalid(frame, reason, 'filter')
+  }
+  const bytesOf = (value: unknown, name: string): Uint8Array => {
+    if (value instanceof Uint8Array) return value
+    if (typeof value === 'string') return Buffer.from(value)
+    throw invalid(frame, `the filter's ${name} must be a string or bytes`, 'filter')
+  }
+  const optBytes = (name: string): Uint8Array | undefined =>
+    name in fields ? bytesOf(fields[name], name) : undefined
+  const headers = 'headers' in fields ? map({ ...fields, op: frame.op }, 'headers') : {}
+  return RecordFilter.create({
+    key: optBytes('key'),
+    keyPrefix: optBytes('keyPrefix'),
+    headers: Object.entries(headers).map(([name, value]) => [
+      name,
+      bytesOf(value, `header ${name.slice(0, 60)}`),
+    ]),
+  })
+}
+
+/** For {@link FrameOperation.hasByteStrings}. */
+export const hasFilter = ({ filter }: Frame): boolean => filter !== undefined

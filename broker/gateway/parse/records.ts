@@ -31,7 +31,7 @@ import type {
   SearchRequest,
 } from '../../service/requests.ts'
 import { invalidUtf8Key } from './byte-strings.ts'
-import { formatOf, invalid, offsetSpec, optRows, producerOf, rows } from './fields.ts'
+import { filterOf, formatOf, invalid, offsetSpec, optRows, producerOf, rows } from './fields.ts'
 import { commit } from './groups.ts'
 import { acknowledge } from './share-groups.ts'
 
@@ -122,6 +122,7 @@ export function read(frame: Frame): ReadRequest {
     partition: uint(frame, 'partition'),
     from: offsetSpec(frame, 'from'),
     asOf: optUint(frame, 'asOf'),
+    filter: filterOf(frame),
     ...formatOf(frame),
   }
 }

@@ -20,8 +20,8 @@ import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
 
-const maxBytesDefault = 1 << 20
-const maxWaitMsDefault = 500
+export const maxBytesDefault = 1 << 20
+export const maxWaitMsDefault = 500
 
 /** Options for the HTTP API. */
 export interface FetchOptions {

@@ -17,8 +17,17 @@ import {
 } from '../../../wire/kafka/kafka-batch.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
 import type { PastResult } from '../../engine/read/past-read.ts'
-import type { GapItem, ReadResult } from '../../engine/read/reader.ts'
+import type { GapItem, ReadItem, ReadResult } from '../../engine/read/reader.ts'
 import type { FormatOptions } from '../requests.ts'
+
+/** A gap as clients get it. Only decoding finds a `corrupt` one, and only a filter causes a `filtered` one. */
+export interface ReportedGap extends Omit<GapItem, 'gap'> {
+  readonly gap: GapItem['gap'] | 'corrupt' | 'filtered'
+}
+
+export interface ReportedRead extends Omit<PastResult, 'items'> {
+  readonly items: readonly (ReadItem | ReportedGap)[]
+}
 
 export interface ReadFormat {
   /** A cache key: equal for formats that give the same result. */
@@ -77,7 +86,7 @@ const brokerCodecs: ReadonlySet<string> = new Set(supportedCodecs)
  * @throws UNSUPPORTED_CODEC
  */
 export function formatItems(
-  result: PastResult,
+  result: ReportedRead,
   from: number,
   format: ReadFormat,
   budget?: RecordBudget,
@@ -100,7 +109,7 @@ export function formatItems(
 }
 
 async function recordItems(
-  result: PastResult,
+  result: ReportedRead,
   from: number,
   format: ReadFormat,
   budget?: RecordBudget,
@@ -279,7 +288,7 @@ class RecordFrame {
 }
 
 /** The number of records, for metrics. */
-export function countRecords(result: ReadResult): number {
+export function countRecords(result: ReportedRead): number {
   return result.items.reduce((sum, item) => sum + (item.kind === 'batch' ? item.count : 0), 0)
 }
 
@@ -288,7 +297,7 @@ export function batchBytesOf(items: ReadResult['items']): number {
 }
 
 /** A gap as in protocol.md 6.2. */
-export function gapItem({ gap, offset, next, cause }: GapItem): Frame {
+export function gapItem({ gap, offset, next, cause }: ReportedGap): Frame {
   return { gap, offset, next, ...(cause && { cause }) }
 }
 

@@ -14,7 +14,13 @@ import type { PastResult } from '../../engine/read/past-read.ts'
 import { detachFromCache } from '../../engine/read/reader.ts'
 import type { TopicIdPartition } from '../../state/topics/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
-import { countRecords, formatItems, type ReadFormat, RecordBudget } from './items.ts'
+import {
+  countRecords,
+  formatItems,
+  type ReadFormat,
+  RecordBudget,
+  type ReportedRead,
+} from './items.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 
 /** Batches of at least this average size are not copied. For smaller ones, a separate write would cost more. */
@@ -90,8 +96,8 @@ export class SharedReads {
         : reader.read(from, maxBytes, { until, recordsMax })
     const result = this.convert(params, this.applyAsOf(params, found))
     // An asynchronous result is ours to keep. A synchronous one is a view of the tail cache and must be copied now.
-    if (result instanceof Promise) return result.then(found => pack(found, from, format, true))
-    const read = pack(result, from, format, false)
+    if (result instanceof Promise) return result.then(found => packRead(found, from, format, true))
+    const read = packRead(result, from, format, false)
     if (isShared && !(read instanceof Promise)) this.store(key, { maxBytes, read })
     return read
   }
@@ -136,8 +142,9 @@ type Read = PastResult
 const packPooled = (items: readonly Frame[]): Uint8Array =>
   packItemsContiguous(items, bytes => Buffer.allocUnsafe(bytes))
 
-function pack(
-  result: Read,
+/** `isOwned`: the batches stay valid, so large ones need no copy. */
+export function packRead(
+  result: ReportedRead,
   from: number,
   format: ReadFormat,
   isOwned: boolean,

@@ -1,0 +1,82 @@
+// The filter of an HTTP read: `key=K` or `keyPrefix=P`, and `header.NAME=V`. Values are bytes, which need not be UTF-8.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { withinQuota } from '../../load/read-quota.ts'
+import type { Handler } from '../../service/context.ts'
+import { existingTopic } from '../../service/read/fetch.ts'
+import { LastMatches } from '../../service/read/filter/last-matches.ts'
+import { RecordFilter } from '../../service/read/filter/record-filter.ts'
+import type { FetchRequest } from '../../service/requests.ts'
+import { lastStableOffset } from '../../state/topics/topics.ts'
+import { parseQuery, percentDecode } from '../query.ts'
+import { invalid } from './http-error.ts'
+import type { HttpRequest } from './request.ts'
+
+const headerPrefix = 'header.'
+const filterParameters = ['key', 'keyPrefix', `${headerPrefix}NAME`]
+
+export interface FilterQuery {
+  readonly filter: RecordFilter | undefined
+  /** The filter's parameters as they were given, each with a leading `&`. */
+  readonly filterText: string
+  readonly query: ReturnType<typeof parseQuery>
+}
+
+/** Like {@link parseQuery}, with a filter besides the `known` parameters. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function parseFilterQuery(text: string, known: readonly string[]): FilterQuery {
+  const decode = (part: string): Buffer => percentDecode(part.replaceAll('+', ' '))
+  const values = new Map<string, Buffer>()
+  const others: string[] = []
+  let filterText = ''
+  for (const pair of text.split('&')) {
+    const [name = ''] = new URLSearchParams(pair).keys()
+    if (name !== 'key' && name !== 'keyPrefix' && !name.startsWith(headerPrefix)) {
+      others.push(pair)
+      continue
+    }
+    if (values.has(name)) throw invalid(`parameter ${name.slice(0, 60)}: give it once`)
+    values.set(name, decode(/=(.*)/s.exec(pair)?.[1] ?? ''))
+    filterText += `&${pair.replaceAll('>', '%3E')}`
+  }
+  const headers = [...values].flatMap(([name, value]) =>
+    name.startsWith(headerPrefix) ? [[name.slice(headerPrefix.length), value] as const] : [],
+  )
+  return {
+    filter: RecordFilter.create({
+      key: values.get('key'),
+      keyPrefix: values.get('keyPrefix'),
+      headers,
+    }),
+    filterText,
+    query: parseQuery(others.join('&'), [...known, ...filterParameters]),
+  }
+}
+
+/** The offset at which the last `count` matches start. Each step is a request, so that the quota paces the search. */
+export async function findLastMatches(
+  http: HttpRequest,
+  request: { readonly topic: string; readonly partition: number; readonly filter: RecordFilter },
+  count: number,
+): Promise<number> {
+  const { caller, context } = http
+  const { filter, partition, topic } = request
+  let search: LastMatches | undefined
+  const handle: Handler<FetchRequest> = async (_context, _request, _caller, call) => {
+    if (search === undefined) {
+      const state = await context.topics.findPartition(
+        await existingTopic(context, topic),
+        partition,
+      )
+      await context.broker.fresh()
+      search = new LastMatches(context.filtered, { state, filter }, count, lastStableOffset(state))
+    }
+    const bytesMax = withinQuota(call.quota, context.settings.fetchBytesMax)
+    while (!search.isDone && call.readBytes < bytesMax && !caller.isClosing)
+      call.readBytes += await search.step(bytesMax - call.readBytes)
+    return {}
+  }
+  do await http.call('fetch', { ...request, from: { last: count } }, { handle })
+  while (search?.isDone === false && !caller.isClosing)
+  if (search?.isDone !== true) throw new LogloomError('SHUTTING_DOWN', 'the connection is closing')
+  return search.offset
+}

@@ -1,0 +1,224 @@
+// One bounded step of a filtered read: finds the matching records in a range of offsets.
+//
+// Guarantees: each offset before the result's `next` is a match, is in a reported gap, or has no matching record.
+// Aborted and compacted offsets are not reported, unless compaction has passed the position of a point-in-time read.
+
+import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
+import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { partitionPoint } from '../../../../wire/binary-search.ts'
+import type { StateView } from '../../../core/api.ts'
+import type { PastResult } from '../../../engine/read/past-read.ts'
+import type { GapItem } from '../../../engine/read/reader.ts'
+import type { PartitionState } from '../../../state/topics/topics.ts'
+import type { ReportedGap } from '../items.ts'
+import type { DecodedBatch, DecodedBatches, HeldBatch } from './decoded-batches.ts'
+import type { FieldHashes, HashCache } from './hash-cache.ts'
+import { absentHash, hashField, type RecordFilter } from './record-filter.ts'
+
+/** What the scans of a broker share. */
+export interface ScanSources {
+  readonly broker: Pick<StateView, 'read' | 'asOf'>
+  readonly batches: DecodedBatches
+  readonly hashes: HashCache
+  /** The scans that are reading unscanned offsets, by page of the hash cache. They never reject. */
+  readonly scans: Map<string, Promise<void>>
+}
+
+/** What a filtered read looks for. */
+export interface ScanTarget {
+  readonly state: PartitionState
+  readonly filter: RecordFilter
+  /** The log position of a point-in-time read, and the partition's end at that position. */
+  readonly past?: { readonly asOf: number; readonly end: number } | undefined
+}
+
+export interface ScanRange {
+  readonly from: number
+  readonly to: number
+  /** Soft limits for the matches and for the batches that are read. */
+  readonly maxBytes: number
+  readonly scanBytesMax: number
+  /** True if the offsets were written while the subscriber waited, so that their batches were decoded for all. */
+  readonly isLive?: boolean
+}
+
+/** Matching records of one stored batch. Their offset deltas are relative to that batch. */
+export interface Matches {
+  readonly kind: 'matches'
+  readonly source: HeldBatch
+  readonly isCompressed: boolean
+  readonly records: BatchRecord[]
+}
+
+export interface ScanResult {
+  readonly parts: readonly (Matches | ReportedGap)[]
+  readonly next: number
+  /** The bytes that count toward the reader's quota. */
+  readonly scannedBytes: number
+  /** See {@link PastResult}. */
+  readonly compacted: boolean
+}
+
+/** As for the batches of an unfiltered read. */
+const partsMax = 512
+/** Bounds a step through offsets that have no batches to decode, such as aborted ones. */
+const readsMax = 64
+const recordOverheadBytes = 16
+
+/** `from` MUST be below `to`. @throws the errors of {@link StateView.read}, and UNSUPPORTED_CODEC */
+export function scan(
+  sources: ScanSources,
+  target: ScanTarget,
+  range: ScanRange,
+): Promise<ScanResult> {
+  return new FilterScan(sources, target, range).run()
+}
+
+class FilterScan implements ScanResult {
+  readonly parts: (Matches | ReportedGap)[] = []
+  next: number
+  scannedBytes = 0
+  compacted = false
+  private readonly sources: ScanSources
+  private readonly target: ScanTarget
+  private readonly range: ScanRange
+  /** A point-in-time read sees other transactions, and must report compaction. */
+  private readonly hashes: FieldHashes | undefined
+  private matchedBytes = 0
+  private reads = 0
+
+  constructor(sources: ScanSources, target: ScanTarget, range: ScanRange) {
+    this.sources = sources
+    this.target = target
+    this.range = range
+    this.next = range.from
+    const usesHashes = target.past === undefined && range.isLive !== true
+    this.hashes = usesHashes ? sources.hashes.of(target.state, target.filter.field) : undefined
+  }
+
+  async run(): Promise<ScanResult> {
+    const { hashes, range, target } = this
+    const { scans } = this.sources
+    while (this.next < range.to && !this.isFull && this.reads < readsMax) {
+      if (this.next < target.state.start) {
+        this.addGap('trimmed', Math.min(target.state.start, range.to))
+        continue
+      }
+      if (hashes === undefined) {
+        await this.read(range.to)
+        continue
+      }
+      const { from, to, isScanned } = hashes.find(target.filter.hash, this.next, range.to)
+      this.next = from
+      const page = hashes.pageKey(from)
+      if (from === to) await yieldIfNeeded()
+      else if (isScanned) await this.read(to)
+      else await (scans.get(page) ?? this.readForAll(page, to))
+    }
+    return this
+  }
+
+  private get isFull(): boolean {
+    const { maxBytes, scanBytesMax } = this.range
+    return (
+      this.matchedBytes >= maxBytes ||
+      this.scannedBytes >= scanBytesMax ||
+      this.parts.length >= partsMax
+    )
+  }
+
+  /** Other scans of the page wait for its hashes, instead of reading the same batches. */
+  private async readForAll(page: string, to: number): Promise<void> {
+    const { scans } = this.sources
+    let onDone = (): void => {}
+    scans.set(page, new Promise(resolve => (onDone = resolve)))
+    try {
+      await this.read(to)
+    } finally {
+      scans.delete(page)
+      onDone()
+    }
+  }
+
+  private async read(to: number): Promise<void> {
+    const { broker, batches } = this.sources
+    const { past, state } = this.target
+    const { topicId, partition } = state
+    const { maxBytes, scanBytesMax } = this.range
+    // Reads grow while few records match, so that little is read in vain if many do.
+    const bytes = Math.min(Math.max(maxBytes, this.scannedBytes), scanBytesMax - this.scannedBytes)
+    this.reads++
+    const reading = broker.read(topicId, partition, this.next, bytes, to)
+    let read: PastResult = reading instanceof Promise ? await reading : reading
+    if (past !== undefined)
+      read = broker.asOf(topicId, partition, past.asOf, { ...read, end: past.end })
+    this.compacted ||= read.compacted === true
+    for (const item of batches.hold(state, read.items)) {
+      if (item.kind === 'gap') this.skip(item)
+      else {
+        const isShared = item.isCached && this.range.isLive === true
+        const wait = isShared && read.items.length === 1 ? undefined : yieldIfNeeded()
+        if (wait !== undefined) await wait
+        const decoding = item.decode()
+        const decoded = decoding instanceof Promise ? await decoding : decoding
+        if (!isShared) this.scannedBytes += decoded.bytes
+        this.select(item, decoded)
+      }
+      if (this.isFull) return
+    }
+  }
+
+  private skip({ gap, next, cause }: GapItem): void {
+    const to = Math.min(next, this.range.to)
+    if (gap === 'lost' || gap === 'trimmed') this.addGap(gap, to, cause)
+    else if (gap === 'compacted' && this.compacted) this.addGap(gap, to)
+    else this.hashes?.fill(this.next, to, absentHash)
+    this.next = to
+  }
+
+  private select(source: HeldBatch, { records, isCompressed }: DecodedBatch): void {
+    const { filter } = this.target
+    const base = source.offset
+    const to = Math.min(base + source.span, this.range.to)
+    if (records === undefined) {
+      this.addGap('corrupt', to)
+      return
+    }
+    const first = partitionPoint(records, ({ offsetDelta }) => base + offsetDelta < this.next)
+    for (let i = first; i < records.length; i++) {
+      const record = records[i] as BatchRecord
+      const offset = base + record.offsetDelta
+      if (offset >= to) break
+      if (offset > this.next) this.skipRemoved(offset)
+      this.next = offset + 1
+      const hash = hashField(filter.field, record)
+      this.hashes?.set(offset, hash)
+      if (hash !== filter.hash || !filter.matches(record)) continue
+      const last = this.parts.at(-1)
+      if (last?.kind === 'matches' && last.source === source) last.records.push(record)
+      else this.parts.push({ kind: 'matches', source, isCompressed, records: [record] })
+      this.matchedBytes += sizeOf(record)
+      if (this.matchedBytes >= this.range.maxBytes || this.parts.length >= partsMax) return
+    }
+    if (to > this.next) this.skipRemoved(to)
+  }
+
+  private skipRemoved(next: number): void {
+    this.skip({ kind: 'gap', gap: 'compacted', offset: this.next, next })
+  }
+
+  /** A `compacted` gap extends over records that do not match, which bounds the number of gaps. */
+  private addGap(gap: ReportedGap['gap'], next: number, cause?: GapItem['cause']): void {
+    const last = this.parts.at(-1)
+    if (gap === 'compacted' && last?.kind === 'gap' && last.gap === gap)
+      this.parts[this.parts.length - 1] = { ...last, next }
+    else this.parts.push({ kind: 'gap', gap, offset: this.next, next, ...(cause && { cause }) })
+    this.next = next
+  }
+}
+
+function sizeOf({ key, value, headers }: BatchRecord): number {
+  let bytes = recordOverheadBytes + (key?.length ?? 0) + (value?.length ?? 0)
+  for (const [name, content] of headers) bytes += name.length + content.length
+  return bytes
+}

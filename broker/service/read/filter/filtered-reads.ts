@@ -1,0 +1,47 @@
+// The state that the filtered reads of a broker share: decoded batches, hashes, and a dispatcher for each partition.
+
+import type { StateView } from '../../../core/api.ts'
+import type { Timers } from '../../../load/timers.ts'
+import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
+import { DecodedBatches } from './decoded-batches.ts'
+import { type CursorStart, FilterCursor, type Tail } from './filter-cursor.ts'
+import type { ScanSources } from './filter-scan.ts'
+import { HashCache } from './hash-cache.ts'
+import { TailDispatcher, type TailSources } from './tail-dispatcher.ts'
+
+export class FilteredReads implements ScanSources, TailSources {
+  readonly broker: Pick<StateView, 'read' | 'asOf' | 'onAppend' | 'topicById'>
+  readonly timers: Timers
+  readonly batches = new DecodedBatches()
+  readonly hashes = new HashCache()
+  readonly scans = new Map<string, Promise<void>>()
+  private readonly tails = new Map<PartitionState, Tail>()
+
+  constructor(broker: FilteredReads['broker'], timers: Timers) {
+    this.broker = broker
+    this.timers = timers
+  }
+
+  /**
+   * `onChange` is called when the cursor becomes ready, or its topic changes. The cursor MUST be closed.
+   * @throws UNKNOWN_TOPIC
+   */
+  open(topic: TopicState, start: CursorStart, onChange: () => void): FilterCursor {
+    const tail = start.until === undefined ? this.tailOf(topic, start.state) : undefined
+    return new FilterCursor(this, start, tail, onChange)
+  }
+
+  private tailOf(topic: TopicState, state: PartitionState): Tail {
+    const existing = this.tails.get(state)
+    if (existing !== undefined) return existing
+    const dispatcher = new TailDispatcher(this, topic, state)
+    const tail: Tail = {
+      dispatcher,
+      leave: subscriber => {
+        if (dispatcher.remove(subscriber)) this.tails.delete(state)
+      },
+    }
+    this.tails.set(state, tail)
+    return tail
+  }
+}

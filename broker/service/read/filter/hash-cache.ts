@@ -1,0 +1,103 @@
+// Remembers a field's hash for each offset that a filter has scanned, so that later filters on that field skip the
+// offsets with other hashes. Without it, each subscriber would scan the same batches again after a broker restart.
+//
+// A committed record never changes, and compaction only removes records, so an entry is never wrong about a match.
+
+import type { TopicIdPartition } from '../../../state/topics/topics.ts'
+import { GenerationalCache } from './generational-cache.ts'
+import type { Field } from './record-filter.ts'
+
+const pageOffsets = 1024
+const pageBytes = pageOffsets * Int32Array.BYTES_PER_ELEMENT
+const cacheBytesMax = 32 << 20
+const unknownHash = 0
+/** Bounds the time of one search, to about 0.3 ms. */
+const searchedOffsetsMax = 256 * pageOffsets
+/** Candidates at most this far apart are read together, which saves requests to slow storage. */
+const joinedDistanceMax = 256
+
+/** The offsets `[from, to)` may match, unlike those before them. The range is empty if the search has found none. */
+export interface Candidates {
+  readonly from: number
+  readonly to: number
+  /** False if `from` has not been scanned yet. */
+  readonly isScanned: boolean
+}
+
+export class HashCache {
+  private readonly pages = new GenerationalCache<Int32Array>(cacheBytesMax)
+
+  of({ topicId, partition }: TopicIdPartition, { name }: Field): FieldHashes {
+    return new FieldHashes(this.pages, `${topicId}/${partition}/${name}/`)
+  }
+}
+
+/** The hashes of one field in one partition. */
+export class FieldHashes {
+  private readonly pages: GenerationalCache<Int32Array>
+  private readonly prefix: string
+  /** The page of the last access. */
+  private start = -pageOffsets
+  private page: Int32Array | undefined
+
+  constructor(pages: GenerationalCache<Int32Array>, prefix: string) {
+    this.pages = pages
+    this.prefix = prefix
+  }
+
+  /** Equal for the offsets of one page. */
+  pageKey(offset: number): string {
+    return `${this.prefix}${Math.floor(offset / pageOffsets)}`
+  }
+
+  /** The first run of offsets in `[from, to)` that have this hash or an unknown one. */
+  find(hash: number, from: number, to: number): Candidates {
+    this.start = -pageOffsets
+    const limit = Math.min(to, from + searchedOffsetsMax)
+    let first = from
+    while (first < limit && !this.mayHave(first, hash)) first++
+    if (first === limit) return { from: limit, to: limit, isScanned: true }
+    const isScanned = this.at(first) !== unknownHash
+    let last = first
+    for (let offset = first + 1; offset < to && offset - last <= joinedDistanceMax; offset++) {
+      if (this.mayHave(offset, hash)) last = offset
+      // A read is limited by its size too, so the exact end of a long run does not matter.
+      if (last - first > pageOffsets) return { from: first, to, isScanned }
+    }
+    return { from: first, to: last + 1, isScanned }
+  }
+
+  set(offset: number, hash: number): void {
+    if (this.at(offset) === hash) return
+    this.page ??= this.openPage(this.pageKey(offset))
+    this.page[offset - this.start] = hash
+  }
+
+  /** Leaves a long range unknown: one read skips it, and its pages would evict useful ones. */
+  fill(from: number, to: number, hash: number): void {
+    if (to - from > pageOffsets) return
+    for (let offset = from; offset < to; offset++) this.set(offset, hash)
+  }
+
+  /** Another scan may have added the page since the last access. */
+  private openPage(key: string): Int32Array {
+    const existing = this.pages.get(key)
+    if (existing !== undefined) return existing
+    const page = new Int32Array(pageOffsets)
+    this.pages.set(key, page, pageBytes + key.length)
+    return page
+  }
+
+  private mayHave(offset: number, hash: number): boolean {
+    const known = this.at(offset)
+    return known === hash || known === unknownHash
+  }
+
+  private at(offset: number): number {
+    if (offset < this.start || offset >= this.start + pageOffsets) {
+      this.start = offset - (offset % pageOffsets)
+      this.page = this.pages.get(this.pageKey(offset))
+    }
+    return this.page?.[offset - this.start] ?? unknownHash
+  }
+}

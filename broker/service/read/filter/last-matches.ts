@@ -1,0 +1,67 @@
+// Finds where the last N matching records of a partition start, in bounded steps. Windows of growing size move backward
+// from the end, and each is scanned forward:
+//
+//   start         from     next        to                  end
+//     |------------|-- window ----------|---- searched -----|
+
+import { type ScanSources, type ScanTarget, scan } from './filter-scan.ts'
+
+const firstWindowOffsets = 256
+const windowOffsetsMax = 65_536
+
+export class LastMatches {
+  /** The result. With fewer than N matches, it is the offset of the oldest match or loss, or else the end. */
+  offset: number
+  private readonly sources: ScanSources
+  private readonly target: ScanTarget
+  private missing: number
+  private windowOffsets = firstWindowOffsets
+  private from: number
+  private next: number
+  private to: number
+  private matches: number[] = []
+  private firstLoss = Number.POSITIVE_INFINITY
+
+  constructor(sources: ScanSources, target: ScanTarget, count: number, end: number) {
+    this.sources = sources
+    this.target = target
+    this.missing = count
+    this.offset = end
+    this.to = end
+    this.from = end
+    this.next = end
+    this.endWindow()
+  }
+
+  get isDone(): boolean {
+    return this.missing <= 0 || this.next >= this.to
+  }
+
+  /** MUST NOT be called once it is done. @returns the scanned bytes @throws the errors of {@link scan} */
+  async step(scanBytesMax: number): Promise<number> {
+    const range = { from: this.next, to: this.to, maxBytes: scanBytesMax, scanBytesMax }
+    const { parts, next, scannedBytes } = await scan(this.sources, this.target, range)
+    for (const part of parts) {
+      if (part.kind === 'matches')
+        for (const record of part.records)
+          this.matches.push(part.source.offset + record.offsetDelta)
+      // Retention is the start of the history, not a gap in it.
+      else if (part.gap !== 'trimmed') this.firstLoss = Math.min(this.firstLoss, part.offset)
+    }
+    this.next = next
+    if (next >= this.to) this.endWindow()
+    return scannedBytes
+  }
+
+  private endWindow(): void {
+    const { matches, missing } = this
+    this.offset =
+      matches[matches.length - missing] ?? Math.min(matches[0] ?? this.offset, this.firstLoss)
+    this.missing -= matches.length
+    this.matches = []
+    this.to = this.from
+    this.from = Math.max(this.target.state.start, this.to - this.windowOffsets)
+    this.next = this.from
+    this.windowOffsets = Math.min(2 * this.windowOffsets, windowOffsetsMax)
+  }
+}

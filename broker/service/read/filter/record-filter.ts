@@ -1,0 +1,112 @@
+// A filter on the key and the headers of records (protocol.md 6.8).
+//
+// Its first condition is its *selector*: a field, and the hash of the value that the field must have. Subscribers are
+// found, and offsets are skipped, by that hash alone. Hashes can collide, so `matches` always decides.
+
+import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { murmur2 } from '../../../../wire/batches/partitioner.ts'
+import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
+
+/** All of them must hold. */
+export interface FilterConditions {
+  readonly key?: Uint8Array | undefined
+  readonly keyPrefix?: Uint8Array | undefined
+  readonly headers?: BatchRecord['headers'] | undefined
+}
+
+/** A part of a record: its key, the first bytes of its key, or a header. */
+export interface Field {
+  /** Equal for equal fields. */
+  readonly name: string
+  readonly read: (record: BatchRecord) => Uint8Array | null | undefined
+}
+
+interface Condition {
+  readonly field: Field
+  readonly value: Buffer
+}
+
+const filterBytesMax = 4096
+const filterHeadersMax = 16
+
+/** The hash of a field that a record lacks. No hash is 0. */
+export const absentHash = 1
+
+export function hashField(field: Field, record: BatchRecord): number {
+  const value = field.read(record)
+  return value ? hash(value) : absentHash
+}
+
+export class RecordFilter {
+  readonly key: Buffer | undefined
+  readonly keyPrefix: Buffer | undefined
+  /** The selector. */
+  readonly field: Field
+  readonly hash: number
+  private readonly conditions: readonly Condition[]
+
+  /** Copies the values. @returns undefined without conditions @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+  static create({ key, keyPrefix, headers = [] }: FilterConditions): RecordFilter | undefined {
+    if (key !== undefined && keyPrefix !== undefined)
+      throw invalidRequest('a filter has key or keyPrefix, not both', { field: 'keyPrefix' })
+    checkLimit(headers.length, filterHeadersMax, 'headers', 'filterHeadersMax')
+    const bytes = headers.reduce(
+      (sum, [name, value]) => sum + Buffer.byteLength(name) + value.length,
+      (key ?? keyPrefix)?.length ?? 0,
+    )
+    checkLimit(bytes, filterBytesMax, 'bytes', 'filterBytesMax')
+    const isEmpty = key === undefined && keyPrefix === undefined && headers.length === 0
+    return isEmpty ? undefined : new RecordFilter({ key, keyPrefix, headers })
+  }
+
+  private constructor({ key, keyPrefix, headers = [] }: FilterConditions) {
+    this.key = key && Buffer.from(key)
+    this.keyPrefix = keyPrefix && Buffer.from(keyPrefix)
+    const conditions: Condition[] = headers.map(([name, value]) => ({
+      field: headerField(name),
+      value: Buffer.from(value),
+    }))
+    if (this.key) conditions.unshift({ field: keyField, value: this.key })
+    if (this.keyPrefix)
+      conditions.unshift({ field: prefixField(this.keyPrefix.length), value: this.keyPrefix })
+    const { field, value } = conditions[0] as Condition
+    this.conditions = conditions
+    this.field = field
+    this.hash = hash(value)
+  }
+
+  matches(record: BatchRecord): boolean {
+    return this.conditions.every(({ field, value }) => {
+      const actual = field.read(record)
+      return actual?.length === value.length && value.equals(actual)
+    })
+  }
+}
+
+const keyField: Field = { name: 'key', read: ({ key }) => key }
+
+function prefixField(length: number): Field {
+  return { name: `prefix:${length}`, read: ({ key }) => key?.subarray(0, length) }
+}
+
+/** A repeated header counts with its last value, as in Kafka's `lastHeader`. */
+function headerField(name: string): Field {
+  return {
+    name: `header:${name}`,
+    read: ({ headers }) => headers.findLast(([each]) => each === name)?.[1],
+  }
+}
+
+function hash(value: Uint8Array): number {
+  return murmur2(value) | 2
+}
+
+function checkLimit(actual: number, limit: number, unit: string, name: string): void {
+  if (actual <= limit) return
+  throw new LogloomError(
+    'LIMIT_EXCEEDED',
+    `the filter has ${actual} ${unit}, the limit is ${limit} (${name})`,
+    { limit, actual },
+    { hint: 'use a shorter filter, and skip the other records in your code' },
+  )
+}
