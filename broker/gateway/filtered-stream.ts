@@ -1,5 +1,5 @@
-// The reads of a subscription with a filter (protocol.md 6.8). With `{ last }`, it first searches for its start. That is
-// done in steps like its reads, so that the quota paces the search and `unsubscribe` ends it.
+// The reads of a subscription with a filter (protocol.md 6.8). With `{ last }`, it first searches for its start. That
+// is done in steps like its reads, so that the quota paces the search and `unsubscribe` ends it.
 
 import type { ServiceContext } from '../service/context.ts'
 import type { CursorStart, FilterCursor } from '../service/read/filter/filter-cursor.ts'

@@ -11,6 +11,7 @@ import { covers, coversKeys, type KeySelection, limitsReads } from './grant.ts'
 type RecordKey = Uint8Array | string | null | undefined
 
 const shownKeyLength = 100
+const quote = (key: string): string => JSON.stringify(key.slice(0, shownKeyLength))
 
 /** The keys that a token may write to one topic. */
 export class AllowedKeys {
@@ -34,7 +35,7 @@ export class AllowedKeys {
   require(key: RecordKey): void {
     if (this.includes(key)) return
     const { message, details } = this.access.denial('topic', this.topic, 'write')
-    const shown = this.keys.map(each => JSON.stringify(each.toString().slice(0, shownKeyLength)))
+    const shown = this.keys.map(each => quote(each.toString()))
     throw new LogloomError(
       'AUTHORIZATION_FAILED',
       `${message}, except records with the key ${shown.join(' or ')}`,
@@ -78,9 +79,8 @@ export function readDenial(
     return access.denial('topic', topic, 'read')
   if (grants.some(grant => coversKeys(grant, selection))) return undefined
   const { message, details } = access.denial('topic', topic, 'read')
-  const shown = grants.map(
-    ({ readKey, readKeyPrefix = '' }) =>
-      `${readKey === undefined ? 'keyPrefix' : 'key'} ${JSON.stringify((readKey ?? readKeyPrefix).slice(0, shownKeyLength))}`,
+  const shown = grants.map(({ readKey, readKeyPrefix = '' }) =>
+    readKey === undefined ? `keyPrefix ${quote(readKeyPrefix)}` : `key ${quote(readKey)}`,
   )
   return new LogloomError(
     'AUTHORIZATION_FAILED',

@@ -60,6 +60,7 @@ export class FieldHashes {
     const isScanned = this.at(first) !== unknownHash
     let last = first
     for (let offset = first + 1; offset < to && offset - last <= joinedDistanceMax; offset++) {
+      if (isScanned && this.at(offset) === unknownHash) break
       if (this.mayHave(offset, hash)) last = offset
       // A read is limited by its size too, so the exact end of a long run does not matter.
       if (last - first > pageOffsets) return { from: first, to, isScanned }
