@@ -7,6 +7,8 @@ it('calls broker.read only to fetch and to subscribe', () => {
   const callers = sourceFiles('broker').filter(file => /\bbroker\s*\.read\(/.test(codeOf(file)))
   expect(callers.sort()).toEqual([
     'broker/service/read/fetch.ts',
+    'broker/service/read/filter/filter-scan.ts',
+    'broker/service/read/filter/tail-dispatcher.ts',
     'broker/service/read/replay/replay-reader.ts',
     'broker/service/read/sequential-reader.ts',
     'broker/service/read/shared-reads.ts',

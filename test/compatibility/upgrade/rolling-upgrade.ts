@@ -17,6 +17,7 @@ import { cliPath, runCli, withDirectory } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
 import { until } from '../../support/until.ts'
 import { Clients } from './clients.ts'
+import { filteredReads } from './filter-gates.ts'
 import { groupGate } from './group-gates.ts'
 import { JobControlsGate } from './job-control-gates.ts'
 import { jobs } from './job-gates.ts'
@@ -41,13 +42,14 @@ export async function checkRollingUpgrade(
     | '0.9.1'
     | 'level 21'
     | '0.10.0'
+    | '0.11.1'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        zookeeper: ['0.9.1', 'level 21', '0.10.0', lastRelease].includes(version)
+        zookeeper: ['0.9.1', 'level 21', '0.10.0', '0.11.1', lastRelease].includes(version)
           ? true
           : 'upgraded',
       })
@@ -70,7 +72,12 @@ export async function checkRollingUpgrade(
           ],
           'level 21': [jobs, streams],
           '0.10.0': [ungated(zookeeperSessions(cluster)), confirmedTime, jobControls],
-          [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime), jobControls],
+          '0.11.1': [jobControls],
+          [lastRelease]: [
+            ungated(zookeeperSessions(cluster)),
+            ungated(confirmedTime),
+            filteredReads,
+          ],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -1,5 +1,5 @@
-// Subjects, record keys in grants and revocations need feature level 23. They need authentication too, so they have a
-// rolling upgrade of their own.
+// Subjects, record keys in grants and revocations need feature level 23, and read keys level 26. They need
+// authentication too, so they have a rolling upgrade of their own.
 
 import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
@@ -15,7 +15,16 @@ import { withRelease } from './releases.ts'
 
 const unsupported = { code: 'UNSUPPORTED_VERSION' }
 const plain = { grants: [chat()] }
-const gated = [{ ...plain, subject: 'ann' }, { grants: [{ ...chat(), key: 'ann' }] }]
+/** The tokens that each release lacks. */
+const gated = {
+  '0.9.1': [{ ...plain, subject: 'ann' }, { grants: [{ ...chat(), key: 'ann' }] }],
+  '0.12.0': [
+    { subject: 'ann', grants: [{ ...chat(), readKey: 'ann' }] },
+    { grants: [{ ...chat(), readKeyPrefix: 'ann/' }] },
+  ],
+}
+
+type Version = keyof typeof gated
 
 async function as<T>(url: string, token: string, work: (client: Client) => Promise<T>): Promise<T> {
   const client = await connect(url, { token })
@@ -29,8 +38,8 @@ async function as<T>(url: string, token: string, work: (client: Client) => Promi
 const ping = (url: string, token: string): Promise<unknown> =>
   as(url, token, client => client.admin().ping())
 
-export function checkSubjectUpgrade(): Promise<void> {
-  return withRelease('0.9.1', before =>
+export function checkSubjectUpgrade(version: Version): Promise<void> {
+  return withRelease(version, before =>
     withDirectory(async directory => {
       const [file, root] = [
         join(directory, 'admin.token'),
@@ -49,9 +58,9 @@ export function checkSubjectUpgrade(): Promise<void> {
       }
       try {
         for (const node of [0, 1]) await upgrade(node)
-        await expectClosed(cluster.urls, root)
+        await expectClosed(version, cluster.urls, root)
         await upgrade(2)
-        await expectOpen(cluster.urls, root)
+        await expectOpen(version, cluster.urls, root)
       } finally {
         await cluster.close()
       }
@@ -59,7 +68,11 @@ export function checkSubjectUpgrade(): Promise<void> {
   )
 }
 
-async function expectClosed(urls: readonly string[], root: string): Promise<void> {
+async function expectClosed(
+  version: Version,
+  urls: readonly string[],
+  root: string,
+): Promise<void> {
   const [upgraded = '', , old = ''] = urls
   for (const [url, error] of [
     [upgraded, unsupported],
@@ -68,9 +81,9 @@ async function expectClosed(urls: readonly string[], root: string): Promise<void
     await as(url, root, async client => {
       const admin = client.admin()
       // The old broker mints a token without the restriction, which the SDK must not return.
-      for (const token of gated)
+      for (const token of gated[version])
         await expect(admin.mintToken(token)).rejects.toMatchObject(unsupported)
-      await expect(admin.revokeSubject('ann')).rejects.toMatchObject(error)
+      if (version === '0.9.1') await expect(admin.revokeSubject('ann')).rejects.toMatchObject(error)
       const { token } = await admin.mintToken(plain)
       for (const other of urls) await ping(other, token)
     })
@@ -78,19 +91,22 @@ async function expectClosed(urls: readonly string[], root: string): Promise<void
 }
 
 async function expectOpen(
+  version: Version,
   [first = '', , last = '']: readonly string[],
   root: string,
 ): Promise<void> {
   await as(first, root, async client => {
     const admin = client.admin()
     await expect.poll(() => admin.revokeSubject('ann')).toBeDefined()
-    for (const token of gated) await ping(last, (await admin.mintToken(token)).token)
+    for (const token of gated[version])
+      await expect.poll(() => admin.mintToken(token)).toBeDefined()
+    for (const token of gated[version]) await ping(last, (await admin.mintToken(token)).token)
   })
 }
 
 /** An old broker can get such a token after a rollback from a snapshot, since it keeps its signing key. */
-export function checkOldBrokerRejectsTokens(): Promise<void> {
-  return withRelease('0.9.1', before =>
+export function checkOldBrokerRejectsTokens(version: Version): Promise<void> {
+  return withRelease(version, before =>
     withDirectory(async data => {
       const secret = randomBytes(32)
       await writeFile(join(data, 'token.key'), secret.toString('base64url'), { mode: 0o600 })
@@ -104,9 +120,9 @@ export function checkOldBrokerRejectsTokens(): Promise<void> {
         const tokens = new ScopedTokens(secret)
         const expiresAt = Date.now() + 3_600_000
         await ping(broker.url, tokens.mint(minter, plain.grants, expiresAt))
-        for (const { grants, ...fields } of gated) {
+        for (const { grants, ...fields } of gated[version]) {
           const token = tokens.mint({ ...minter, ...fields }, grants, expiresAt)
-          for (const each of [token, token.replace(/\.2$/, '')])
+          for (const each of [token, token.replace(/\.[23]$/, '')])
             await expect(ping(broker.url, each)).rejects.toMatchObject(rejected)
         }
       } finally {

@@ -2,7 +2,7 @@
 
 import { formatResumeToken } from '../../../../client/base/positions.ts'
 import type { ReadOptions } from '../../../../client/index.ts'
-import type { SeenRecord } from '../outcome.ts'
+import { Outcome, type SeenRecord } from '../outcome.ts'
 import { searchedTime } from '../records.ts'
 import { allGaps, prepareGroup, prepareQueue, type Read, type Reader, stopped } from './reader.ts'
 
@@ -70,12 +70,30 @@ async function readDeadLetters(
   await Promise.all([consume(deadLetter, fail), show()])
 }
 
+/** Reads the records of each first byte of a key with a filter, and only those without a key unfiltered. */
+async function readFiltered(read: Read, options: Options): Promise<void> {
+  const all = { ...read, seen: new Outcome() }
+  await readToEnd(all, { ...options, onGap: () => {} })
+  const { records } = read.seen
+  records.push(...all.seen.records.filter(({ key }) => key === null))
+  const firstBytes = new Set(all.seen.records.flatMap(({ key }) => key?.[0] ?? []))
+  for (const byte of firstBytes)
+    await readToEnd(read, { ...options, keyPrefix: Uint8Array.of(byte), onGap: () => {} })
+  await readToEnd(read, { ...options, key: '', ...withGaps(read) })
+  records.sort((a, b) => a.offset - b.offset)
+}
+
 export const sdkReaders: readonly Reader[] = [
   { name: 'reader', reports: allGaps, read: read => readToEnd(read, withGaps(read)) },
   {
     name: 'reader without onGap',
     reports: { trimmed: 'error', lost: 'warning' },
     read: read => readToEnd(read, {}),
+  },
+  {
+    name: 'filters',
+    reports: { trimmed: 'gap', lost: 'gap' },
+    read: read => readFiltered(read, {}),
   },
   {
     name: 'pages with a limit',

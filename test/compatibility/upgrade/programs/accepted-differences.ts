@@ -75,4 +75,15 @@ const from091: readonly AcceptedDifference[] = [
 
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
+  '0.12.0': [
+    {
+      reason: '`key` is an option of `read`, so `key: undefined` causes no warning.',
+      checks: [
+        [
+          'test/integration/client/producer/record-validation.test.ts: an unknown option causes one warning per kind of call, with a suggestion',
+          'to deeply equal',
+        ],
+      ],
+    },
+  ],
 }

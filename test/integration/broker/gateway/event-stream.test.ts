@@ -1,19 +1,17 @@
 // Event streams skip nothing while their topic changes.
 
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { cutPower, storedBroker } from '../../../support/broker/data-copies.ts'
+import {
+  type EventStream,
+  eventsOf,
+  openEventStream,
+} from '../../../support/broker/gateway/event-stream.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../../client/memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()
-
-interface Stream {
-  /** Record values and gap objects. */
-  readonly events: unknown[]
-  id: string
-  isEnded: boolean
-}
 
 const urlOf = ({ port }: RunningBroker): string => `http://127.0.0.1:${port}/topics/t/records`
 
@@ -24,38 +22,8 @@ async function post(records: readonly object[], to = broker()): Promise<void> {
 
 const values = (...all: string[]): object[] => all.map(value => ({ value }))
 
-/** Opens a stream as a browser does, and waits for its first id. */
-async function open(query: string, id?: string, from = broker()): Promise<Stream> {
-  const abort = new AbortController()
-  onTestFinished(() => abort.abort())
-  const headers = { accept: 'text/event-stream', ...(id && { 'last-event-id': id }) }
-  const { body, status } = await fetch(`${urlOf(from)}?${query}`, { headers, signal: abort.signal })
-  expect(status).toBe(200)
-  const stream: Stream = { events: [], id: '', isEnded: false }
-  const read = async (): Promise<void> => {
-    let rest = ''
-    for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
-      const blocks = (rest + text).split('\n\n')
-      rest = blocks.pop() ?? ''
-      for (const block of blocks) {
-        stream.id = /^id: (.*)$/m.exec(block)?.[1] ?? stream.id
-        const data = /^data: (.*)$/m.exec(block)?.[1]
-        const event = data === undefined ? undefined : (JSON.parse(data) as { value?: string })
-        if (event !== undefined) stream.events.push(event.value ?? event)
-      }
-    }
-    stream.isEnded = true
-  }
-  // An aborted stream never counts as ended.
-  read().catch(() => {})
-  await until(() => stream.id !== '')
-  return stream
-}
-
-async function eventsOf(stream: Stream, count: number): Promise<unknown[]> {
-  await until(() => stream.events.length >= count)
-  return stream.events
-}
+const open = (query: string, id?: string, from = broker()): Promise<EventStream> =>
+  openEventStream(`${urlOf(from)}?${query}`, id ? { 'last-event-id': id } : {})
 
 it('reports records trimmed while the client was disconnected, even if the URL has an offset', async () => {
   await post(values('a', 'b', 'c', 'd'))

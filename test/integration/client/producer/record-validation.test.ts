@@ -234,7 +234,7 @@ describe('an unknown option', () => {
     for (let i = 0; i < 3; i++) one.producer({ compression: 'gzip' } as never)
     one.consumer({ groupId: 'g', topics: 't', fromBegining: true } as never)
     one.queue({ group: 'g', topics: 't', maxrecords: 1 } as never)
-    one.read('t', { maxbytes: 1, key: undefined } as never)
+    one.read('t', { maxbytes: 1, filter: undefined } as never)
     await one.producer().send('t', { value: 1 }, { singal: undefined } as never)
     await one.admin().listTopics({ timeout: 5 } as never)
     await one.producer().send('t', { value: 1, Key: 'a', header: {} } as never)
@@ -243,7 +243,7 @@ describe('an unknown option', () => {
       expect.stringMatching(/^consumer has no option fromBegining,.*autoOffsetReset: 'earliest'\?/),
       expect.stringMatching(/^queue has no option maxrecords,.*maxRecords\?/),
       expect.stringMatching(/^read has no option maxbytes,.*maxBytes\?/),
-      expect.stringMatching(/^read has no option key,/),
+      expect.stringMatching(/^read has no option filter,/),
       expect.stringMatching(/^send has no option singal,.*signal\?/),
       expect.stringMatching(/^admin: listTopics has no option timeout,.*timeoutMs\?/),
       expect.stringMatching(/^a record has no field Key,.*key\?/),

@@ -599,6 +599,7 @@ export interface ScopeGrant {
   readonly pattern: 'literal' | 'prefixed'
   readonly name: string
   readonly operations: readonly AclOperation[]
+  readonly readKey?: string
 }
 
 export interface Cell {
@@ -701,6 +702,10 @@ export function cellsOf(needs: readonly Need[]): readonly Cell[] {
     const rest = needs.filter((_, j) => j !== i).map(granted)
     lacking('scope too narrow', exact, { scope: [...rest, elsewhere] })
     lacking('super user, scope too narrow', [], { scope: [...rest, elsewhere] })
+    if (resource === 'topic' && operation === 'read')
+      lacking('scope with a read key', exact, {
+        scope: [...rest, { ...granted(need), readKey: 'k' }],
+      })
   }
   return cells
 }

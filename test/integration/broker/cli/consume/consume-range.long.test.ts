@@ -42,6 +42,25 @@ describe('logloom consume', () => {
     expect((await consuming).stdout).toBe('4\n5\n6\n')
   })
 
+  it('filters by key, prefix and header, also up to a stop that only other keys reach', async () => {
+    const broker = await startBroker()
+    const produce = (input: string, ...args: string[]) =>
+      broker.run(['produce', 't', '-K', ':', ...args], { input })
+    await produce('a:1\nb:2\nab:3\n')
+    await produce('a:4\nb:5\n', '-H', 'h=x')
+    const consumed = async (...args: string[]): Promise<string> =>
+      linesOf((await broker.run(['consume', 't', ...args])).stdout).join('')
+    expect(await consumed('-e', '--key', 'a')).toBe('14')
+    expect(await consumed('-e', '--key-prefix', 'a', '-o', '-2')).toBe('34')
+    expect(await consumed('-e', '-H', 'h=x')).toBe('45')
+    expect(await consumed('--key', 'a', '--until', '3')).toBe('1')
+    expect(await consumed('--key', 'a', '--until', '@+500ms')).toBe('14')
+    const waiting = consumed('--key', 'a', '--until', '7')
+    await produce('a:6\nb:7\n')
+    expect(await waiting).toBe('146')
+    expect((await broker.run(['consume', 't', '--key', 'a', '-g', 'g'])).code).toBe(2)
+  })
+
   it('embeds JSON values with --json-values and keeps text as strings', async () => {
     const broker = await withTopics()
     const args = ['consume', 'other', '-e', '--json-values']
