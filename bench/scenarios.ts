@@ -23,6 +23,7 @@ import { replicated } from './replicated/scenario.ts'
 import { compaction } from './scale/compaction.ts'
 import { consumers } from './scale/consumers.ts'
 import { groupMembers } from './scale/group-members.ts'
+import { keyedSubscribers } from './scale/keyed-subscribers.ts'
 import { logLength } from './scale/log-length.ts'
 import { recordSize } from './scale/record-size.ts'
 import { retainedBatches } from './scale/retained-batches.ts'
@@ -80,6 +81,7 @@ export const scenarios: readonly Scenario[] = [
   nodeScaling,
   topics,
   consumers,
+  keyedSubscribers,
   groupMembers,
   recordSize,
   logLength,

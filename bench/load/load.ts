@@ -35,6 +35,8 @@ export interface FramesTarget {
 export type Records =
   /** About 200 B of JSON. An `event` has a key, and the client serializes it; an `event-text` is a string. */
   | { readonly value: 'event' | 'event-text' }
+  /** 200 B of text with a random user's key. It names the user, and counts that user's records. */
+  | { readonly value: 'addressed'; readonly users: number }
   | {
       /** All records share one buffer or string, except `numbered` ones, which are distinct strings. */
       readonly value: 'bytes' | 'text' | 'numbered'
@@ -148,6 +150,8 @@ export interface Subscribers {
   readonly partitions?: number
   /** Counts events by searching the raw messages, for `awaitsDelivery`. By default they count bytes. */
   readonly countsEvents?: boolean
+  /** Each is a user of `addressed` records on all partitions, and fails unless it gets exactly its own. */
+  readonly isKeyed?: boolean
 }
 
 /** A monotonic time that the processes of one machine share. */

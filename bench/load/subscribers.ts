@@ -4,10 +4,10 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { WebSocket } from 'ws'
-import { packFrame, unpackFrame } from '../../wire/index.ts'
+import { type Frame, packFrame, unpackFrame } from '../../wire/index.ts'
 import { Counter } from './counter.ts'
 import type { Subscribers } from './load.ts'
-import { eventBytesMin, eventMarker } from './records.ts'
+import { addressedChecker, eventBytesMin, eventMarker, userKey } from './records.ts'
 import { socketOptions } from './socket-options.ts'
 
 export interface Received {
@@ -24,7 +24,7 @@ const eventCreditBytes = 32 << 20
 
 /** Resolves once all are subscribed. They stay connected until the process ends. */
 export async function subscribe(options: Subscribers): Promise<Received> {
-  const { protocol, urls, topic, count, partitions = 1, countsEvents } = options
+  const { protocol, urls, topic, count, partitions = 1, countsEvents, isKeyed } = options
   const received: Received = { events: new Counter(), bytes: 0 }
   const countEvents = (data: Buffer): void => {
     let at = data.indexOf(eventMarker)
@@ -62,9 +62,33 @@ export async function subscribe(options: Subscribers): Promise<Received> {
       throw new Error(`${url} closed a subscriber's connection with code ${code}`)
     })
   }
+  const subscribeUser = async (user: number): Promise<void> => {
+    const check = addressedChecker(user)
+    const onData = (data: Buffer): number => {
+      for (let found = check(data); found > 0; found--) received.events.add()
+      return data.length
+    }
+    const url = urls[0] as string
+    const key = userKey(user)
+    if (protocol === 'nats') await openNatsSocket(url, `SUB ${topic}.${key} 1\r\n`, onData)
+    else {
+      // The request that the SDK sends.
+      const rows = Array.from({ length: partitions }, (_, partition) => partition)
+      const wanted = rows.map(partition => ({ slot: partition, topic, partition, from: 'end' }))
+      const request = {
+        op: 'subscribeMany',
+        partitions: wanted,
+        filter: { key },
+        credit: eventCreditBytes,
+      }
+      await openLogloomSocket(url, request, onData)
+    }
+  }
+  const start = (n: number): Promise<void> =>
+    isKeyed ? subscribeUser(n) : subscribeOne(n % partitions)
   for (let first = 0; first < count; first += connectsMax) {
     const length = Math.min(connectsMax, count - first)
-    await Promise.all(Array.from({ length }, (_, i) => subscribeOne((first + i) % partitions)))
+    await Promise.all(Array.from({ length }, (_, i) => start(first + i)))
   }
   return received
 }
@@ -92,7 +116,7 @@ export async function openNatsSocket(
 /** @param measurePush handles a message after the subscription has started, and gives the credit that it used */
 async function openLogloomSocket(
   url: string,
-  request: { readonly topic: string; readonly partition: number; readonly credit: number },
+  request: Frame & { readonly credit: number },
   measurePush: (data: Buffer) => number,
 ): Promise<WebSocket> {
   let onSubscribed: (() => void) | undefined

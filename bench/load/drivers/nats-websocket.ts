@@ -12,8 +12,10 @@ export async function natsWebSocketDriver(url: string): Promise<Driver> {
       return {
         records: 1,
         send: async () => {
-          const text = next().value as string
-          socket.send(`PUB ${topic} ${text.length}\r\n${text}\r\n`)
+          const { key, value } = next()
+          const text = value as string
+          const subject = records.value === 'addressed' ? `${topic}.${key}` : topic
+          socket.send(`PUB ${subject} ${text.length}\r\n${text}\r\n`)
         },
       }
     },
