@@ -1,11 +1,13 @@
 // A subscriber's position in one partition, and the reads that advance it. It knows nothing about credit or frames.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { type Frame, packField } from '../../wire/frames/frame.ts'
+import { packField } from '../../wire/frames/frame.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
-import { readDenial } from '../security/record-key.ts'
+import { readDenial, requireRead } from '../security/record-key.ts'
 import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
+import { FilterCursor } from '../service/read/filter/filter-cursor.ts'
+import type { ScanTarget } from '../service/read/filter/filter-scan.ts'
 import type { RecordFilter } from '../service/read/filter/record-filter.ts'
 import type { ReadFormat } from '../service/read/items.ts'
 import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
@@ -13,7 +15,7 @@ import type { PackedRead } from '../service/read/shared-reads.ts'
 import { managerOf } from '../service/topic-hooks.ts'
 import { forTopic } from '../service/write/record-limits.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
-import { FilteredStream } from './filtered-stream.ts'
+import { readFiltered } from './filtered-stream.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 
 export interface StreamStart {
@@ -25,9 +27,8 @@ export interface StreamStart {
   /** The log position of a point-in-time subscription. */
   readonly asOf: number | undefined
   readonly format: ReadFormat
-  readonly filter: RecordFilter | undefined
-  /** With a filter, the number of matches before the end at which to start. `next` is then provisional. */
-  readonly last: number | undefined
+  /** Set if the subscription has a filter. */
+  readonly target: ScanTarget | undefined
 }
 
 /** The client of a stream. */
@@ -48,7 +49,7 @@ export class PartitionStream {
   private readonly asOf: number | undefined
   private readonly format: ReadFormat
   private readonly filter: RecordFilter | undefined
-  private readonly reader: ReplayReader | FilteredStream
+  private readonly reader: ReplayReader | FilterCursor
   private readonly stopListening: (() => void) | undefined
   /** The partition count last sent to the client. */
   private partitions: number
@@ -57,7 +58,7 @@ export class PartitionStream {
   constructor(
     context: ServiceContext,
     subscriber: Subscriber,
-    { topic, partition, next, until, asOf, format, filter, last }: StreamStart,
+    { topic, partition, next, until, asOf, format, target }: StreamStart,
     onChange: () => void,
   ) {
     this.context = context
@@ -69,27 +70,17 @@ export class PartitionStream {
     this.format = format
     this.partitions = topic.partitions.length
     this.state = context.topics.partition(topic, partition)
-    this.filter = filter
-    const { state } = this
-    const { pushes } = subscriber
-    if (filter === undefined) {
-      this.isAtTail = next >= lastStableOffset(state)
+    this.isAtTail = next >= lastStableOffset(this.state)
+    this.filter = target?.filter
+    if (target === undefined) {
       this.stopListening = context.broker.onAppend(topic.id, partition, onChange)
-      this.reader = pushes.replay.open(state, next)
-    } else {
-      const past =
-        asOf === undefined
-          ? undefined
-          : { asOf, end: context.broker.past(topic.id, partition, asOf).end }
-      const start = { state, filter, past, next, until, last }
-      this.reader = new FilteredStream(context, pushes, topic, start, onChange)
-      this.isAtTail = this.reader.isAtTail
-    }
+      this.reader = subscriber.pushes.replay.open(this.state, next)
+    } else this.reader = context.filtered.open(topic, { ...target, next, until }, onChange)
   }
 
-  /** True if there is something to read, or to prepare. */
+  /** True if a read would advance. */
   get isReady(): boolean {
-    return this.reader instanceof FilteredStream ? this.reader.isReady : this.next < this.end
+    return this.reader instanceof FilterCursor ? this.reader.isReady : this.next < this.end
   }
 
   /** The offset up to which the subscriber may read. */
@@ -116,33 +107,25 @@ export class PartitionStream {
 
   /**
    * Call this before each read. The client must learn of added partitions before any record written afterwards.
-   * @returns the fields to push first: a changed partition count, or the start that a search has found
-   * @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC, and the error of a search
+   * @returns the topic's partition count if it has changed since the last call
+   * @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC
    */
-  check(): Frame | undefined {
-    const { denial, reader } = this
+  check(): number | undefined {
     const { id, name } = this.topic
-    if (denial !== undefined) throw denial
+    requireRead(this.subscriber.access, name, this.filter)
     const count = this.context.broker.topicById(id)?.partitions.length
     if (count === undefined) {
       const error = managerOf(this.context, name)?.notFoundError(name)
       throw error ?? new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
     }
-    if (reader instanceof FilteredStream && reader.isSearching) {
-      const found = reader.takeStart()
-      if (found === undefined) return undefined
-      this.next = found.offset
-      if (this.until === undefined) this.partitions = count
-      return { ...found, partitions: this.partitions, topicId: id }
-    }
     if (this.until !== undefined || count === this.partitions) return undefined
     this.partitions = count
-    return { partitions: count }
+    return count
   }
 
   /** @returns a promise, which never rejects, if a read should wait for a scan of the log; call this again then */
   prepare(maxBytes: number): Promise<void> | undefined {
-    if (this.reader instanceof FilteredStream) return this.reader.prepare()
+    if (this.reader instanceof FilterCursor) return undefined
     const isDirect = this.isAtTail || this.next < this.state.start
     return isDirect ? undefined : this.reader.prepare(this.end, maxBytes)
   }
@@ -155,8 +138,11 @@ export class PartitionStream {
     const { context, end, next, reader, state, topic } = this
     const { pushes } = this.subscriber
     const format = forTopic(context, topic, this.format)
-    if (reader instanceof FilteredStream)
-      return pushes.trackRead(this.expectedBytes(maxBytes), reader.read(maxBytes, format))
+    if (reader instanceof FilterCursor)
+      return pushes.trackRead(
+        this.expectedBytes(maxBytes),
+        readFiltered(reader, pushes, maxBytes, format),
+      )
     const start = Math.min(state.start, end)
     if (next < start) return trimmedGap(next, start, end)
     const reading = context.reads.read({
@@ -182,7 +168,7 @@ export class PartitionStream {
     if (bytes > 0) this.batchBytes = Math.ceil(bytes / items)
     this.next = next
     reader.advance(next)
-    this.isAtTail = reader instanceof FilteredStream ? reader.isAtTail : next >= end
+    this.isAtTail = reader instanceof FilterCursor ? reader.isLive : next >= end
   }
 
   close(): void {

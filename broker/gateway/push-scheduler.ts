@@ -24,6 +24,9 @@ export interface PushSource {
   end(): void
 }
 
+/** What the scheduler runs. */
+type Pump = Pick<PushSource, 'isAtTail' | 'pump'>
+
 /** The send buffer of the connection. */
 interface PushOutput {
   readonly isFull: boolean
@@ -52,8 +55,8 @@ export class PushScheduler implements Pushable {
   private nextSubscription = 1
   private units = 0
   /** Most connections have one ready subscription at a time, which then needs no set. */
-  private ready: PushSource | Set<PushSource> | undefined
-  private stalled: Set<PushSource> | undefined
+  private ready: Pump | Set<Pump> | undefined
+  private stalled: Set<Pump> | undefined
   private cancelRetry: (() => void) | undefined
   /** Expected size of the in-flight log reads. */
   private readingBytes = 0
@@ -186,7 +189,7 @@ export class PushScheduler implements Pushable {
   }
 
   /** Runs the subscription at the end of this event loop iteration, or after the other connections that are due. */
-  pumpSoon(subscription: PushSource): void {
+  pumpSoon(subscription: Pump): void {
     const { ready } = this
     if (ready === undefined) {
       this.ready = subscription
@@ -196,7 +199,7 @@ export class PushScheduler implements Pushable {
   }
 
   /** Runs the subscription once backpressure and throttling have cleared. */
-  pumpLater(subscription: PushSource): void {
+  pumpLater(subscription: Pump): void {
     this.stalled ??= new Set()
     this.stalled.add(subscription)
     // A draining send buffer or a completed read will wake it.
@@ -224,7 +227,7 @@ export class PushScheduler implements Pushable {
     this.output.flush?.()
   }
 
-  private tryPump(subscription: PushSource): boolean {
+  private tryPump(subscription: Pump): boolean {
     const isFull = this.isFull(subscription)
     if (isFull) this.pumpLater(subscription)
     else subscription.pump()
@@ -232,7 +235,7 @@ export class PushScheduler implements Pushable {
   }
 
   /** For fairness, moves a subscription that was just served to the back of the queue. */
-  private requeue(subscription: PushSource): void {
+  private requeue(subscription: Pump): void {
     if (this.stalled?.delete(subscription) === true) this.stalled.add(subscription)
   }
 

@@ -13,6 +13,7 @@ import type { Caller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { asOfPosition } from '../service/read/as-of.ts'
 import { startOffset } from '../service/read/fetch.ts'
+import { LastMatches } from '../service/read/filter/last-matches.ts'
 import type { RecordFilter } from '../service/read/filter/record-filter.ts'
 import { type ReadFormat, readFormat } from '../service/read/items.ts'
 import { toClientError } from '../service/request-pipeline.ts'
@@ -21,6 +22,7 @@ import type { CatchUp } from '../service/topic-directory.ts'
 import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
 import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
+import { runSearch } from './filtered-stream.ts'
 import { filterOf, formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
 import { read } from './parse/records.ts'
 import type { StreamStart } from './partition-stream.ts'
@@ -31,7 +33,7 @@ import { type Member, SubscriptionSet } from './subscription-set.ts'
 /** A start position by time reads from the log. */
 const lookupsInFlightMax = 128
 
-type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs'>
+type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs' | 'isClosing' | 'onClosing'>
 
 interface SubscribeRequest extends ReadRequest {
   readonly credit: number
@@ -47,6 +49,11 @@ interface WantedPartition {
   /** The exclusive end offset, unless the partition ends earlier. */
   readonly until: number | undefined
   readonly filter?: RecordFilter | undefined
+}
+
+interface ResolvedStart extends StreamStart {
+  /** With a filter and `{ last }`, it replaces `next`. */
+  readonly search: LastMatches | undefined
 }
 
 interface SubscribeManyRequest extends FormatOptions {
@@ -81,8 +88,9 @@ export async function subscribe(
   const start = await (manager !== undefined && asOf === undefined
     ? resolveManagedStart(context, manager, request, format)
     : resolveStart(context, request, asOf, format))
+  if (start.search !== undefined) await runSearch(start.search, caller)
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
-  const subscription = pushes.add(id => new Subscription(context, caller, id, start, credit))
+  const subscription = pushes.add(id => new Subscription(context, caller, id, found(start), credit))
   pushes.pumpSoon(subscription)
   return { sub: subscription.id, ...startFields(context, start) }
 }
@@ -152,13 +160,20 @@ export async function subscribeMany(
       const options = { ...request, stored: wanted.stored ?? request.stored }
       const format = readFormat(options, caller.kafkaCodecs)
       const start = await resolveStart(context, wanted, set.asOf, format, fresh)
-      return () => {
+      const begin = (): void => {
         try {
-          set.start(member, start, startFields(context, start))
+          set.start(member, found(start), startFields(context, start))
         } catch (error) {
           fail(error)
         }
       }
+      const { search } = start
+      if (search === undefined) return begin
+      // It can take longer than a client waits for a response.
+      return () =>
+        void runSearch(search, caller, () => set.has(member))
+          .then(begin, fail)
+          .then(() => caller.pushes.pumpSoon(set))
     } catch (error) {
       fail(error)
       return () => {}
@@ -195,7 +210,7 @@ async function resolveStart(
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
-): Promise<StreamStart> {
+): Promise<ResolvedStart> {
   checkTopicName(wanted.topic)
   const topic = await context.topics.find(wanted.topic, undefined, fresh)
   return startIn(context, topic, wanted, asOf, format, fresh)
@@ -206,7 +221,7 @@ async function resolveManagedStart(
   manager: ManagedTopicHooks,
   request: SubscribeRequest,
   format: ReadFormat,
-): Promise<StreamStart> {
+): Promise<ResolvedStart> {
   const topic = await manager.find(request.topic, request.topicId)
   manager.onRead(topic)
   const isFresh = (): Promise<void> => Promise.resolve()
@@ -221,7 +236,7 @@ async function startIn(
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
-): Promise<StreamStart> {
+): Promise<ResolvedStart> {
   const state = await context.topics.findPartition(topic, partition, fresh)
   const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
   let next = await startOffset(context, from, topic, partition, past, fresh)
@@ -232,14 +247,25 @@ async function startIn(
     next = Math.max(past?.start ?? state.start, until - last)
   if (typeof from === 'number' && past === undefined)
     count(context.stats.resumes, next < state.start ? 'trimmed' : 'resumed')
-  return { topic, partition, next, until, asOf, format, filter, last: filter && last }
+  const pastEnd = asOf === undefined || past === undefined ? undefined : { asOf, end: past.end }
+  const target = filter && { state, filter, past: pastEnd }
+  const search =
+    target === undefined || last === undefined
+      ? undefined
+      : new LastMatches(context.filtered, target, last, until ?? lastStableOffset(state))
+  return { topic, partition, next, until, asOf, format, target, search }
 }
 
-function startFields(context: ServiceContext, start: StreamStart): Frame {
-  const { next, partition, topic, until } = start
-  const end = until ?? lastStableOffset(context.topics.partition(topic, partition))
-  const offset = start.last === undefined ? { offset: next } : {}
-  return { ...offset, end, partitions: topic.partitions.length, topicId: topic.id }
+/** The search, if there is one, MUST be done. */
+function found(start: ResolvedStart): StreamStart {
+  return start.search === undefined ? start : { ...start, next: start.search.offset }
+}
+
+function startFields(context: ServiceContext, start: ResolvedStart): Frame {
+  const { next, partition, topic, until } = found(start)
+  const end =
+    start.search?.end ?? until ?? lastStableOffset(context.topics.partition(topic, partition))
+  return { offset: next, end, partitions: topic.partitions.length, topicId: topic.id }
 }
 
 interface UnsubscribeRequest {

@@ -107,11 +107,11 @@ export class SubscriptionSet implements PushSource {
     return added
   }
 
-  /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first, if they are known. */
+  /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first. */
   start(member: Member, start: StreamStart, fields: Frame): void {
     if (!this.has(member)) return
     member.stream = new PartitionStream(this.context, this.receiver, start, () => this.wake(member))
-    if (start.last === undefined) this.deliveries.push({ fields: { slot: member.slot, ...fields } })
+    this.deliveries.push({ fields: { slot: member.slot, ...fields } })
     this.wake(member)
   }
 
@@ -215,8 +215,9 @@ export class SubscriptionSet implements PushSource {
 
   private read(member: Member, stream: PartitionStream, maxBytes: number): void {
     try {
-      const fields = stream.check()
-      if (fields !== undefined) this.deliveries.push({ fields: { slot: member.slot, ...fields } })
+      const partitions = stream.check()
+      if (partitions !== undefined)
+        this.deliveries.push({ fields: { slot: member.slot, partitions } })
       if (!stream.isReady) return
       const scanning = stream.prepare(maxBytes)
       const read = scanning ?? stream.read(maxBytes)

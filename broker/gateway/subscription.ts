@@ -76,10 +76,10 @@ export class Subscription implements PushSource {
   private run(): void {
     const { id: sub, receiver, stream } = this
     const { pushes } = receiver
-    const fields = stream.check()
-    if (fields !== undefined) {
+    const partitions = stream.check()
+    if (partitions !== undefined) {
       const { end, next } = stream
-      receiver.push({ op: 'deliver', sub, items: [], next, bytes: 0, end, ...fields })
+      receiver.push({ op: 'deliver', sub, items: [], next, bytes: 0, end, partitions })
     }
     let deadline: number | undefined
     for (let isFirst = true; !this.ended && this.credit > 0 && stream.isReady; ) {

@@ -92,7 +92,7 @@ async function read(
       ends.begin(await reader.opened())
       // A filter's reader does not report the offsets that it skips, so it cannot tell that it has reached the stop.
       const mayMissEnds =
-        filter !== undefined && o.until !== undefined && options.until === undefined
+        filter !== undefined && o.until !== undefined && (options.until ?? o.asOf) === undefined
       // Once the stop time has passed, stop waiting for more records.
       const found = finding.then(async () => {
         if (mayMissEnds) await waitForOffset(client, topics, o, finished.signal)

@@ -42,11 +42,10 @@ export function parseFilterQuery(text: string, known: readonly string[]): Filter
     name.startsWith(headerPrefix) ? [[name.slice(headerPrefix.length), value] as const] : [],
   )
   return {
-    filter: RecordFilter.create({
-      key: values.get('key'),
-      keyPrefix: values.get('keyPrefix'),
-      headers,
-    }),
+    filter:
+      values.size === 0
+        ? undefined
+        : new RecordFilter({ key: values.get('key'), keyPrefix: values.get('keyPrefix'), headers }),
     filterText,
     query: parseQuery(others.join('&'), [...known, ...filterParameters]),
   }
@@ -71,6 +70,7 @@ export async function findLastMatches(
       search = new LastMatches(context.filtered, { state, filter }, count, lastStableOffset(state))
     }
     const bytesMax = withinQuota(call.quota, context.settings.fetchBytesMax)
+    await caller.output.reserve(call, bytesMax)
     while (!search.isDone && call.readBytes < bytesMax && !caller.isClosing)
       call.readBytes += await search.step(bytesMax - call.readBytes)
     return {}

@@ -133,7 +133,7 @@ class EventStream {
 
   close(): void {
     for (const reader of this.readers.values()) reader.end()
-    for (const cursor of this.cursors.values()) cursor.close()
+    for (const cursor of this.cursors.values()) cursor.end()
   }
 
   gapEvent(partition: number, gap: object): string {

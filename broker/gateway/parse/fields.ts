@@ -138,7 +138,7 @@ export function filterOf(frame: Frame): RecordFilter | undefined {
   const optBytes = (name: string): Uint8Array | undefined =>
     name in fields ? bytesOf(fields[name], name) : undefined
   const headers = 'headers' in fields ? map({ ...fields, op: frame.op }, 'headers') : {}
-  return RecordFilter.create({
+  return new RecordFilter({
     key: optBytes('key'),
     keyPrefix: optBytes('keyPrefix'),
     headers: Object.entries(headers).map(([name, value]) => [

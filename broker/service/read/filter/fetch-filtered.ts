@@ -69,7 +69,7 @@ export async function fetchFiltered(
       call.parkedMs += broker.clock.now() - now
     }
   } finally {
-    cursor.close()
+    cursor.end()
   }
 }
 

@@ -129,7 +129,7 @@ export class FilterCursor implements TailSubscriber {
     this.from = Math.max(this.from, next)
   }
 
-  close(): void {
+  end(): void {
     this.tail?.leave(this)
   }
 }

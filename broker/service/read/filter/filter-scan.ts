@@ -92,8 +92,7 @@ class FilterScan implements ScanResult {
     this.target = target
     this.range = range
     this.next = range.from
-    const usesHashes = target.past === undefined && range.isLive !== true
-    this.hashes = usesHashes ? sources.hashes.of(target.state, target.filter.field) : undefined
+    this.hashes = target.past ? undefined : sources.hashes.of(target.state, target.filter.field)
   }
 
   async run(): Promise<ScanResult> {
@@ -110,10 +109,13 @@ class FilterScan implements ScanResult {
       }
       const { from, to, isScanned } = hashes.find(target.filter.hash, this.next, range.to)
       this.next = from
-      const page = hashes.pageKey(from)
-      if (from === to) await yieldIfNeeded()
-      else if (isScanned) await this.read(to)
-      else await (scans.get(page) ?? this.readForAll(page, to))
+      if (from < to && isScanned) await this.read(to)
+      else {
+        const page = hashes.pageKey(from)
+        if (from < to) await (scans.get(page) ?? this.readForAll(page, to))
+        // Thousands of scans may have waited for the same read.
+        await yieldIfNeeded()
+      }
     }
     return this
   }
@@ -157,7 +159,8 @@ class FilterScan implements ScanResult {
       if (item.kind === 'gap') this.skip(item)
       else {
         const isShared = item.isCached && this.range.isLive === true
-        const wait = isShared && read.items.length === 1 ? undefined : yieldIfNeeded()
+        const wait =
+          isShared && this.reads === 1 && read.items.length === 1 ? undefined : yieldIfNeeded()
         if (wait !== undefined) await wait
         const decoding = item.decode()
         const decoded = decoding instanceof Promise ? await decoding : decoding

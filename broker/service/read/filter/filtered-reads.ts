@@ -23,7 +23,7 @@ export class FilteredReads implements ScanSources, TailSources {
   }
 
   /**
-   * `onChange` is called when the cursor becomes ready, or its topic changes. The cursor MUST be closed.
+   * `onChange` is called when the cursor becomes ready, or its topic changes. The cursor MUST be ended.
    * @throws UNKNOWN_TOPIC
    */
   open(topic: TopicState, start: CursorStart, onChange: () => void): FilterCursor {

@@ -1,5 +1,5 @@
-// Remembers a field's hash for each offset that a filter has scanned, so that later filters on that field skip the
-// offsets with other hashes. Without it, each subscriber would scan the same batches again after a broker restart.
+// Remembers a field's hash for each offset that was scanned or dispatched, so that later reads skip the offsets with
+// other hashes. Without it, each subscriber would scan the same batches again after a broker restart.
 //
 // A committed record never changes, and compaction only removes records, so an entry is never wrong about a match.
 

@@ -12,6 +12,8 @@ const windowOffsetsMax = 65_536
 export class LastMatches {
   /** The result. With fewer than N matches, it is the offset of the oldest match or loss, or else the end. */
   offset: number
+  /** The offset from which it counts back. */
+  readonly end: number
   private readonly sources: ScanSources
   private readonly target: ScanTarget
   private missing: number
@@ -26,6 +28,7 @@ export class LastMatches {
     this.sources = sources
     this.target = target
     this.missing = count
+    this.end = end
     this.offset = end
     this.to = end
     this.from = end

@@ -45,8 +45,8 @@ export class RecordFilter {
   readonly hash: number
   private readonly conditions: readonly Condition[]
 
-  /** Copies the values. @returns undefined without conditions @throws INVALID_REQUEST, LIMIT_EXCEEDED */
-  static create({ key, keyPrefix, headers = [] }: FilterConditions): RecordFilter | undefined {
+  /** Copies the values. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+  constructor({ key, keyPrefix, headers = [] }: FilterConditions) {
     if (key !== undefined && keyPrefix !== undefined)
       throw invalidRequest('a filter has key or keyPrefix, not both', { field: 'keyPrefix' })
     checkLimit(headers.length, filterHeadersMax, 'headers', 'filterHeadersMax')
@@ -55,11 +55,6 @@ export class RecordFilter {
       (key ?? keyPrefix)?.length ?? 0,
     )
     checkLimit(bytes, filterBytesMax, 'bytes', 'filterBytesMax')
-    const isEmpty = key === undefined && keyPrefix === undefined && headers.length === 0
-    return isEmpty ? undefined : new RecordFilter({ key, keyPrefix, headers })
-  }
-
-  private constructor({ key, keyPrefix, headers = [] }: FilterConditions) {
     this.key = key && Buffer.from(key)
     this.keyPrefix = keyPrefix && Buffer.from(keyPrefix)
     const conditions: Condition[] = headers.map(([name, value]) => ({
@@ -69,7 +64,7 @@ export class RecordFilter {
     if (this.key) conditions.unshift({ field: keyField, value: this.key })
     if (this.keyPrefix)
       conditions.unshift({ field: prefixField(this.keyPrefix.length), value: this.keyPrefix })
-    const { field, value } = conditions[0] as Condition
+    const { field, value } = conditions[0] ?? anyRecord
     this.conditions = conditions
     this.field = field
     this.hash = hash(value)
@@ -83,7 +78,11 @@ export class RecordFilter {
   }
 }
 
-const keyField: Field = { name: 'key', read: ({ key }) => key }
+export const keyField: Field = { name: 'key', read: ({ key }) => key }
+
+const noBytes = Buffer.alloc(0)
+/** The selector of a filter without conditions. */
+const anyRecord: Condition = { field: { name: 'any', read: () => noBytes }, value: noBytes }
 
 function prefixField(length: number): Field {
   return { name: `prefix:${length}`, read: ({ key }) => key?.subarray(0, length) }

@@ -1,9 +1,9 @@
 // Follows the tail of one partition for all its filtered subscribers. It decodes each new batch once, and notifies only
 // the subscribers whose selector it has, so the cost of a record does not depend on the number of the others.
 //
-// Guarantees: a subscriber is told of each range below `next` that may have a match or a loss, before `next` passes it.
-// The others learn of their progress within a minute, and at once if it matters: after retention has passed them, and
-// when partitions are added, because clients then wait until the old partitions reach their ends.
+// Guarantees: a subscriber is notified of each range that may have a match or a loss before `next` passes it. The
+// others learn of their progress within a minute, and at once if it matters: after retention has passed them, and when
+// partitions are added, because clients then wait until the old partitions reach their ends.
 
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
@@ -16,7 +16,8 @@ import {
   type TopicState,
 } from '../../../state/topics/topics.ts'
 import type { DecodedBatches } from './decoded-batches.ts'
-import { type Field, hashField, type RecordFilter } from './record-filter.ts'
+import type { HashCache } from './hash-cache.ts'
+import { type Field, hashField, keyField, type RecordFilter } from './record-filter.ts'
 
 export interface TailSubscriber {
   readonly filter: RecordFilter
@@ -31,6 +32,7 @@ export interface TailSubscriber {
 export interface TailSources {
   readonly broker: Pick<StateView, 'read' | 'onAppend' | 'topicById'>
   readonly batches: DecodedBatches
+  readonly hashes: HashCache
   readonly timers: Timers
 }
 
@@ -41,8 +43,8 @@ interface FieldSubscribers {
 
 const readBytesMax = 256 << 10
 const progressIntervalMs = 30_000
-/** Each field costs a hash for each record. Subscribers on further fields scan for themselves, at their own quota. */
-const fieldsMax = 64
+/** Each field costs a hash for each record. Subscribers on further ones, except the key, scan at their own quota. */
+const fieldsMax = 128
 
 export class TailDispatcher {
   /** The offset up to which it has notified the subscribers. */
@@ -56,7 +58,7 @@ export class TailDispatcher {
   private readonly stopListening: () => void
   private isRunning = false
   private cancelTimer: (() => void) | undefined
-  /** What the subscribers were last told. */
+  /** The values at the last check for changes. */
   private start: number
   private partitions: number
   private passedEpochs: number
@@ -76,7 +78,7 @@ export class TailDispatcher {
   add(subscriber: TailSubscriber): void {
     const { field, hash } = subscriber.filter
     this.subscribers.add(subscriber)
-    if (!this.fields.has(field.name) && this.fields.size < fieldsMax)
+    if (!this.fields.has(field.name) && (field === keyField || this.fields.size < fieldsMax))
       this.fields.set(field.name, { field, byHash: new Map() })
     const byHash = this.fields.get(field.name)?.byHash
     if (byHash === undefined) this.unindexed.add(subscriber)
@@ -91,7 +93,14 @@ export class TailDispatcher {
       ? undefined
       : this.fields.get(field.name)?.byHash
     if (byHash !== undefined) removeFrom(byHash, hash, subscriber)
-    if (byHash?.size === 0) this.fields.delete(field.name)
+    if (byHash?.size === 0) {
+      this.fields.delete(field.name)
+      const waiting = [...this.unindexed]
+      this.unindexed.clear()
+      for (const each of waiting) this.add(each)
+      // They may have been left out of the batch that is being dispatched.
+      this.notify(waiting, this.next, lastStableOffset(this.state))
+    }
     if (this.subscribers.size > 0) return false
     this.stopListening()
     this.cancelTimer?.()
@@ -135,7 +144,7 @@ export class TailDispatcher {
         const decoding = item.decode()
         const { records } = decoding instanceof Promise ? await decoding : decoding
         if (records === undefined) this.notify(this.subscribers, this.next, to)
-        else this.notifyMatching(item.offset, records)
+        else await this.notifyMatching(item.offset, records)
       } else if (item.gap === 'lost' || item.gap === 'trimmed')
         this.notify(this.subscribers, this.next, to)
       this.notify(this.unindexed, this.next, to)
@@ -144,17 +153,21 @@ export class TailDispatcher {
     this.scheduleProgress()
   }
 
-  private notifyMatching(base: number, records: readonly BatchRecord[]): void {
-    const ranges = new Map<Set<TailSubscriber>, [from: number, to: number]>()
+  /** It also caches the hashes, so that a subscriber that falls behind reads only the batches with its matches. */
+  private async notifyMatching(base: number, records: readonly BatchRecord[]): Promise<void> {
     for (const { field, byHash } of this.fields.values()) {
+      const ranges = new Map<Set<TailSubscriber>, [from: number, to: number]>()
+      const hashes = this.sources.hashes.of(this.state, field)
       for (const record of records) {
-        const subscribers = byHash.get(hashField(field, record))
-        if (subscribers === undefined) continue
-        const offset = base + record.offsetDelta
-        ranges.set(subscribers, [ranges.get(subscribers)?.[0] ?? offset, offset + 1])
+        const [offset, hash] = [base + record.offsetDelta, hashField(field, record)]
+        hashes.set(offset, hash)
+        const subscribers = byHash.get(hash)
+        if (subscribers !== undefined)
+          ranges.set(subscribers, [ranges.get(subscribers)?.[0] ?? offset, offset + 1])
       }
+      for (const [subscribers, [from, to]] of ranges) this.notify(subscribers, from, to)
+      if (this.fields.size > 1) await yieldIfNeeded()
     }
-    for (const [subscribers, [from, to]] of ranges) this.notify(subscribers, from, to)
   }
 
   private notify(subscribers: Iterable<TailSubscriber>, from: number, to: number): void {

@@ -53,9 +53,9 @@ describe('many subscribers', () => {
     const state = topic.partitions[0] as PartitionState
     const woken: string[] = []
     const open = (key: string, next: number): FilterCursor => {
-      const filter = RecordFilter.create({ key: Buffer.from(key) }) as RecordFilter
+      const filter = new RecordFilter({ key: Buffer.from(key) })
       const cursor = reads.open(topic, { state, filter, next }, () => woken.push(key))
-      onTestFinished(() => cursor.close())
+      onTestFinished(() => cursor.end())
       return cursor
     }
     return { reads, open, woken, due }
@@ -104,6 +104,21 @@ describe('many subscribers', () => {
     )
   })
 
+  it('read only the batches with their key after they have fallen behind', async () => {
+    const raw = await rawClient()
+    const { open, woken } = filteredReads()
+    const cursor = open('ann', 0)
+    await produce(raw, ['ann'])
+    // These evict the first batch from the cache of decoded ones.
+    for (let i = 0; i < 8; i++) await produce(raw, range(8000))
+    await produce(raw, ['ann'])
+    await until(() => woken.length === 2)
+    expect(await drain(cursor)).toEqual({
+      offsets: [0, 64_001],
+      scannedBytes: rawBatch([{ key: 'ann', value: 'v' }]).length,
+    })
+  })
+
   it('learn their position after an interval without a match', async () => {
     const raw = await rawClient()
     const { due, open } = filteredReads()
@@ -119,14 +134,14 @@ describe('many subscribers', () => {
   it('all get their records if they filter on more headers than are indexed', async () => {
     const sdk = await client()
     await sdk.admin().createTopic('t')
-    const readers = range(70).map(name => sdk.read('t', { headers: { [name]: '1' }, limit: 1 }))
+    const readers = range(140).map(name => sdk.read('t', { headers: { [name]: '1' }, limit: 1 }))
     await Promise.all(readers.map(reader => reader.opened()))
     await sdk
       .producer()
-      .sendBatch(range(70).map(value => ({ topic: 't', value, headers: { [value]: '1' } })))
+      .sendBatch(range(140).map(value => ({ topic: 't', value, headers: { [value]: '1' } })))
     const values: unknown[] = []
     for (const reader of readers) for await (const { value } of reader) values.push(value)
-    expect(values).toEqual(range(70))
+    expect(values).toEqual(range(140))
   })
 })
 
@@ -144,7 +159,8 @@ describe('the consume quota', () => {
     await admin.setQuota('User:*', { consumerByteRate: 1000 })
     const ann = await dial(await mint('ann'))
     const request = { topic: 't', partition: 0, filter: { key: 'ann' }, ...fields }
-    await ann.call(name.split(',')[0] as string, request)
+    // A search does not respond within the test.
+    ann.send({ op: name.split(',')[0], id: 100, ...request })
     const headers = { authorization: `Bearer ${secure.adminToken}` }
     await admin.setQuota('User:admin', { consumerByteRate: 1 << 30 })
     // The first batch alone takes 100 s of the quota, although nothing matches.
@@ -155,7 +171,7 @@ describe('the consume quota', () => {
         90
       )
     })
-    expect(ann.pushes.every(({ next }) => Number(next) <= 1)).toBe(true)
+    expect(ann.pushes.filter(({ next }) => Number(next) > 1)).toEqual([])
   })
 })
 
@@ -177,6 +193,17 @@ it("retention of other keys' records is no gap for a waiting reader, even after 
   const offsets: number[] = []
   for await (const { offset } of reader) offsets.push(offset)
   expect(offsets).toEqual([3])
+})
+
+it("finds each partition's last matches, although the first one uses up the credit", async () => {
+  const sdk = await client()
+  await sdk.admin().createTopic('t', { partitions: 2 })
+  const raw = await rawClient()
+  for (let i = 0; i < 10; i++) await produce(raw, ['ann'], 'v'.repeat(100_000))
+  const batch = rawBatch(range(5000).map(key => ({ key, value: 'v' })))
+  for (let i = 0; i < 20; i++) await raw.call('produce', { topic: 't', partition: 1, batch })
+  const reader = sdk.read('t', { key: 'ann', from: { last: 9 }, maxBytes: 4096 })
+  expect(await reader.opened()).toMatchObject([{ next: 1 }, { next: 100_000 }])
 })
 
 it('reports a corrupt batch to all readers, since it may have had their key', async () => {
