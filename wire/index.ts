@@ -1,5 +1,11 @@
 // Exports of wire/. The broker uses ws through wire/transport/server.ts, which browsers never load.
 
+// This comes first, so that bundles start with msgpackr. In the middle, its 32 kB would fill gzip's window, and the
+// SDK's code would take 700 bytes more.
+export { type Frame, packFrame, unpackFrame } from './frames/frame.ts'
+
+// The rest is sorted by path.
+
 export { callHandler, encodeUtf8, heapBytes, isInHandler, nextLoopIteration, warn } from '#platform'
 export { openSocket, probeHealth } from '#socket'
 export { onAbort } from './async/on-abort.ts'
@@ -40,7 +46,6 @@ export {
   str,
   uint,
 } from './frames/fields.ts'
-export { type Frame, packFrame, unpackFrame } from './frames/frame.ts'
 export { checkFrame } from './frames/guard.ts'
 export { wireLimits } from './limits.ts'
 export { checkTopicName } from './topic-name.ts'

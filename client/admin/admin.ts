@@ -5,6 +5,7 @@
 // reported as such. Responses are passed through uninterpreted.
 
 import { invalidRequest } from '../../wire/errors.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
@@ -385,7 +386,12 @@ export class Admin {
     const found = await this.#query('describeGroup', { group }, options)
     if (found.type === type) return found as R
     const message = `${group} is a ${found.type} group`
-    throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', message, { group, kind: found.type })
+    throw new LogloomError(
+      'INCONSISTENT_GROUP_PROTOCOL',
+      message,
+      { group, kind: found.type },
+      { hint: featureHints.INCONSISTENT_GROUP_PROTOCOL },
+    )
   }
 
   /** Returns a group's committed offsets. The list is empty if the group does not exist. */

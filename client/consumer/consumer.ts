@@ -5,6 +5,7 @@
 // membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
 import { invalidRequest } from '../../wire/errors.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, checkRun } from '../base/check-options.ts'
@@ -473,10 +474,7 @@ export class Consumer<V = string, K = string> {
       gone === undefined ? [...this.#held.values()] : [...gone, ...named].flatMap(heldOf)
     const lost = [...new Set(candidates)].filter(isLost)
     if (lost.length > 0)
-      this.#lose(
-        lost,
-        new LogloomError('STALE_GENERATION', 'the partition was reassigned to another member'),
-      )
+      this.#lose(lost, staleGeneration('the partition was reassigned to another member'))
     const fresh: AssignedPartition[] = []
     for (const entry of assigned) {
       const held = this.#held.get(partitionKey(entry))
@@ -543,7 +541,7 @@ export class Consumer<V = string, K = string> {
   async #revoke(revoked: readonly HeldPartition[]): Promise<void> {
     for (const held of revoked) {
       held.stop()
-      held.abort.abort(new LogloomError('STALE_GENERATION', 'the partition is being revoked'))
+      held.abort.abort(staleGeneration('the partition is being revoked'))
     }
     this.#events.revoked(revoked)
     await Promise.all(revoked.map(held => held.idle()))
@@ -747,8 +745,7 @@ export class Consumer<V = string, K = string> {
     const topic = unwrapTopic(given)
     const [held] = this.#matching(topic, partition)
     if (held !== undefined) return held
-    throw new LogloomError(
-      'STALE_GENERATION',
+    throw staleGeneration(
       `this member of group ${this.groupId} is not assigned ${topic}[${partition}]`,
       { topic, partition },
     )
@@ -767,4 +764,10 @@ export class Consumer<V = string, K = string> {
 
 function recordsOf<V, K>(item: GroupRecord<V, K> | GroupBatch<V, K>): readonly GroupRecord<V, K>[] {
   return 'records' in item ? item.records : [item]
+}
+
+function staleGeneration(message: string, details?: LogloomError['details']): LogloomError {
+  return new LogloomError('STALE_GENERATION', message, details, {
+    hint: featureHints.STALE_GENERATION,
+  })
 }

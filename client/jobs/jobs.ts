@@ -1,6 +1,7 @@
 // Background jobs (docs/reference/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
 
 import { invalidRequest } from '../../wire/errors.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { encodeUtf8, LogloomError } from '../../wire/index.ts'
 import {
   type JobCounts,
@@ -167,7 +168,9 @@ export class Jobs<V = unknown, Input = V> {
     const job = await waiting.catch(ifMissing(undefined))
     const details = { topic: this.name, id }
     if (job === undefined)
-      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
+      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details, {
+        hint: featureHints.UNKNOWN_JOB,
+      })
     const { state, error, repeats } = job
     if (repeats)
       throw invalidRequest(`job ${id} of ${this.name} repeats, so it has no result`, {
@@ -181,7 +184,12 @@ export class Jobs<V = unknown, Input = V> {
           ? 'has failed'
           : `was ${state}`
     const message = `job ${id} of ${this.name} ${outcome}${error === undefined ? '' : `: ${error}`}`
-    throw new LogloomError('JOB_FAILED', message, { ...details, state })
+    throw new LogloomError(
+      'JOB_FAILED',
+      message,
+      { ...details, state },
+      { hint: featureHints.JOB_FAILED },
+    )
   }
 
   /** The number of jobs in each state, and whether the queue is paused. A repeating job counts as one scheduled job. */

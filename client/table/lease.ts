@@ -5,6 +5,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { str } from '../../wire/frames/fields.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { asLogloomError, closedError } from '../base/failures.ts'
@@ -169,7 +170,14 @@ export class Lease {
   async #end(what: string, cause?: unknown): Promise<void> {
     const { id: lease, ttlMs: timeoutMs } = this
     this.#cancelTimers()
-    this.#ended.abort(new LogloomError('LEASE_EXPIRED', `the lease ${what}`, { lease }, { cause }))
+    this.#ended.abort(
+      new LogloomError(
+        'LEASE_EXPIRED',
+        `the lease ${what}`,
+        { lease },
+        { cause, hint: featureHints.LEASE_EXPIRED },
+      ),
+    )
     await this.#connection.call('endLease', { lease }, { timeoutMs }).finally(this.#onEnded)
   }
 }

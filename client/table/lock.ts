@@ -7,6 +7,7 @@
 import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
 import { hasCode, invalidRequest } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { compareKeys } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
@@ -228,7 +229,14 @@ export class LockRequest<V, K, R> {
       lock.signal.throwIfAborted()
     } finally {
       unsubscribe()
-      end(new LogloomError('LEASE_EXPIRED', `${this.#name} was released`))
+      end(
+        new LogloomError(
+          'LEASE_EXPIRED',
+          `${this.#name} was released`,
+          {},
+          { hint: featureHints.LEASE_EXPIRED },
+        ),
+      )
       lost = await this.#release(row, lease)
     }
     if (lost !== undefined) throw lost

@@ -9,39 +9,39 @@ interface Waiter {
 }
 
 export class WeightedSemaphore {
-  private readonly bytesMax: number
-  private bytesInUse = 0
-  private readonly waiters: Waiter[] = []
+  readonly #bytesMax: number
+  #bytesInUse = 0
+  readonly #waiters: Waiter[] = []
 
   constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
+    this.#bytesMax = bytesMax
   }
 
   /** Runs `work` when `bytes` are free, and holds them until its promise settles. */
   async run<T>(bytes: number, work: () => Promise<T>): Promise<T> {
-    if (this.waiters.length > 0 || !this.fits(bytes))
-      await new Promise<void>(start => this.waiters.push({ bytes, start }))
-    else this.bytesInUse += bytes
+    if (this.#waiters.length > 0 || !this.#fits(bytes))
+      await new Promise<void>(start => this.#waiters.push({ bytes, start }))
+    else this.#bytesInUse += bytes
     try {
       return await work()
     } finally {
-      this.bytesInUse -= bytes
-      this.startNext()
+      this.#bytesInUse -= bytes
+      this.#startNext()
     }
   }
 
-  private fits(bytes: number): boolean {
-    return this.bytesInUse === 0 || this.bytesInUse + bytes <= this.bytesMax
+  #fits(bytes: number): boolean {
+    return this.#bytesInUse === 0 || this.#bytesInUse + bytes <= this.#bytesMax
   }
 
-  private startNext(): void {
+  #startNext(): void {
     for (
-      let next = this.waiters[0];
-      next !== undefined && this.fits(next.bytes);
-      next = this.waiters[0]
+      let next = this.#waiters[0];
+      next !== undefined && this.#fits(next.bytes);
+      next = this.#waiters[0]
     ) {
-      this.waiters.shift()
-      this.bytesInUse += next.bytes
+      this.#waiters.shift()
+      this.#bytesInUse += next.bytes
       next.start()
     }
   }

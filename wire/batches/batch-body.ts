@@ -92,117 +92,117 @@ export function checkElementCount(elements: number): number {
 }
 
 class BodyReader {
-  private readonly bytes: Uint8Array
-  private at = 0
+  readonly #bytes: Uint8Array
+  #at = 0
 
   constructor(bytes: Uint8Array) {
-    this.bytes = bytes
+    this.#bytes = bytes
   }
 
   get remaining(): number {
-    return this.bytes.length - this.at
+    return this.#bytes.length - this.#at
   }
 
   takeNil(): boolean {
-    const isNil = this.bytes[this.at] === 0xc0
-    if (isNil) this.at++
+    const isNil = this.#bytes[this.#at] === 0xc0
+    if (isNil) this.#at++
     return isNil
   }
 
   arrayLength(expected: string): number {
-    const token = this.token(expected)
+    const token = this.#token(expected)
     if (token >= 0x90 && token < 0xa0) return token & 0x0f
-    if (token === 0xdc) return this.number(2, expected)
-    if (token === 0xdd) return this.number(4, expected)
-    return this.unexpected(expected, token)
+    if (token === 0xdc) return this.#number(2, expected)
+    if (token === 0xdd) return this.#number(4, expected)
+    return this.#unexpected(expected, token)
   }
 
   bytesOrNil(expected: string): Uint8Array | null {
-    const token = this.token(expected)
+    const token = this.#token(expected)
     if (token === 0xc0) return null
-    if (token === 0xc4) return this.take(this.number(1, expected), expected)
-    if (token === 0xc5) return this.take(this.number(2, expected), expected)
-    if (token === 0xc6) return this.take(this.number(4, expected), expected)
-    return this.unexpected(expected, token)
+    if (token === 0xc4) return this.#take(this.#number(1, expected), expected)
+    if (token === 0xc5) return this.#take(this.#number(2, expected), expected)
+    if (token === 0xc6) return this.#take(this.#number(4, expected), expected)
+    return this.#unexpected(expected, token)
   }
 
   /** UTF-8 bytes of a str. */
   text(expected: string): Uint8Array {
-    const token = this.token(expected)
-    if (token >= 0xa0 && token < 0xc0) return this.take(token & 0x1f, expected)
-    if (token === 0xd9) return this.take(this.number(1, expected), expected)
-    if (token === 0xda) return this.take(this.number(2, expected), expected)
-    if (token === 0xdb) return this.take(this.number(4, expected), expected)
-    return this.unexpected(expected, token)
+    const token = this.#token(expected)
+    if (token >= 0xa0 && token < 0xc0) return this.#take(token & 0x1f, expected)
+    if (token === 0xd9) return this.#take(this.#number(1, expected), expected)
+    if (token === 0xda) return this.#take(this.#number(2, expected), expected)
+    if (token === 0xdb) return this.#take(this.#number(4, expected), expected)
+    return this.#unexpected(expected, token)
   }
 
   /** A non-negative integer in any msgpack integer encoding, or an integral float64. */
   uint(expected: string): number {
-    const token = this.token(expected)
+    const token = this.#token(expected)
     if (token < 0x80) return token
-    const value = this.wideNumber(token, expected)
+    const value = this.#wideNumber(token, expected)
     return Number.isSafeInteger(value) && value >= 0
       ? value
       : corrupt(`${expected} is ${value}, not a non-negative integer`)
   }
 
-  private wideNumber(token: number, expected: string): number {
+  #wideNumber(token: number, expected: string): number {
     switch (token) {
       case 0xcc:
-        return this.number(1, expected)
+        return this.#number(1, expected)
       case 0xcd:
-        return this.number(2, expected)
+        return this.#number(2, expected)
       case 0xce:
-        return this.number(4, expected)
+        return this.#number(4, expected)
       case 0xcf:
-        return this.number(4, expected) * 2 ** 32 + this.number(4, expected)
+        return this.#number(4, expected) * 2 ** 32 + this.#number(4, expected)
       case 0xd0:
-        return (this.number(1, expected) << 24) >> 24
+        return (this.#number(1, expected) << 24) >> 24
       case 0xd1:
-        return (this.number(2, expected) << 16) >> 16
+        return (this.#number(2, expected) << 16) >> 16
       case 0xd2:
-        return this.number(4, expected) | 0
+        return this.#number(4, expected) | 0
       case 0xd3:
-        return (this.number(4, expected) | 0) * 2 ** 32 + this.number(4, expected)
+        return (this.#number(4, expected) | 0) * 2 ** 32 + this.#number(4, expected)
       case 0xcb:
-        this.requireBytes(8, expected)
-        this.at += 8
-        return viewOf(this.bytes).getFloat64(this.at - 8)
+        this.#requireBytes(8, expected)
+        this.#at += 8
+        return viewOf(this.#bytes).getFloat64(this.#at - 8)
       default:
-        return token >= 0xe0 ? token - 0x100 : this.unexpected(expected, token)
+        return token >= 0xe0 ? token - 0x100 : this.#unexpected(expected, token)
     }
   }
 
-  private token(expected: string): number {
-    const token = this.bytes[this.at]
+  #token(expected: string): number {
+    const token = this.#bytes[this.#at]
     if (token === undefined) corrupt(`the body ends where ${expected} is expected`)
-    this.at++
+    this.#at++
     return token
   }
 
-  private number(size: 1 | 2 | 4, expected: string): number {
-    this.requireBytes(size, expected)
-    const at = this.at
-    this.at += size
-    const first = this.bytes[at] as number
+  #number(size: 1 | 2 | 4, expected: string): number {
+    this.#requireBytes(size, expected)
+    const at = this.#at
+    this.#at += size
+    const first = this.#bytes[at] as number
     if (size === 1) return first
-    return size === 2 ? (first << 8) | (this.bytes[at + 1] as number) : getU32(this.bytes, at)
+    return size === 2 ? (first << 8) | (this.#bytes[at + 1] as number) : getU32(this.#bytes, at)
   }
 
-  private take(length: number, expected: string): Uint8Array {
-    this.requireBytes(length, expected)
-    this.at += length
+  #take(length: number, expected: string): Uint8Array {
+    this.#requireBytes(length, expected)
+    this.#at += length
     // The hot spot for small records. Twice as fast as `subarray`, which has to look up the array's species.
-    return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length)
+    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + this.#at - length, length)
   }
 
-  private requireBytes(length: number, expected: string): void {
+  #requireBytes(length: number, expected: string): void {
     if (length > this.remaining)
       corrupt(`${expected} needs ${length} bytes, ${this.remaining} are left`)
   }
 
-  private unexpected(expected: string, token: number): never {
-    return corrupt(`byte ${this.at - 1}: expected ${expected}, found 0x${token.toString(16)}`)
+  #unexpected(expected: string, token: number): never {
+    return corrupt(`byte ${this.#at - 1}: expected ${expected}, found 0x${token.toString(16)}`)
   }
 }
 

@@ -1,11 +1,20 @@
 // Every error code with its default hint (docs/reference/errors.md). `#hints` in package.json selects this file outside
 // browsers.
 
-import { hints as clientHints } from './client-hints.ts'
+import { hints as clientHints, featureHints } from './client-hints.ts'
 
 /** What the user can do about an error, by its code. */
 export const hints = {
   ...clientHints,
+  ...featureHints,
+  OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
+  SQL_ERROR: 'correct the statement; see docs/reference/sql.md',
+  SQL_UNAVAILABLE:
+    'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
+  INVALID_RECORD:
+    'correct the record; in a table or a topic with cleanup.policy=compact, each record needs a key',
+  NODE_EXISTS:
+    'choose another node id; if a node has moved or lost its disk, remove it first, then add it',
   HELLO_REQUIRED: 'send { op: "hello", id, protocol: 1, client } first',
   UNSUPPORTED_PROTOCOL: 'use a protocol number listed in `supported`',
   TOPIC_RESTORING:

@@ -1,5 +1,5 @@
 // The default hints of the error codes that a client raises itself. They are all that `#hints` provides in browsers,
-// because the broker's errors carry their own hints.
+// because the broker's errors carry their own hints. Code that raises any other error passes its hint.
 
 /** What the user can do about an error, by its code. */
 export const hints = {
@@ -13,26 +13,11 @@ export const hints = {
   UNKNOWN_TOPIC:
     'check the name with `logloom topic list`; `logloom topic create` or the first record creates a topic',
   UNKNOWN_PARTITION: 'partitions are numbered from 0; see `logloom topic describe`',
-  OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
   OFFSET_TRIMMED: 'those records were deleted; read from `start`',
-  CONFLICT: 'read the row again, and retry if the write still applies',
-  LEASE_EXPIRED: 'the lease has ended, and its rows and locks with it: acquire a new one',
   STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
-  UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',
-  JOB_FAILED: 'see `state`; a failed job can be retried with jobs.retry({ id })',
-  SQL_ERROR: 'correct the statement; see docs/reference/sql.md',
-  SQL_UNAVAILABLE:
-    'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
-  INVALID_RECORD:
-    'correct the record; in a table or a topic with cleanup.policy=compact, each record needs a key',
   BATCH_CORRUPT: 'encode the batch again; its header, length or CRC is wrong',
   MESSAGE_TOO_LARGE: 'send smaller batches, or raise the limit named in the message',
   UNSUPPORTED_CODEC: 'use a codec listed in the hello response',
-  STALE_GENERATION: 'the partition was reassigned to another member: discard uncommitted work',
-  INCONSISTENT_GROUP_PROTOCOL:
-    'a group cannot mix protocols, or consumers and share consumers: use another group name, or stop its members',
-  INVALID_RECORD_STATE:
-    'the record was redelivered or already settled: discard the work, and extend locks before they expire',
   LIMIT_EXCEEDED: 'stay below the limit named in the message',
   OUTCOME_UNKNOWN: 'resend the request with the same producer identity to learn its outcome',
   TIMEOUT: 'the deadline passed without a response; the outcome is unknown',
@@ -41,10 +26,21 @@ export const hints = {
   LOG_LOST: 'the data in this range is corrupt or missing; see `logloom log verify`',
   INTERNAL: 'this is a bug: please report it with the broker log',
   CONNECTION_CLOSED: 'the connection closed before the response arrived; the outcome is unknown',
-  NODE_EXISTS:
-    'choose another node id; if a node has moved or lost its disk, remove it first, then add it',
   AUTHENTICATION_REQUIRED:
     'send a token: connect(url, { token }), --token-file FILE or LOGLOOM_TOKEN',
   FORBIDDEN_HOST: 'add the host to allowedHosts',
   FORBIDDEN_ORIGIN: 'add the origin to allowedOrigins',
+} as const
+
+/** The hints of tables, jobs and groups. They are separate, so that a page which uses none does not bundle them. */
+export const featureHints = {
+  CONFLICT: 'read the row again, and retry if the write still applies',
+  LEASE_EXPIRED: 'the lease has ended, and its rows and locks with it: acquire a new one',
+  UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',
+  JOB_FAILED: 'see `state`; a failed job can be retried with jobs.retry({ id })',
+  STALE_GENERATION: 'the partition was reassigned to another member: discard uncommitted work',
+  INCONSISTENT_GROUP_PROTOCOL:
+    'a group cannot mix protocols, or consumers and share consumers: use another group name, or stop its members',
+  INVALID_RECORD_STATE:
+    'the record was redelivered or already settled: discard the work, and extend locks before they expire',
 } as const

@@ -54,55 +54,55 @@ export class RequestChannel {
   frameBytesMax: number | undefined
   /** The same for `largeFrameOps`, if it is higher. */
   writeFrameBytesMax: number | undefined
-  private readonly socket: FrameSocket
-  private readonly onPush: (frame: Frame, messageBytes: number) => void
-  private readonly onThrottle: (throttleMs: number, isMuted: boolean) => void
-  private readonly pending = new InFlightMap<PendingRequest>()
-  private markClosed: (code: number, reason: string) => void = () => {}
-  private nextId = 1
-  private messages = 0
-  private sweeper: ReturnType<typeof setInterval> | undefined
-  private closeError: LogloomError | undefined
-  private lastError: LogloomError | undefined
+  readonly #socket: FrameSocket
+  readonly #onPush: (frame: Frame, messageBytes: number) => void
+  readonly #onThrottle: (throttleMs: number, isMuted: boolean) => void
+  readonly #pending = new InFlightMap<PendingRequest>()
+  #markClosed: (code: number, reason: string) => void = () => {}
+  #nextId = 1
+  #messages = 0
+  #sweeper: ReturnType<typeof setInterval> | undefined
+  #closeError: LogloomError | undefined
+  #lastError: LogloomError | undefined
 
   constructor(socket: FrameSocket, options: RequestChannelOptions = {}) {
-    this.socket = socket
-    this.onPush = options.onPush ?? (() => {})
-    this.onThrottle = options.onThrottle ?? (() => {})
+    this.#socket = socket
+    this.#onPush = options.onPush ?? (() => {})
+    this.#onThrottle = options.onThrottle ?? (() => {})
     this.closed = new Promise(resolve => {
-      this.markClosed = (code, reason) => {
-        this.fail(code, reason)
+      this.#markClosed = (code, reason) => {
+        this.#fail(code, reason)
         resolve({ code, reason })
       }
     })
-    socket.onClose = (code, reason) => this.markClosed(code, reason)
-    socket.onMessage = bytes => this.receive(bytes)
+    socket.onClose = (code, reason) => this.#markClosed(code, reason)
+    socket.onMessage = bytes => this.#receive(bytes)
   }
 
   /** True once the socket has closed. */
   get isClosed(): boolean {
-    return this.closeError !== undefined
+    return this.#closeError !== undefined
   }
 
   get inFlight(): number {
-    return this.pending.size
+    return this.#pending.size
   }
 
   /** Increases whenever something arrives, for detecting an unresponsive peer. */
   get received(): number {
-    return this.socket.bytesRead ?? this.messages
+    return this.#socket.bytesRead ?? this.#messages
   }
 
   /** The total size of the pending requests above the default `frameBytesMax`. */
   get largeRequestBytes(): number {
     let total = 0
-    for (const { bytes } of this.pending.values())
+    for (const { bytes } of this.#pending.values())
       if (bytes > wireLimits.frameBytesMax) total += bytes
     return total
   }
 
   get bufferedAmount(): number {
-    return this.socket.bufferedAmount
+    return this.#socket.bufferedAmount
   }
 
   /**
@@ -113,29 +113,29 @@ export class RequestChannel {
   request(op: string, fields: Frame = {}, options: RequestOptions = {}): Promise<Frame> {
     const { signal, timeoutMs, zeroCopyField } = options
     return new Promise((resolve, reject) => {
-      if (this.closeError !== undefined || signal?.aborted) {
-        reject(this.closeError ?? (signal?.reason as Error))
+      if (this.#closeError !== undefined || signal?.aborted) {
+        reject(this.#closeError ?? (signal?.reason as Error))
         return
       }
-      const id = this.nextId++
+      const id = this.#nextId++
       // Pack first, because this throws if a frame cannot carry the fields.
-      const chunks = this.pack(Object.assign({}, fields, { op, id }), zeroCopyField)
+      const chunks = this.#pack(Object.assign({}, fields, { op, id }), zeroCopyField)
       const bytesMax =
         (largeFrameOps.has(op) ? this.writeFrameBytesMax : undefined) ?? this.frameBytesMax
       if (bytesMax !== undefined) checkRequestLimits(op, chunks, bytesMax)
       const deadline =
         timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + timeoutMs
       const pending: PendingRequest = { resolve, reject, deadline, op, bytes: sizeOf(chunks) }
-      this.pending.set(id, pending)
-      if (timeoutMs !== undefined) this.startSweeping()
-      if (signal !== undefined) this.watch(signal, id, pending)
-      if (chunks.length === 1) this.socket.send(chunks[0])
-      else this.socket.sendChunks?.(chunks)
+      this.#pending.set(id, pending)
+      if (timeoutMs !== undefined) this.#startSweeping()
+      if (signal !== undefined) this.#watch(signal, id, pending)
+      if (chunks.length === 1) this.#socket.send(chunks[0])
+      else this.#socket.sendChunks?.(chunks)
     })
   }
 
-  private pack(frame: Frame, zeroCopyField: string | undefined): Chunks {
-    if (zeroCopyField === undefined || this.socket.sendChunks === undefined)
+  #pack(frame: Frame, zeroCopyField: string | undefined): Chunks {
+    if (zeroCopyField === undefined || this.#socket.sendChunks === undefined)
       return [packFrame(frame)]
     const bytes = frame[zeroCopyField]
     return bytes instanceof Uint8Array && bytes.length >= zeroCopyBytesMin
@@ -145,45 +145,45 @@ export class RequestChannel {
 
   /** Sends a one-way frame. */
   send(frame: Frame): void {
-    if (this.closeError === undefined) this.socket.send(packFrame(frame))
+    if (this.#closeError === undefined) this.#socket.send(packFrame(frame))
   }
 
   /** Starts closing. Once the socket has closed, `closed` resolves and pending requests are rejected. */
   close(code?: number, reason?: string): void {
-    this.socket.close(code, reason)
+    this.#socket.close(code, reason)
   }
 
   /** Closes the channel without waiting for the peer, which may never respond to the close frame. */
   abandon(reason: string): void {
-    this.markClosed(abnormalCloseCode, reason)
-    this.socket.close()
+    this.#markClosed(abnormalCloseCode, reason)
+    this.#socket.close()
   }
 
   /** Closes the channel immediately after a protocol violation and ignores further messages from the peer. */
   closeWithError({ message }: LogloomError): void {
-    this.socket.onMessage = () => {}
-    this.socket.close(invalidFrameCloseCode, message)
-    this.markClosed(invalidFrameCloseCode, message)
+    this.#socket.onMessage = () => {}
+    this.#socket.close(invalidFrameCloseCode, message)
+    this.#markClosed(invalidFrameCloseCode, message)
   }
 
-  private receive(bytes: Uint8Array): void {
-    this.messages++
+  #receive(bytes: Uint8Array): void {
+    this.#messages++
     let frame: Frame
     try {
       frame = unpackFrame(bytes, responseLimits)
     } catch (error) {
-      this.socket.close(invalidFrameCloseCode, (error as Error).message)
+      this.#socket.close(invalidFrameCloseCode, (error as Error).message)
       return
     }
     if (typeof frame.throttleMs === 'number' && frame.throttleMs > 0)
-      this.onThrottle(frame.throttleMs, typeof frame.id === 'number')
+      this.#onThrottle(frame.throttleMs, typeof frame.id === 'number')
     if (typeof frame.id !== 'number') {
-      if (frame.op !== undefined) this.push(frame, bytes.length)
+      if (frame.op !== undefined) this.#push(frame, bytes.length)
       // An error without an id is not a response: the broker got an invalid frame and will close the connection.
-      else if (isError(frame.error)) this.lastError = LogloomError.fromWire(frame.error)
+      else if (isError(frame.error)) this.#lastError = LogloomError.fromWire(frame.error)
       return
     }
-    const pending = this.take(frame.id)
+    const pending = this.#take(frame.id)
     if (pending === undefined) return
     if (frame.error === undefined) pending.resolve(frame)
     else if (isError(frame.error)) pending.reject(LogloomError.fromWire(frame.error))
@@ -194,23 +194,23 @@ export class RequestChannel {
   }
 
   /** An invalid push closes the connection. Throwing from here would crash the process. */
-  private push(frame: Frame, messageBytes: number): void {
+  #push(frame: Frame, messageBytes: number): void {
     try {
-      this.onPush(frame, messageBytes)
+      this.#onPush(frame, messageBytes)
     } catch (error) {
       if ((error as Partial<LogloomError>).code !== 'BAD_FRAME') throw error
       this.closeWithError(error as LogloomError)
     }
   }
 
-  private take(id: number): PendingRequest | undefined {
-    const pending = this.pending.get(id)
-    this.pending.delete(id)
+  #take(id: number): PendingRequest | undefined {
+    const pending = this.#pending.get(id)
+    this.#pending.delete(id)
     return pending
   }
 
-  private watch(signal: AbortSignal, id: number, pending: PendingRequest): void {
-    const abort = (): void => this.take(id)?.reject(signal.reason as Error)
+  #watch(signal: AbortSignal, id: number, pending: PendingRequest): void {
+    const abort = (): void => this.#take(id)?.reject(signal.reason as Error)
     onAbort(signal, abort)
     const withCleanup = <T>(settle: (value: T) => void) => {
       return (value: T): void => {
@@ -218,46 +218,46 @@ export class RequestChannel {
         settle(value)
       }
     }
-    this.pending.set(id, {
+    this.#pending.set(id, {
       ...pending,
       resolve: withCleanup(pending.resolve),
       reject: withCleanup(pending.reject),
     })
   }
 
-  private startSweeping(): void {
-    this.sweeper ??= setInterval(() => this.sweep(), sweepMs)
+  #startSweeping(): void {
+    this.#sweeper ??= setInterval(() => this.#sweep(), sweepMs)
   }
 
-  private sweep(): void {
+  #sweep(): void {
     const now = performance.now()
     let timed = 0
-    for (const id of this.pending.keys()) {
-      const pending = this.pending.get(id) as PendingRequest
+    for (const id of this.#pending.keys()) {
+      const pending = this.#pending.get(id) as PendingRequest
       if (pending.deadline <= now) {
-        this.pending.delete(id)
+        this.#pending.delete(id)
         pending.reject(new LogloomError('TIMEOUT', `the ${pending.op} request timed out`))
       } else if (pending.deadline !== Number.POSITIVE_INFINITY) timed++
     }
-    if (timed === 0) this.stopSweeping()
+    if (timed === 0) this.#stopSweeping()
   }
 
-  private stopSweeping(): void {
-    clearInterval(this.sweeper)
-    this.sweeper = undefined
+  #stopSweeping(): void {
+    clearInterval(this.#sweeper)
+    this.#sweeper = undefined
   }
 
-  private fail(code: number, reason: string): void {
-    if (this.closeError !== undefined) return
-    this.closeError = new LogloomError(
+  #fail(code: number, reason: string): void {
+    if (this.#closeError !== undefined) return
+    this.#closeError = new LogloomError(
       'CONNECTION_CLOSED',
       `the connection closed with ${code}${reason === '' ? '' : ` (${reason})`}`,
       { closeCode: code, reason },
-      { cause: this.lastError },
+      { cause: this.#lastError },
     )
-    this.stopSweeping()
-    for (const pending of this.pending.values()) pending.reject(this.closeError)
-    this.pending.clear()
+    this.#stopSweeping()
+    for (const pending of this.#pending.values()) pending.reject(this.#closeError)
+    this.#pending.clear()
   }
 }
 

@@ -148,40 +148,40 @@ function unreachable(url: string): LogloomError {
 /** Queues events until the owner is ready, because some WebSocket implementations deliver several in one task. */
 class BrowserFrameSocket implements FrameSocket {
   onClose: (code: number, reason: string) => void = () => {}
-  private readonly ws: BrowserSocket
-  private handler: (bytes: Uint8Array) => void = () => {}
-  private queuedEvents: (() => void)[] | undefined = []
+  readonly #ws: BrowserSocket
+  #handler: (bytes: Uint8Array) => void = () => {}
+  #queuedEvents: (() => void)[] | undefined = []
 
   constructor(ws: BrowserSocket) {
-    this.ws = ws
+    this.#ws = ws
   }
 
   get onMessage(): (bytes: Uint8Array) => void {
-    return this.handler
+    return this.#handler
   }
 
   set onMessage(handler: (bytes: Uint8Array) => void) {
-    this.handler = handler
-    const { queuedEvents = [] } = this
-    this.queuedEvents = undefined
+    this.#handler = handler
+    const queuedEvents = this.#queuedEvents ?? []
+    this.#queuedEvents = undefined
     for (const event of queuedEvents) event()
   }
 
   deliver(event: () => void): void {
-    if (this.queuedEvents === undefined) event()
-    else this.queuedEvents.push(event)
+    if (this.#queuedEvents === undefined) event()
+    else this.#queuedEvents.push(event)
   }
 
   get bufferedAmount(): number {
-    return this.ws.bufferedAmount
+    return this.#ws.bufferedAmount
   }
 
   send(bytes: Uint8Array): void {
-    if (this.ws.readyState === 1) this.ws.send(bytes)
+    if (this.#ws.readyState === 1) this.#ws.send(bytes)
   }
 
   close(code = 1000, reason = ''): void {
     // Browsers allow only 1000 and 3000 to 4999.
-    this.ws.close(code < 3000 ? 1000 : code, closeReason(reason))
+    this.#ws.close(code < 3000 ? 1000 : code, closeReason(reason))
   }
 }

@@ -44,15 +44,16 @@ describe('error codes', () => {
 })
 
 describe('the hints in browsers', () => {
-  it('cover the codes that the SDK and the console raise', () => {
+  it('cover the codes that the SDK and the console raise without a hint', () => {
     const files = ['client', 'broker/console', 'wire']
       .flatMap(sourceFiles)
       .filter(file => !/\/(\w+\.node|server|frame-gate|peer-socket)\.ts$/.test(file))
-    const raised = files.flatMap(
-      file => codeOf(file).match(/(?<=new LogloomError\(\s*')[A-Z_]+/g) ?? [],
-    )
-    expect(raised).toContain('TIMEOUT')
-    expect(raised.filter(code => !Object.hasOwn(clientHints, code))).toEqual([])
+    const calls = files.flatMap(file => codeOf(file).split('new LogloomError(').slice(1))
+    const withoutHint = calls
+      .filter(call => !/\bhint\b/.test(argumentsOf(call)))
+      .flatMap(call => /^\s*'([A-Z_]+)/.exec(call)?.[1] ?? [])
+    expect(withoutHint).toContain('TIMEOUT')
+    expect(withoutHint.filter(code => !Object.hasOwn(clientHints, code))).toEqual([])
   })
 })
 
@@ -100,3 +101,13 @@ describe('a LogloomError', () => {
     expect(error.toWire()).toMatchObject({ code: 'BAD_FRAME', message: 'm', retriable: false })
   })
 })
+
+/** The text up to the parenthesis that closes a call. */
+function argumentsOf(call: string): string {
+  let depth = 1
+  for (const { 0: parenthesis, index } of call.matchAll(/[()]/g)) {
+    depth += parenthesis === '(' ? 1 : -1
+    if (depth === 0) return call.slice(0, index)
+  }
+  return call
+}
