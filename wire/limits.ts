@@ -29,6 +29,8 @@ export const wireLimits = {
   helloTimeoutMs: 4500,
   /** Interval between the broker's WebSocket pings. A peer that has not responded by the next ping is disconnected. */
   pingIntervalMs: 20_000,
+  /** A client sends a heartbeat when it has received this many bytes since its last one. */
+  heartbeatBytes: 64 * kib,
 } as const
 
 /** The operations whose frames may exceed `frameBytesMax`, up to the `writeFrameBytesMax` in the `hello` response. */

@@ -4,6 +4,7 @@
 //   in    handshake.ts until the client is authenticated, then session.ts; inbound.ts applies backpressure
 //   out   above `outputBytesHigh`, pushes and fetches wait;
 //         unread for `slowConsumerMs` or above `outputBytesMax`, the connection closes with 3008
+//   both  heartbeats.ts keeps a slow link from being taken for a dead one
 //
 // It does not interpret operations. A closed connection neither receives nor sends, but counts toward the connection
 // limit until its socket is destroyed.
@@ -24,6 +25,7 @@ import type { ServiceContext } from '../service/context.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
+import { Heartbeats } from './heartbeats.ts'
 import { helloReply } from './hello.ts'
 import { InboundFlow, type MessageHandler } from './inbound.ts'
 import type { SessionOperation } from './operations.ts'
@@ -66,6 +68,8 @@ export class Connection
   private readonly inbound: InboundFlow
   private readonly peer: SocketMonitor
   private readonly handshake: Handshake
+  /** Set after the handshake if the client uses them. */
+  private heartbeats: Heartbeats | undefined
   /** Set once the handshake is complete. */
   private authenticated: Authenticated | undefined
 
@@ -120,6 +124,10 @@ export class Connection
     return this.handshake.client.failsOver === true
   }
 
+  get keepsReading(): boolean {
+    return this.heartbeats?.keepsReading === true
+  }
+
   get idle(): boolean {
     return this.inbound.requestsInFlight === 0
   }
@@ -151,7 +159,9 @@ export class Connection
   }
 
   pushShared(message: SharedMessage): void {
-    if (!this.closed) this.afterWrite(this.output.writeShared(message))
+    if (this.closed) return
+    this.heartbeats?.onOutput(message.chunks)
+    this.afterWrite(this.output.writeShared(message))
   }
 
   reauthorize(): void {
@@ -176,7 +186,8 @@ export class Connection
     if (this.output.isStalled(now))
       this.close(closeCode.slow, `slow: output waited ${slowConsumerMs} ms (slowConsumerMs)`)
     else {
-      this.rejectIf(this.peer.check(now, !this.inbound.isPaused))
+      this.rejectIf(this.peer.check(now, !this.inbound.isPaused, this.heartbeats !== undefined))
+      if (this.heartbeats?.check()) this.send({ op: 'heartbeat' })
       this.afterOutput()
     }
   }
@@ -250,6 +261,9 @@ export class Connection
     this.socket.raiseMessageLimit?.(writeFrameBytesMax(context.settings))
     this.handshake.end()
     this.send({ id, ...helloReply(context, principal) })
+    const { hasHeartbeats, wantsFragments = false } = this.handshake.client
+    if (hasHeartbeats) this.heartbeats = new Heartbeats(context.settings)
+    this.output.isFragmented = wantsFragments
     this.inbound.unsuspend(waiting)
   }
 
@@ -277,7 +291,9 @@ export class Connection
     if (bytes.length > frameBytesMax && !largeFrameOps.has(frame.op))
       this.close(closeCode.tooLarge, `more than ${frameBytesMax} bytes (frameBytesMax)`)
     else if (frame.op === 'credit') this.credit(frame, authenticated)
-    else this.request(frame, bytes.length, authenticated)
+    else if (frame.op !== 'heartbeat' || this.heartbeats === undefined)
+      this.request(frame, bytes.length, authenticated)
+    else if (this.heartbeats.onHeartbeat()) this.output.onProgress()
   }
 
   private credit(frame: Frame, { session }: Authenticated): void {
@@ -357,10 +373,14 @@ export class Connection
   }
 
   private send(frame: Frame): void {
-    if (!this.closed) this.write(packFrame(frame))
+    if (this.closed) return
+    const bytes = packFrame(frame)
+    if (this.heartbeats !== undefined && this.output.isFull) this.heartbeats.onExcess(bytes.length)
+    this.write(bytes)
   }
 
   private write(...chunks: readonly Uint8Array[]): void {
+    this.heartbeats?.onOutput(chunks)
     this.afterWrite(this.output.write(...chunks))
   }
 
@@ -380,6 +400,8 @@ export class Connection
       this.peer.discardInput(bytes)
       return
     }
+    if (this.heartbeats !== undefined || this.socket.partialBytes > 0) this.peer.onInput()
+    this.heartbeats?.onInput(bytes)
     if (this.isAuthenticated) this.inbound.checkPartialMessage()
     if (isSliceOver()) this.inbound.defer()
   }
@@ -387,6 +409,7 @@ export class Connection
   /** Called when the send buffer drains, to resume pushes and reading. */
   private afterOutput(): void {
     if (this.closed || !this.output.drained()) return
+    this.heartbeats?.onDrain()
     this.inbound.resumeIfPossible()
     this.authenticated?.session.pushes.pumpStalled()
   }

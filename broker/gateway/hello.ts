@@ -13,7 +13,7 @@ import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 
 const protocolVersions = [1]
 /** The operations that older brokers lack, and that a client may use only if they are announced. */
-const features = ['produceMany', 'subscribeMany']
+const features = ['produceMany', 'subscribeMany', 'heartbeats']
 const clientNameLengthMax = 100
 
 /** What a client says about itself. */
@@ -23,6 +23,10 @@ export interface ClientInfo {
   readonly kafkaCodecs: readonly KafkaCodec[]
   /** It handles the `unavailable` push. */
   readonly failsOver?: boolean
+  /** It sends heartbeats while it receives, and expects them while it sends. */
+  readonly hasHeartbeats?: boolean
+  /** It reassembles `fragment` pushes. */
+  readonly wantsFragments?: boolean
 }
 
 /** @throws HELLO_REQUIRED, UNSUPPORTED_PROTOCOL, INVALID_REQUEST; all are fatal for the connection */
@@ -42,6 +46,8 @@ export function parseHello(frame: Frame): ClientInfo {
     name,
     kafkaCodecs: kafkaCodecs.filter(codec => announced.includes(codec)),
     failsOver: frame.failover === true,
+    hasHeartbeats: frame.heartbeats === true,
+    wantsFragments: frame.fragments === true,
   }
 }
 

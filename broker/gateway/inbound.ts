@@ -31,6 +31,8 @@ export interface MessageHandler {
   /** The principal's quota account, once authenticated. */
   readonly account: Account | undefined
   readonly output: { readonly isFull: boolean }
+  /** True if reading must continue although the send buffer is full. */
+  readonly keepsReading?: boolean
   handleMessage(bytes: Uint8Array): void
   /** The remaining throttle time of a quota that is not the principal's. */
   clientDebtMs?(): number
@@ -216,8 +218,12 @@ export class InboundFlow {
     else this.resumeIfPossible()
   }
 
+  private get isOutputFull(): boolean {
+    return this.handler.output.isFull && this.handler.keepsReading !== true
+  }
+
   pauseIfFull(): void {
-    const { account, closed, output } = this.handler
+    const { account, closed } = this.handler
     if (closed || this.paused) return
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
     const isOverQuota = account?.isFull === true
@@ -226,7 +232,7 @@ export class InboundFlow {
       this.bytes < bytesInFlightMax &&
       this.mutedUntil === undefined &&
       !isOverQuota &&
-      !output.isFull
+      !this.isOutputFull
     )
       return
     if (isOverQuota) account.onceAvailable(this.resumeIfPossible)
@@ -241,7 +247,7 @@ export class InboundFlow {
   }
 
   readonly resumeIfPossible = (): void => {
-    const { account, closed, output } = this.handler
+    const { account, closed } = this.handler
     if (!this.paused || closed) return
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
     // Hysteresis: resume at half the limits, so that a busy socket is not paused and resumed on every response.
@@ -252,7 +258,7 @@ export class InboundFlow {
       this.deferred !== undefined ||
       this.isSuspended ||
       this.isWaitingForPermit ||
-      output.isFull
+      this.isOutputFull
     )
       return
     if (account?.isFull === true) {

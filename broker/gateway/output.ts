@@ -7,12 +7,13 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
-import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
+import { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
 import type { Reservation, ResponseBudget } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
+import { fragmentsOf } from './fragments.ts'
 
 type OutputSocket = Pick<
   ServerSocket,
@@ -31,6 +32,8 @@ const oversizedBytesMax = 8 * wireLimits.topicBatchBytesMax
 const oversizedStepBytes = 2 << 20
 
 export class Output implements ResponseBudget {
+  /** Whether to split large frames (fragments.ts). */
+  isFragmented = false
   private readonly socket: OutputSocket
   private readonly settings: Settings
   private readonly budget: MemoryBudget
@@ -74,6 +77,7 @@ export class Output implements ResponseBudget {
 
   /** Sends one frame, given as one or more chunks. Returns false if the buffer exceeds `outputBytesMax`. */
   write(...chunks: readonly Uint8Array[]): boolean {
+    if (this.isFragmented) return this.writeShared(new SharedMessage(chunks))
     const before = this.beginWrite()
     this.socket.sendChunks(chunks)
     return this.endWrite(before)
@@ -82,9 +86,14 @@ export class Output implements ResponseBudget {
   /** Like {@link write}, for a frame that other connections may send too. */
   writeShared(message: SharedMessage): boolean {
     const before = this.beginWrite()
+    if (this.isFragmented) for (const fragment of fragmentsOf(message)) this.send(fragment)
+    else this.send(message)
+    return this.endWrite(before)
+  }
+
+  private send(message: SharedMessage): void {
     if (this.socket.sendShared === undefined) this.socket.sendChunks(message.chunks)
     else this.socket.sendShared(message)
-    return this.endWrite(before)
   }
 
   /** Holds back writes until {@link flush}, which the caller MUST call in this event loop iteration. */
@@ -162,6 +171,11 @@ export class Output implements ResponseBudget {
     this.fullSince = undefined
     this.grant()
     return true
+  }
+
+  /** Call when the client reports that it is reading. The socket shows that only once a whole write has completed. */
+  onProgress(): void {
+    if (this.fullSince !== undefined) this.fullSince = this.clock.now()
   }
 
   /** Called periodically. True if the buffer is full and the client has read nothing for `slowConsumerMs`. */

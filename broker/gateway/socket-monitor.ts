@@ -11,6 +11,8 @@ import type { ServiceContext } from '../service/context.ts'
 const pingsPerSweepMax = 50
 /** Bytes that a client may still send after a violation, until its own close frame arrives. */
 const discardBytesMax = 8 << 20
+/** `messageTimeoutMs` starts again after this many bytes. Not above `frameBytesMax`, where other messages wait. */
+const progressBytes = 128 << 10
 
 export class SocketMonitor {
   private readonly context: ServiceContext
@@ -21,8 +23,9 @@ export class SocketMonitor {
   private rejected = false
   private discardedBytes = 0
   private partialBytes = 0
-  /** When the current incomplete message began. */
+  /** When the current incomplete message began or last made progress, and its size then. */
   private partialSince: number | undefined
+  private partialSinceBytes = 0
 
   constructor(context: ServiceContext, socket: ServerSocket) {
     this.context = context
@@ -49,6 +52,11 @@ export class SocketMonitor {
     } else this.socket.terminate()
   }
 
+  /** Call for input that counts as a pong, which may be queued behind an upload, or its ping behind a download. */
+  onInput(): void {
+    this.gotPong = true
+  }
+
   onPong(): LogloomError | undefined {
     this.gotPong = true
     return this.onPing()
@@ -64,20 +72,32 @@ export class SocketMonitor {
     )
   }
 
-  /** Called periodically. @returns the error if the client must be disconnected */
-  check(now: number, isReading: boolean): LogloomError | undefined {
+  /**
+   * Called periodically.
+   * @param mayRetry whether the client is known to handle a stalled message as a network failure
+   * @returns the error if the client must be disconnected
+   */
+  check(now: number, isReading: boolean, mayRetry = false): LogloomError | undefined {
     this.pings = 0
-    const { messageTimeoutMs } = this.context.settings
+    const { frameBytesMax, messageTimeoutMs } = this.context.settings
     const { partialBytes } = this.socket
     this.context.load.budget.add('partial', partialBytes - this.partialBytes)
     this.partialBytes = partialBytes
     // Nothing can arrive while the socket is paused.
     if (partialBytes === 0 || !isReading) this.partialSince = undefined
-    else this.partialSince ??= now
+    else if (
+      this.partialSince === undefined ||
+      Math.min(partialBytes, frameBytesMax) >= this.partialSinceBytes + progressBytes
+    ) {
+      this.partialSince = now
+      this.partialSinceBytes = partialBytes
+    }
     if (now - (this.partialSince ?? now) <= messageTimeoutMs) return undefined
     return new LogloomError(
       'BAD_FRAME',
       `a message was not complete within ${messageTimeoutMs} ms (messageTimeoutMs)`,
+      {},
+      { retriable: mayRetry },
     )
   }
 

@@ -80,7 +80,7 @@ export function arrayHeader(length: number): Uint8Array {
 }
 
 /** The msgpack header of a byte array: bin 8, bin 16 or bin 32. */
-function binHeader(length: number): Uint8Array {
+export function binHeader(length: number): Uint8Array {
   if (length < 2 ** 8) return Uint8Array.of(0xc4, length)
   if (length < 2 ** 16) return Uint8Array.of(0xc5, length >> 8, length & 255)
   return Uint8Array.of(0xc6, length >>> 24, (length >> 16) & 255, (length >> 8) & 255, length & 255)
