@@ -2,8 +2,8 @@
 //
 // It has at most one link (an open socket) at a time. After a disconnect it tries the next URL, and backs off with full
 // jitter once all have failed. A non-retriable rejection (close code 1008, unsupported protocol) closes the connection
-// with that error. Pings detect an unresponsive broker. Producers and readers register a callback for new links and
-// resend their own pending work.
+// with that error. keep-alive.ts detects an unresponsive broker. Producers and readers register a callback for new
+// links and resend their own pending work.
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
@@ -15,12 +15,13 @@ import type { Tracing } from '../tracing/tracing.ts'
 import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'
 import { Credential, type TokenSource } from './credential.ts'
+import { KeepAlive, type KeepAliveOptions } from './keep-alive.ts'
 import { type Link, type LinkOptions, openLink, policyError } from './link.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
 import { TokenRefresh } from './token-refresh.ts'
 
-export interface ConnectionOptions {
+export interface ConnectionOptions extends KeepAliveOptions {
   readonly urls: readonly string[]
   readonly clientId: string
   readonly token?: TokenSource | undefined
@@ -28,11 +29,7 @@ export interface ConnectionOptions {
   /** Timeout of one connection attempt, in ms. */
   readonly dialTimeoutMs: number
   readonly requestTimeoutMs: number
-  /** Fail over if the broker sends nothing for this long while requests are pending. */
-  readonly brokerTimeoutMs: number
-  readonly keepAliveMs: number
   readonly backoff: Backoff
-  readonly clock: ClientClock
   /** Undefined if tracing is off. */
   readonly tracing?: Tracing | undefined
 }
@@ -77,6 +74,9 @@ export class Connection {
   readonly #run: Promise<void>
   readonly #probe: BrowserProbe
   readonly #credential: Credential
+  readonly #keepAlive: KeepAlive
+  /** Consecutive connection attempts that have timed out. */
+  #dialTimeouts = 0
   /** URLs of other brokers of the same log, as advertised by a broker. */
   #discovered: readonly string[] = []
   readonly #search: BrokerSearch
@@ -92,6 +92,7 @@ export class Connection {
   constructor(options: ConnectionOptions) {
     this.#options = options
     this.#credential = new Credential(options.token, options.clock, options.requestTimeoutMs)
+    this.#keepAlive = new KeepAlive(options)
     this.clock = options.clock
     this.backoff = options.backoff
     this.requestTimeoutMs = options.requestTimeoutMs
@@ -272,9 +273,12 @@ export class Connection {
   /** Connects once and, on success, waits until the link closes. Resolves with the time at which it opened. */
   async #runLink(url: string): Promise<number | undefined> {
     const { dialTimeoutMs, brokerTimeoutMs, clock } = this.#options
-    // If there are other brokers, do not wait long for one that accepts connections but never responds.
-    const isOnlyBroker = this.#candidates().length === 1
-    const timeoutMs = Math.min(dialTimeoutMs, isOnlyBroker ? timerMsMax : brokerTimeoutMs)
+    // If there are other brokers, do not wait long for one that accepts connections but never responds. If all of them
+    // time out, the network may be slow.
+    const brokers = this.#candidates().length
+    const shortMs = brokerTimeoutMs * 2 ** Math.floor(this.#dialTimeouts / brokers)
+    const timeoutMs = Math.min(dialTimeoutMs, brokers === 1 ? timerMsMax : shortMs)
+    const startedMs = clock.nowMs()
     let link: Link
     try {
       await this.#probe.beforeDial(url)
@@ -288,6 +292,8 @@ export class Connection {
         },
       })
     } catch (error) {
+      // A browser does not say why an attempt has failed.
+      this.#dialTimeouts = clock.nowMs() - startedMs > timeoutMs / 2 ? this.#dialTimeouts + 1 : 0
       this.#recover(url, await this.#probe.explain(url, asLogloomError(error)))
       return undefined
     }
@@ -296,7 +302,7 @@ export class Connection {
       return undefined
     }
     const openedMs = clock.nowMs()
-    this.#credential.onAccepted()
+    this.#dialTimeouts = 0
     this.#link = link
     this.tracing?.connected(url)
     this.#throttledUntilMs = 0
@@ -305,7 +311,11 @@ export class Connection {
     this.status.publish({ type: 'open', url, serverId, version })
     for (const waiter of this.#waiters) waiter.resolve(link)
     for (const listener of this.#listeners) listener(link)
-    const stopKeepAlive = this.#keepAlive(link)
+    const stopKeepAlive = this.#keepAlive.watch(
+      link,
+      () => this.#candidates().length === 1,
+      () => this.throttledMs > 0,
+    )
     link.tokenRefresh?.schedule(link.credentialMs)
     const { code, reason } = await link.channel.closed
     stopKeepAlive()
@@ -320,17 +330,31 @@ export class Connection {
     return openedMs
   }
 
-  async #openLink(url: string, o: Omit<LinkOptions, 'clientId' | 'signal'>): Promise<Link> {
-    const { clientId, ca } = this.#options
+  async #openLink(
+    url: string,
+    o: Omit<LinkOptions, 'clientId' | 'clock' | 'signal'>,
+  ): Promise<Link> {
+    const { clientId, clock, ca } = this.#options
     const { signal } = this.#stop
     const credential = this.#credential
     const token = await credential.next(signal)
-    const link = await openLink(url, { clientId, ca, token, signal, ...o })
+    const link = await openLink(url, { clientId, clock, ca, token, signal, ...o })
+    if (!credential.onAccepted(token, link.principal)) {
+      const message = 'the token belongs to a different principal or subject than this client'
+      const error = new LogloomError(
+        'AUTHENTICATION_FAILED',
+        message,
+        {},
+        { hint: 'open a new client' },
+      )
+      link.channel.close()
+      this.#terminate(error, error)
+    }
     if (!credential.isFunction) return link
     const refresh = new TokenRefresh({
       credential,
       token,
-      clock: this.clock,
+      clock,
       authenticate: next => link.authenticate(next, this.requestTimeoutMs),
       onRefused: error => this.#terminate(error, error),
     })
@@ -378,52 +402,5 @@ export class Connection {
   #scheduleClose(link: Link): void {
     const cancel = this.clock.schedule(this.requestTimeoutMs, () => link.channel.close())
     void link.channel.closed.then(cancel)
-  }
-
-  /** Sends pings, and drops the link if the broker does not respond in time. @returns a function that stops it */
-  #keepAlive(link: Link): () => void {
-    const { keepAliveMs, brokerTimeoutMs, clock } = this.#options
-    const { channel } = link
-    const checkMs = Math.min(keepAliveMs, brokerTimeoutMs / 2)
-    let stopped = false
-    let cancel = (): void => {}
-    let seen = -1
-    let quietMs = 0
-    const ping = (timeoutMs: number): void => {
-      // If the event loop was blocked, responses may be waiting in the socket. Read them before blaming the broker.
-      const readMs = timeoutMs / 4
-      channel.request('ping', {}, { timeoutMs: timeoutMs - readMs }).then(arm, (error: unknown) => {
-        // The broker reads requests sent just before a throttle only after it ends.
-        const isThrottled = clock.nowMs() < this.#throttledUntilMs + timeoutMs
-        if (!(error instanceof LogloomError) || error.code !== 'TIMEOUT' || isThrottled) {
-          arm()
-          return
-        }
-        cancel = clock.schedule(readMs, () => {
-          quietMs += timeoutMs
-          // The ping is queued behind large requests, which get `brokerTimeoutMs` per MiB.
-          const uploadMs = (brokerTimeoutMs * channel.largeRequestBytes) / 2 ** 20
-          if (channel.received > seen || quietMs < uploadMs) arm()
-          else channel.abandon(`nothing received from the broker for ${Math.round(quietMs)} ms`)
-        })
-      })
-    }
-    const check = (): void => {
-      const isQuiet = channel.received === seen && this.throttledMs === 0
-      quietMs = isQuiet ? quietMs + checkMs : 0
-      seen = channel.received
-      // Ping early while requests are pending, and only at the keepalive interval while idle.
-      if (quietMs > 0 && channel.inFlight > 0) ping(checkMs)
-      else if (quietMs >= keepAliveMs) ping(keepAliveMs)
-      else arm()
-    }
-    const arm = (): void => {
-      if (!stopped) cancel = clock.schedule(checkMs, check)
-    }
-    arm()
-    return () => {
-      stopped = true
-      cancel()
-    }
   }
 }

@@ -1,7 +1,8 @@
 // The client's authentication token: a fixed string, or a function that returns one.
 //
 // A token function is called for each connection, and again to refresh its token (token-refresh.ts). While it fails, a
-// new connection waits for the next attempt. It refuses a user by returning null, which closes the client.
+// new connection waits for the next attempt. It refuses a user by returning null, which closes the client. So does a
+// token of another user, because the client's pending work belongs to the first one.
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
@@ -45,6 +46,10 @@ export class Credential {
   #rejections = 0
   /** The function's last usable result. */
   #latest = ''
+  /** The principal and subject of the first authenticated connection. */
+  #user: string | undefined
+  /** The first subject that the function returned, even if no broker was reachable then. */
+  #subject: unknown
 
   /** @throws INVALID_REQUEST if `source` is neither a string nor a function */
   constructor(source: TokenSource | undefined, clock = systemClock, timeoutMs = 30_000) {
@@ -103,11 +108,21 @@ export class Credential {
     if (!(hasWorked ? wellFormedToken : mayBeToken).test(token))
       throw failed(result === '' ? 'it returned an empty string' : 'the result is not a token')
     this.#latest = token
+    this.#subject ??= subjectOf(token)
     return token
   }
 
-  onAccepted(): void {
+  /**
+   * Call when a broker has accepted `token` for `principal`, which is empty if it requires no authentication.
+   * @returns false if the client belongs to another principal or subject
+   */
+  onAccepted(token: string | undefined, principal: string): boolean {
     this.#rejections = 0
+    if (principal === '') return true
+    const subject = subjectOf(token)
+    const user = JSON.stringify([principal, subject])
+    this.#user ??= user
+    return user === this.#user && subject === (this.#subject ?? subject)
   }
 
   /** Call when a broker has rejected a token. @returns whether another attempt may succeed */
@@ -131,6 +146,17 @@ export class Credential {
     } finally {
       cancel()
     }
+  }
+}
+
+/** The subject of a scoped token, which the handshake's response does not name. */
+function subjectOf(token = ''): unknown {
+  const claims = /^llt_([\w-]+)\./.exec(token)?.[1]
+  try {
+    return claims && JSON.parse(atob(claims.replace(/-/g, '+').replace(/_/g, '/'))).u
+  } catch {
+    // The broker rejects a malformed token, and says why.
+    return undefined
   }
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../../wire/index.ts'
 import { kafkaCodecs } from '../../wire/kafka/batch-format.ts'
 import type { RequestOptions } from '../../wire/transport/channel.ts'
+import type { ClientClock } from '../base/clock.ts'
 import { badPush } from './credit-window.ts'
 import { isDenial, type TokenRefresh } from './token-refresh.ts'
 import { checkPush, partitionCount, uintOf } from './validate-response.ts'
@@ -35,6 +36,7 @@ export type PushSink = (frame: Frame, messageBytes: number) => void
 
 export interface LinkOptions {
   readonly clientId: string
+  readonly clock: ClientClock
   readonly signal: AbortSignal
   /** Timeout in ms for opening the socket, and again for the handshake. */
   readonly timeoutMs: number
@@ -76,6 +78,10 @@ export class Link {
   brokers: readonly string[]
   /** The credential's lifetime in ms from the handshake, or undefined if it never expires. */
   readonly credentialMs: number | undefined
+  /** The authenticated principal. Empty if the broker requires no authentication. */
+  readonly principal: string
+  /** How long the handshake took. */
+  roundTripMs = 0
   /** Set after `goaway`. No new work starts on a draining link. */
   draining = false
   /** Set if the client has a token function. */
@@ -91,7 +97,9 @@ export class Link {
     const { features } = hello
     this.features = new Set(Array.isArray(features) ? (features as string[]) : [])
     this.brokers = advertisedUrls(hello['brokers'])
-    this.credentialMs = credentialMs((hello['auth'] ?? {}) as Frame)
+    const auth = (hello['auth'] ?? {}) as Frame
+    this.credentialMs = credentialMs(auth)
+    this.principal = stringOf(auth['principal'])
     const limits = (hello['limits'] ?? {}) as { readonly [key: string]: unknown }
     const limit = (key: string, fallback: number): number => {
       const value = limits[key]
@@ -207,7 +215,7 @@ export class Link {
 
 /** Opens a socket and completes the handshake. @throws UNSUPPORTED_PROTOCOL, CONNECTION_CLOSED, TIMEOUT */
 export async function openLink(url: string, o: LinkOptions): Promise<Link> {
-  const { signal, timeoutMs, ca, token } = o
+  const { signal, timeoutMs, ca, token, clock } = o
   const socket = await openSocket(url, { signal, timeoutMs, ...(ca === undefined ? {} : { ca }) })
   const pushes = new PushRouter()
   const channel = new RequestChannel(socket, {
@@ -223,14 +231,18 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       client: o.clientId,
       kafkaCodecs,
       failover: true,
+      heartbeats: true,
+      fragments: socket.bytesRead === undefined,
       ...(token === undefined ? {} : { auth: { token } }),
     }
+    const sentMs = clock.nowMs()
     const link = new Link(
       url,
       channel,
       pushes,
       await channel.request('hello', hello, { timeoutMs }),
     )
+    link.roundTripMs = clock.nowMs() - sentMs
     pushes.onBrokers = urls => {
       link.brokers = urls
       o.onBrokers?.(urls)

@@ -113,12 +113,15 @@ export class TokenRefresh {
   }
 
   async #replaceToken(): Promise<void> {
-    const { credential, authenticate, onRefused } = this.#options
+    const { credential, authenticate, onRefused, clock } = this.#options
     const { signal } = this.#stop
     signal.throwIfAborted()
     try {
       const token = (await credential.resolve(signal)) as string
-      this.schedule(await authenticate(token))
+      const sentMs = clock.nowMs()
+      const lifetimeMs = await authenticate(token)
+      // On a slow link, the response may have waited for most of the lifetime.
+      this.schedule(lifetimeMs && Math.max(lifetimeMs - (clock.nowMs() - sentMs), lifetimeMs / 20))
       this.#token = token
     } catch (error) {
       if ((error as LogloomError).code === 'AUTHENTICATION_REQUIRED') {

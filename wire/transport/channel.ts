@@ -6,6 +6,7 @@
 
 import { InFlightMap } from '../async/in-flight-map.ts'
 import { onAbort } from '../async/on-abort.ts'
+import { joinBytes } from '../bytes/join-bytes.ts'
 import { LogloomError, type WireError } from '../errors.ts'
 import { type Frame, packFrame, packFrameZeroCopy, unpackFrame } from '../frames/frame.ts'
 import { checkFrame } from '../frames/guard.ts'
@@ -33,7 +34,7 @@ type Chunks = readonly [Uint8Array] | readonly [Uint8Array, Uint8Array]
 interface PendingRequest {
   readonly resolve: (frame: Frame) => void
   readonly reject: (error: Error) => void
-  readonly deadline: number
+  deadline: number
   readonly op: string
   readonly bytes: number
 }
@@ -45,6 +46,8 @@ const zeroCopyBytesMin = 4096
 const invalidFrameCloseCode = 3000
 /** The code that a socket reports if it ended without a close frame. */
 const abnormalCloseCode = 1006
+/** The same limit as for a whole message in Node. */
+const fragmentedBytesMax = 64 << 20
 const responseLimits = { elementsMax: wireLimits.replyElementsMax }
 
 /** Sends requests over one socket, which it owns from now on. */
@@ -60,7 +63,10 @@ export class RequestChannel {
   readonly #pending = new InFlightMap<PendingRequest>()
   #markClosed: (code: number, reason: string) => void = () => {}
   #nextId = 1
-  #messages = 0
+  #receivedBytes = 0
+  /** The parts of a message that the broker has split (protocol.md 1.6). */
+  #fragments: Uint8Array[] = []
+  #fragmentBytes = 0
   #sweeper: ReturnType<typeof setInterval> | undefined
   #closeError: LogloomError | undefined
   #lastError: LogloomError | undefined
@@ -76,7 +82,10 @@ export class RequestChannel {
       }
     })
     socket.onClose = (code, reason) => this.#markClosed(code, reason)
-    socket.onMessage = bytes => this.#receive(bytes)
+    socket.onMessage = bytes => {
+      this.#receivedBytes += bytes.length
+      this.#receive(bytes)
+    }
   }
 
   /** True once the socket has closed. */
@@ -88,17 +97,31 @@ export class RequestChannel {
     return this.#pending.size
   }
 
-  /** Increases whenever something arrives, for detecting an unresponsive peer. */
+  /** The bytes received so far, for detecting an unresponsive peer. Browsers count only whole messages. */
   get received(): number {
-    return this.#socket.bytesRead ?? this.#messages
+    return this.#socket.bytesRead ?? this.#receivedBytes
   }
 
-  /** The total size of the pending requests above the default `frameBytesMax`. */
-  get largeRequestBytes(): number {
+  /** Ids ascend. */
+  get nextId(): number {
+    return this.#nextId
+  }
+
+  /** The id of the oldest pending request, or else the next one. */
+  get oldestId(): number {
+    return this.#pending.keys()[0] ?? this.#nextId
+  }
+
+  /** The total size of the pending requests that are larger than `aboveBytes`. */
+  pendingBytes(aboveBytes: number): number {
     let total = 0
-    for (const { bytes } of this.#pending.values())
-      if (bytes > wireLimits.frameBytesMax) total += bytes
+    for (const { bytes } of this.#pending.values()) if (bytes > aboveBytes) total += bytes
     return total
+  }
+
+  /** Gives each pending request `ms` more. */
+  extendTimeouts(ms: number): void {
+    for (const pending of this.#pending.values()) pending.deadline += ms
   }
 
   get bufferedAmount(): number {
@@ -167,7 +190,6 @@ export class RequestChannel {
   }
 
   #receive(bytes: Uint8Array): void {
-    this.#messages++
     let frame: Frame
     try {
       frame = unpackFrame(bytes, responseLimits)
@@ -178,7 +200,8 @@ export class RequestChannel {
     if (typeof frame.throttleMs === 'number' && frame.throttleMs > 0)
       this.#onThrottle(frame.throttleMs, typeof frame.id === 'number')
     if (typeof frame.id !== 'number') {
-      if (frame.op !== undefined) this.#push(frame, bytes.length)
+      if (frame.op === 'fragment') this.#reassemble(frame, bytes.length)
+      else if (frame.op !== undefined) this.#push(frame, bytes.length)
       // An error without an id is not a response: the broker got an invalid frame and will close the connection.
       else if (isError(frame.error)) this.#lastError = LogloomError.fromWire(frame.error)
       return
@@ -191,6 +214,19 @@ export class RequestChannel {
       pending.reject(
         new LogloomError('INTERNAL', `the error response to ${pending.op} has no code`),
       )
+  }
+
+  #reassemble({ data, more }: Frame, messageBytes: number): void {
+    this.#fragmentBytes += messageBytes
+    if (!(data instanceof Uint8Array) || this.#fragmentBytes > fragmentedBytesMax) {
+      this.closeWithError(new LogloomError('BAD_FRAME', 'the broker sent an invalid fragment'))
+      return
+    }
+    this.#fragments.push(data)
+    if (more === true) return
+    this.#receive(joinBytes(this.#fragments.splice(0)))
+    // Only now, so that the limit also bounds fragments within fragments.
+    this.#fragmentBytes = 0
   }
 
   /** An invalid push closes the connection. Throwing from here would crash the process. */

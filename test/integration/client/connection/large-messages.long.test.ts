@@ -38,10 +38,11 @@ it('keeps the connection while pings are queued behind a large request', async (
   const producer = client.producer()
   await producer.send('t', { value: 'first' })
   const abandon = vi.spyOn(RequestChannel.prototype, 'abandon')
-  const { mock } = vi.spyOn(RequestChannel.prototype, 'request')
+  const { mock } = vi.spyOn(RequestChannel.prototype, 'pendingBytes')
   sockets()[0].unpipe()
   producer.send('t', { value: new Uint8Array(8 << 20) }).catch(() => {})
-  await until(() => mock.calls.filter(([op]) => op === 'ping').length >= 2)
+  // Each check of a silent link calls it, and the third would drop a link without a large request.
+  await until(() => mock.calls.length >= 5)
   expect(abandon).not.toHaveBeenCalled()
 })
 

@@ -259,3 +259,27 @@ describe('one-way frames', () => {
     expect(await received.promise).toEqual({ op: 'credit', sub: 1, bytes: 2 ** 40 })
   })
 })
+
+describe('fragments', () => {
+  const fragment = (data: unknown, more = false): Frame => ({ op: 'fragment', data, more })
+
+  it('are joined into one response', async () => {
+    const channel = await connect(({ id }, socket) => {
+      const bytes = packFrame({ id, text: 'whole' })
+      respond(socket, fragment(bytes.subarray(0, 5), true))
+      respond(socket, fragment(bytes.subarray(5)))
+    })
+    expect(await channel.request('first')).toMatchObject({ text: 'whole' })
+    expect(await channel.request('second')).toMatchObject({ text: 'whole' })
+  })
+
+  it.each([
+    ['without bytes', [fragment('text')]],
+    ['of more than 64 MiB', Array<Frame>(9).fill(fragment(new Uint8Array(8 << 20), true))],
+  ])('%s close the connection', async (_, frames) => {
+    const channel = await connect((_, socket) => {
+      for (const frame of frames) respond(socket, frame)
+    })
+    await expect(channel.request('ping')).rejects.toMatchObject({ details: { closeCode: 3000 } })
+  })
+})
