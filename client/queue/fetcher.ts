@@ -18,7 +18,12 @@ import type { FullLogRetries } from './full-log-retries.ts'
 import { GroupTopics } from './group-topics.ts'
 import type { HeldRecords } from './held-records.ts'
 import { type Isolation, suspectLocksMin } from './isolation.ts'
-import { concurrencyMax, type QueueSettings, recordsPerFetchMax } from './queue-options.ts'
+import {
+  concurrencyMax,
+  type QueueSettings,
+  recordLockDurationMsMax,
+  recordsPerFetchMax,
+} from './queue-options.ts'
 import type { Receiver } from './receiver.ts'
 
 const pollMs = 1000
@@ -48,6 +53,8 @@ export class Fetcher {
   #isWaiting = false
   #nextSuspectPollMs = 0
   #lastSuspectMs = -Infinity
+  /** Set after a slow response. A lock must outlast the download, or its record would be fetched forever. */
+  #slowLockMs: number | undefined
   #hasLevel25 = false
 
   constructor(options: FetcherOptions) {
@@ -154,7 +161,8 @@ export class Fetcher {
   async #fetch(): Promise<void> {
     const { acks, connection, dispatcher, memberId, receiver, records, settings, signal } =
       this.#options
-    const { group, maxBytes, recordLockDurationMs } = settings
+    const { group, maxBytes } = settings
+    const recordLockDurationMs = this.#slowLockMs ?? settings.recordLockDurationMs
     const { clock, requestTimeoutMs: timeoutMs } = connection
     const link = await connection.waitForLink({ signal })
     // A late release would end the next delivery of its record, which would cost an attempt.
@@ -186,6 +194,11 @@ export class Fetcher {
     // An empty response does not say how long it has waited.
     if (count > 0) {
       const roundTripMs = nowMs - lockedMs
+      const lockMs = settings.recordLockDurationMs
+      this.#slowLockMs =
+        roundTripMs > lockMs / 2
+          ? Math.min(Math.ceil(lockMs + 2 * roundTripMs), recordLockDurationMsMax)
+          : undefined
       acks.estimateRoundTrip(roundTripMs)
       dispatcher.prefetch.onResponse(roundTripMs)
       dispatcher.prefetch.isOff = response['limited'] === true
