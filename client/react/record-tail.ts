@@ -2,13 +2,16 @@
 //
 // The last records are a read of their own, because only its end tells an empty topic from one that is still loading.
 // Records that cannot be read become gaps, so that one bad value does not stop the app for every user.
+//
+// After a disconnect, or when it falls behind, it skips the records that the window would drop anyway.
 
 import type { LogloomError } from '../../wire/index.ts'
-import { asLogloomError, closedError, ifMissing } from '../base/failures.ts'
-import { formatResumeToken } from '../base/positions.ts'
+import { asLogloomError, ifMissing } from '../base/failures.ts'
+import { formatResumeToken, type Position, parseResumeToken } from '../base/positions.ts'
 import type { Topic } from '../base/topic.ts'
+import type { ClientStatus } from '../connection/status.ts'
 import type { ReadAs, ReadableTopic } from '../reader/decoder.ts'
-import type { ReadFrom, ReadOptions } from '../reader/read-options.ts'
+import type { ReadOptions } from '../reader/read-options.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
 import type { Reader } from '../reader/reader.ts'
 import { type OffsetRange, type Page, type RecordGap, RecordWindow } from './record-window.ts'
@@ -35,10 +38,19 @@ export interface TailSettings {
   readonly maxRecords: number
 }
 
+/** Bounds what the broker sends into a stalled connection. Those records may be outdated when they arrive. */
+const liveBytesMax = 64 << 10
+
 export class RecordTail<V> {
   readonly #context: SourceContext<RecordsState<V>>
   readonly #settings: TailSettings
   readonly #window: RecordWindow<V>
+  /** Where to continue. Undefined while the topic does not exist. */
+  #position: { readonly resumeToken: string } | undefined
+  #liveReader: Reader<V> | undefined
+  #mayBeBehind = false
+  /** The offsets to which partitions have skipped, until something arrives from there. */
+  readonly #skips = new Map<number, number>()
   #isLoadingOlder = false
   #olderError: LogloomError | undefined
 
@@ -50,38 +62,95 @@ export class RecordTail<V> {
 
   /** Follows the topic until that fails. @throws CONNECTION_CLOSED if the client is closed */
   async run(): Promise<never> {
+    const statuses = this.#context.client.status()
+    void this.#watchDisconnects(statuses)
     try {
-      const from = await this.#readLast()
+      await this.#readLast()
       this.#publish()
-      const reader = this.#read({ from }, gap => {
-        this.#window.addGap(gap)
-        this.#publish()
-      })
-      for await (const { partition, records } of reader.batches()) {
-        this.#window.append(partition, records)
-        this.#publish()
-      }
-      throw closedError('client')
+      for (;;) await this.#follow()
     } finally {
+      await statuses.return?.()
       // The failure aborts a page that is loading.
       if (this.#isLoadingOlder) this.#endLoadingOlder()
     }
   }
 
-  /** @returns where to continue */
-  async #readLast(): Promise<ReadFrom> {
+  /** Closes the reader before it can resume, which would download all that it has missed. */
+  async #watchDisconnects(statuses: AsyncIterable<ClientStatus>): Promise<void> {
+    for await (const { type } of statuses) {
+      if (type !== 'recovering') continue
+      this.#mayBeBehind = true
+      void this.#liveReader?.close()
+    }
+  }
+
+  async #readLast(): Promise<void> {
     const { last } = this.#settings
     const reader = this.#read({ from: { last }, until: 'end' }, gap => this.#window.addGap(gap))
     const positions = await reader.opened().catch(ifMissing(undefined))
     // The next read waits for the topic to be created.
-    if (positions === undefined) return 'beginning'
+    if (positions === undefined) return
     for (const { partition, next } of positions) this.#window.begin(partition, next)
-    let end = { resumeToken: formatResumeToken(positions) }
+    this.#position = { resumeToken: formatResumeToken(positions) }
     for await (const batch of reader.batches()) {
       this.#window.append(batch.partition, batch.records)
-      end = batch
+      this.#position = batch
     }
-    return end.resumeToken
+  }
+
+  /** Reads new records until it may be behind. @throws CONNECTION_CLOSED if the client is closed */
+  async #follow(): Promise<void> {
+    const window = this.#window
+    if (this.#mayBeBehind) await this.#skipAhead()
+    this.#mayBeBehind = false
+    const from = this.#position?.resumeToken ?? 'beginning'
+    this.#liveReader = this.#read({ from, maxBytes: liveBytesMax }, gap => {
+      this.#applySkip(gap.partition)
+      window.addGap(gap)
+      this.#publish()
+    })
+    const firstEnds = new Map<number, number>()
+    for await (const batch of this.#liveReader.batches()) {
+      const { partition, records, next, end } = batch
+      this.#applySkip(partition)
+      window.append(partition, records)
+      this.#position = batch
+      this.#publish()
+      const firstEnd = firstEnds.get(partition) ?? end
+      firstEnds.set(partition, firstEnd)
+      if (next >= firstEnd && end - next > 2 * window.capacity) break
+    }
+    this.#mayBeBehind = true
+  }
+
+  /** Moves the position of each partition forward to its last records that fit in the window. */
+  async #skipAhead(): Promise<void> {
+    const reader = this.#read(
+      { from: { last: this.#window.capacity }, until: 'end', limit: 0 },
+      () => {},
+    )
+    const starts = await reader.opened().catch(ifMissing(undefined))
+    await reader.close()
+    if (starts === undefined) return
+    const token = this.#position?.resumeToken
+    const positions = token === undefined ? [] : parseResumeToken(token)
+    // The next read reports a topic that was recreated.
+    if (positions.some(({ topicId }) => topicId !== starts[0]?.topicId)) return
+    const nexts = new Map(positions.map(({ partition, next }) => [partition, next]))
+    const skipped = starts.map((start): Position => {
+      const next = nexts.get(start.partition) ?? 0
+      if (start.next <= next) return { ...start, next }
+      this.#skips.set(start.partition, start.next)
+      return start
+    })
+    this.#position = { resumeToken: formatResumeToken(skipped) }
+  }
+
+  /** The old records stay on screen until their replacements arrive. */
+  #applySkip(partition: number): void {
+    const from = this.#skips.get(partition)
+    if (from !== undefined) this.#window.begin(partition, from)
+    this.#skips.delete(partition)
   }
 
   readonly #loadOlder = (): void => {

@@ -55,9 +55,12 @@ export class RecordWindow<V> {
     return this.olderRanges(1).length > 0
   }
 
-  /** Sets the offset at which reading a partition begins. The default is 0. */
+  /** Sets the offset at which reading a partition begins, and drops its records. The default is 0. */
   begin(partition: number, from: number): void {
-    this.#partition(partition).from = from
+    const held = this.#partition(partition)
+    this.#size -= held.records.length
+    held.records = []
+    held.from = from
   }
 
   append(partition: number, records: readonly ReadRecord<V>[]): void {

@@ -104,7 +104,13 @@ async function followRows(
   const table = (client as Client).table(name, { ...withoutUndefined({ as }), keyAs: 'text' })
   const bounds = withoutUndefined({ from, to })
   const range = (from ?? to) === undefined ? undefined : scanOf(bounds).range
-  const watched = withoutUndefined({ prefix, key: key ?? undefined, maxRows, signal })
+  const watched = withoutUndefined({
+    prefix,
+    key: key ?? undefined,
+    maxRows,
+    conflate: true,
+    signal,
+  })
   let shown: RowsState<unknown> = initial
   try {
     for await (const state of table.watch(watched)) {

@@ -3,7 +3,7 @@
 import { LogloomError } from '../../wire/index.ts'
 import type { StreamState } from '../../wire/streams.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { asLogloomError } from '../base/failures.ts'
+import { asLogloomError, isTransient } from '../base/failures.ts'
 import type { Topic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { decodeOptionNames } from '../reader/decoder.ts'
@@ -107,10 +107,16 @@ async function follow(
   let text = ''
   const show = (state: StreamContent<never>['state'], error?: LogloomError): void =>
     publish(() => ({ text, values: [...values], state, isLoading: !(state ?? error), error }))
+  // Like the reader, this outlasts any outage.
+  const describe = (): ReturnType<typeof stream.describe> =>
+    stream.describe({ signal }).catch((error: unknown) => {
+      if (isTransient(error) && client.currentStatus.type !== 'closed') return describe()
+      throw error
+    })
   try {
     const reader = stream.read({ signal })
     // The description keeps a closed stream from showing as open while its content loads.
-    const [description, [start]] = await Promise.all([stream.describe({ signal }), reader.opened()])
+    const [description, [start]] = await Promise.all([describe(), reader.opened()])
     const { state = 'open', endOffset = 0 } = description ?? {}
     const openAt = state === 'open' ? endOffset : Number.POSITIVE_INFINITY
     if (openAt <= (start?.next ?? 0)) show('open')

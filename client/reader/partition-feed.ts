@@ -45,6 +45,8 @@ export interface FeedOptions extends TopicPartition {
   readonly from: unknown
   /** The offset at which the reader stops. Brokers up to 0.9.1 ignore it. */
   readonly until?: number | undefined
+  /** Whether the reader stops at `firstEnd`, so that a later subscription need not go beyond it. */
+  readonly untilEnd?: boolean
   /** The ID of the topic that `from` refers to, if it is known. */
   readonly topicId?: number | undefined
   /** Bounds on the bytes queued and in flight, unless it uses the window of its set. */
@@ -351,7 +353,8 @@ export class PartitionFeed implements SetMember {
     this.#setSuspended(false)
     this.#link = link
     this.#onDenial = link.tokenRefresh?.denialHandler()
-    const { topic, partition, asOf, set, until } = this.#options
+    const { topic, partition, asOf, set, untilEnd } = this.#options
+    const until = (untilEnd ? this.firstEnd : undefined) ?? this.#options.until
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
     if (until !== undefined) fields['until'] = until

@@ -261,12 +261,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** `feeds` is their number, this one included. */
   #feed(topic: string, partition: number, from: unknown, feeds: number): PartitionFeed {
-    const { asOf, onTrimmed, onRetry, start, until } = this.#settings
+    const { asOf, onTrimmed, onRetry, start, until, untilEnd } = this.#settings
     return new PartitionFeed(this.#connection, {
       topic,
       partition,
       from,
       until,
+      untilEnd,
       topicId: start.topicIds?.get(topic),
       window: this.#window(feeds),
       set: feeds > 1 ? this.#set : undefined,
@@ -284,7 +285,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   #window(feeds: number): WindowBounds {
-    const { maxBytes, fastMaxBytes } = this.#settings
+    const { maxBytes, fastMaxBytes, limit } = this.#settings
+    // Such a reader only resolves its start positions.
+    if (limit === 0) return { bytesMin: 0, bytesMax: 0 }
     return windowShare(maxBytes, fastMaxBytes, feeds)
   }
 

@@ -24,13 +24,17 @@ export interface Push {
   readonly changes?: readonly RawChange[]
   /** Present if the changes so far add up to a state of the table. */
   readonly position?: string
+  readonly bytes: number
 }
 
 const windowBytesMax = 1 << 20
+/** With conflation, whatever waits in a stalled connection may be outdated when it arrives. */
+const conflatedWindowBytesMax = 64 << 10
 
 /**
  * Yields the pushes that have arrived since the last call. Yields undefined before it resumes from the last position,
- * which voids the pushes after that position. Ends when the client is closed.
+ * which voids the pushes after that position. Ends when the client is closed. If the request has `snapshotBytes`, it
+ * resumes with the size of the last snapshot.
  * @throws the signal's reason, or an error that retrying cannot fix
  */
 export async function* streamChanges(
@@ -53,15 +57,21 @@ export async function* streamChanges(
   onAbort(signal, cancel)
   try {
     let after: string | undefined
+    let snapshotBytes = 0
+    let isInSnapshot = false
     for (let attempt = 0; ; attempt++) {
       try {
         const link = await connection.waitForLink({ signal: stop.signal, timeoutMs: timerMsMax })
         stop.signal.throwIfAborted()
-        subscription = new Subscription(link, { ...request, after }, connection.requestTimeoutMs)
+        const fields = { ...request, after, ...('snapshotBytes' in request && { snapshotBytes }) }
+        subscription = new Subscription(link, fields, connection.requestTimeoutMs)
         for (;;) {
           const pushes = await subscription.take()
-          const position = pushes.findLast(push => push.position !== undefined)?.position
-          if (position !== undefined) [after, attempt] = [position, 0]
+          for (const { reset, bytes, position } of pushes) {
+            if (reset) [isInSnapshot, snapshotBytes] = [true, 0]
+            if (isInSnapshot) snapshotBytes += bytes
+            if (position !== undefined) [after, attempt, isInSnapshot] = [position, 0, false]
+          }
           yield pushes
         }
       } catch (error) {
@@ -95,7 +105,8 @@ class Subscription {
 
   constructor(link: Link, request: Frame, timeoutMs: number) {
     this.#link = link
-    const credit = Math.min(windowBytesMax, link.limits.creditBytesMax)
+    const windowBytes = 'snapshotBytes' in request ? conflatedWindowBytesMax : windowBytesMax
+    const credit = Math.min(windowBytes, link.limits.creditBytesMax)
     this.#windowBytes = credit
     this.#credit = new CreditWindow(credit)
     link
@@ -142,7 +153,7 @@ class Subscription {
     const bytes = Math.max(frame['bytes'] as number, messageBytes)
     this.#credit.spend({ bytes, batches: 0, gaps: 0 }, 'changes')
     this.#queuedBytes += bytes
-    this.#queue.push(frame)
+    this.#queue.push(frame as unknown as Push)
     this.#changed.notify()
   }
 

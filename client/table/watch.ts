@@ -19,6 +19,8 @@ export interface WatchOptions<K = string> {
   readonly key?: K
   /** With more rows than this, the watch fails with LIMIT_EXCEEDED instead of loading them. Default: no limit. */
   readonly maxRows?: number
+  /** A watch that is behind gets a new snapshot if that is smaller than the changes it has missed. Default: false. */
+  readonly conflate?: boolean
   readonly signal?: AbortSignal
 }
 
@@ -35,14 +37,14 @@ export interface TableState<V, K = string> {
   readonly changes: readonly RowChange<V, K>[]
   /**
    * True for the first state, and when the watch had to start over because compaction had removed changes that it had
-   * not received. `changes` then has only the net difference.
+   * not received, or because of `conflate`. `changes` then has only the net difference.
    */
   readonly isSnapshot: boolean
 }
 
 export const watchOptions: KnownOptions<WatchOptions> = {
   call: 'table.watch',
-  names: { prefix: true, key: true, maxRows: true, signal: true },
+  names: { prefix: true, key: true, maxRows: true, conflate: [true, false], signal: true },
   critical: ['prefix', 'key'],
 }
 
@@ -57,7 +59,13 @@ export function watchTable<V, K>(
     throw invalidRequest('watch takes key or prefix, not both', { field: 'key' })
   const keys =
     'key' in options ? { key: encodeKey(key) } : { prefix: encodeBound('prefix', prefix) }
-  return watchRows(context, keys, signal, numberOption('maxRows', options.maxRows, Infinity, 1))
+  const maxRows = numberOption('maxRows', options.maxRows, Infinity, 1)
+  return watchRows(
+    context,
+    options.conflate ? { ...keys, snapshotBytes: 0 } : keys,
+    signal,
+    maxRows,
+  )
 }
 
 /** Like {@link watchTable}, with the fields of the request. */

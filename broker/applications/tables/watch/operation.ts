@@ -1,7 +1,7 @@
 // `watch` on a WebSocket (protocol.md 14.4). A watch is a subscription, so `credit` and `unsubscribe` apply to it.
 
 import { joinBytes } from '../../../../wire/bytes/join-bytes.ts'
-import { optBool, optStr, str, uint } from '../../../../wire/frames/fields.ts'
+import { optBool, optStr, optUint, str, uint } from '../../../../wire/frames/fields.ts'
 import { arrayHeader, type Frame, packField } from '../../../../wire/frames/frame.ts'
 import { invalid, type Rule } from '../../../application-api.ts'
 import type { FrameOperation } from '../../../gateway/operations.ts'
@@ -21,6 +21,7 @@ export interface WatchRequest {
   /** The position to resume from. */
   readonly after: string | undefined
   readonly isQueued?: boolean
+  readonly snapshotBytes?: number | undefined
   readonly credit: number
 }
 
@@ -47,6 +48,7 @@ export function parseWatch(frame: Frame): WatchRequest {
     keys,
     after: optStr(frame, 'after'),
     isQueued,
+    snapshotBytes: optUint(frame, 'snapshotBytes'),
     credit: uint(frame, 'credit'),
   }
 }
@@ -57,7 +59,8 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
     parse: parseWatch,
     hasByteStrings: () => true,
     rule: mayWatch,
-    handle: async (context, { table, keys, after, credit, isQueued = false }, session) => {
+    handle: async (context, request, session) => {
+      const { table, keys, after, credit, snapshotBytes, isQueued = false } = request
       // The client may have seen more on another broker than this one has applied.
       await context.broker.fresh()
       const topic = tableNamed(context, table)
@@ -71,6 +74,7 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
             keys,
             from,
             isQueued,
+            snapshotBytes,
             credit: Math.min(credit, context.settings.creditBytesMax),
             caller: session,
             scheduler: session.pushes,

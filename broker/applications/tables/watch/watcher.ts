@@ -28,6 +28,8 @@ const stalledQueueBytesMax = 16 << 10
 /** On a read-only broker, the least time between two snapshots, and what each row adds to it. */
 const reloadIntervalMs = 1000
 const reloadMsPerRow = 0.1
+/** A smaller replay is never replaced by a snapshot. */
+const replayBytesMin = 16 << 10
 
 export interface Push {
   /** The changes from here on start from no rows. */
@@ -44,6 +46,8 @@ export interface WatcherOptions {
   readonly from: number | undefined
   /** Starts only when the key has no row, and after the key's earlier such watches (wait-queues.ts). */
   readonly isQueued?: boolean
+  /** The size of the client's last snapshot. If set, a new snapshot replaces a replay that would be larger. */
+  readonly snapshotBytes?: number | undefined
   readonly credit: number
   readonly caller: Caller
   readonly scheduler: PushScheduler
@@ -69,6 +73,9 @@ export class Watcher implements PushSource, ChangeListener {
   private unsent: Uint8Array | KeyRange | undefined
   /** The table's end at the last page. */
   private snapshotEnd = 0
+  private snapshotBytes: number
+  /** The changes read from the log since the last snapshot, or since the watcher was at the tail. */
+  private replayedBytes = 0
   private next: number
   /** The log entry that `next` may be in the middle of. */
   private openLsn: number | undefined
@@ -105,6 +112,7 @@ export class Watcher implements PushSource, ChangeListener {
     this.credit = credit
     this.unsent = from === undefined ? this.rows : undefined
     this.next = from ?? 0
+    this.snapshotBytes = options.snapshotBytes ?? 0
     this.stopListening = watchers.add(topic.id, keys, this)
     this.isQueued = isQueued
     const start = (): void => {
@@ -169,6 +177,7 @@ export class Watcher implements PushSource, ChangeListener {
       }
       // Queueing starts before the reads do, or a watcher of a busy table would never reach the end of the log.
       this.queueFrom ??= this.partition.next
+      if (this.isAtTail) this.replayedBytes = 0
       if (this.isAtTail) this.sendChanges(this.takeQueue(), this.partition.next, true)
       else this.readSoon()
     })
@@ -223,6 +232,8 @@ export class Watcher implements PushSource, ChangeListener {
       this.unsent = last && { ...keys.range, from: keyAfter(last.key) }
       const isComplete = last === undefined && this.next === end
       const changes = rows.map(row => ({ row }))
+      this.snapshotBytes = (reset ? 0 : this.snapshotBytes) + bytesOf(changes)
+      this.replayedBytes = 0
       this.guard(() => this.send(changes, isComplete, reset))
       if (this.watchers.context.broker.isReadOnly) this.reloadAtExpiry(rows, reset)
     } finally {
@@ -269,6 +280,14 @@ export class Watcher implements PushSource, ChangeListener {
     const to = isCut ? lastEntry.offset : chunk.next
     this.openLsn = lastEntry.lsn
     const changes = changesOf(chunk, this.rows).filter(({ row }) => row.revision < to)
+    // The changes that complete a snapshot cannot be skipped.
+    if (this.options.snapshotBytes !== undefined && this.next >= this.snapshotEnd) {
+      this.replayedBytes += bytesOf(changes.filter(({ row }) => row.revision >= this.next))
+      if (this.replayedBytes > Math.max(this.snapshotBytes, replayBytesMin)) {
+        this.unsent = this.rows
+        return
+      }
+    }
     this.guard(() => this.sendChanges(changes, to, (isEnd || isCut) && to >= this.snapshotEnd))
   }
 
@@ -326,6 +345,10 @@ export class Watcher implements PushSource, ChangeListener {
     if (error.code === 'AUTHORIZATION_FAILED') caller.reportDenied('watch', error)
     onError(error)
   }
+}
+
+function bytesOf(changes: readonly Change[]): number {
+  return changes.reduce((sum, change) => sum + sizeOf(change), 0)
 }
 
 /** How many of the first changes fit, but at least one. */
