@@ -15,18 +15,23 @@ export class ClientProcess extends EventLoop {
   readonly network: Network = {
     latencyMs: 0.5,
     stalledUntil: 0,
+    uploadRate: Infinity,
+    downloadRate: Infinity,
+    isBrowser: false,
     bytesToBroker: 0,
     bytesToClient: 0,
   }
+  readonly clock: ClientClock
+  /** The number of sockets that it has opened. */
+  connections = 0
   readonly #broker: BrokerProcess
-  readonly #clock: ClientClock
   readonly #sockets: SocketPair[] = []
 
   constructor(world: World, broker: BrokerProcess, host: string) {
     super(world)
     this.host = host
     this.#broker = broker
-    this.#clock = {
+    this.clock = {
       wallMs: () => this.wall(),
       nowMs: () => this.now(),
       // Like Node's timers.
@@ -38,7 +43,7 @@ export class ClientProcess extends EventLoop {
   /** The client connects in the background, so this works during an outage. */
   async connect(options: ClientOptions = {}): Promise<Client> {
     await this.sleep(0)
-    return connect(`ws://${this.host}`, { lazy: true, ...options, clock: this.#clock })
+    return connect(`ws://${this.host}`, { lazy: true, ...options, clock: this.clock })
   }
 
   /** Delays all traffic, and new connections. */
@@ -48,6 +53,11 @@ export class ClientProcess extends EventLoop {
 
   resetConnections(): void {
     for (const socket of this.#sockets.splice(0)) socket.reset()
+  }
+
+  /** Like a change of networks: the open connections deliver nothing more, and neither end is told. */
+  severConnections(): void {
+    for (const socket of this.#sockets.splice(0)) socket.sever()
   }
 
   /** Like SIGKILL. Promise callbacks may still run, so handlers must check `alive`. They cannot reach the broker. */
@@ -66,6 +76,7 @@ export class ClientProcess extends EventLoop {
       throw new LogloomError('CONNECTION_CLOSED', `cannot connect to ${this.host}`)
     }
     this.#sockets.push(pair)
+    this.connections++
     return pair.client
   }
 }

@@ -1,4 +1,4 @@
-// An in-memory WebSocket between a client process and the broker, with latency, stalls and a send buffer.
+// An in-memory WebSocket between a client process and the broker, with latency, bandwidth, stalls and a send buffer.
 
 import type { FrameSocket } from '../../../wire/transport/socket.ts'
 import { FakeSocket } from '../../support/fuzz/fake-socket.ts'
@@ -7,6 +7,8 @@ import type { EventLoop } from './virtual-time.ts'
 
 const abnormalClose = 1006
 const closeTimeoutMs = 1000
+/** With limited bandwidth, a message arrives in parts of this size. */
+const segmentBytes = 4096
 
 /** The network between one client process and the broker. */
 export interface Network {
@@ -14,10 +16,27 @@ export interface Network {
   latencyMs: number
   /** Nothing arrives before this time, in either direction. */
   stalledUntil: number
+  /** In bytes per ms, which is kB/s, for each connection. */
+  uploadRate: number
+  downloadRate: number
+  /** The client sees only whole messages, and no ping frames. */
+  isBrowser: boolean
+  /**
+   * What the kernel and proxies buffer for the client. As in Node, the broker's `bufferedAmount` falls only when all of
+   * it fits there. Default: it falls with each message that arrives.
+   */
+  bufferBytes?: number
   bytesToBroker: number
   bytesToClient: number
   /** Called when the broker sends a message, which may never arrive. */
   onBrokerSend?: (message: Buffer) => void
+}
+
+interface Packet {
+  readonly at: number
+  /** How long it occupies the link. */
+  readonly transferMs: number
+  readonly deliver: () => void
 }
 
 /** One direction of a connection. Events arrive in order. */
@@ -26,7 +45,9 @@ class Pipe {
   readonly #network: Network
   readonly #from: EventLoop
   readonly #to: EventLoop
-  readonly #queue: { readonly at: number; readonly deliver: () => void }[] = []
+  readonly #queue: Packet[] = []
+  #deliveredAt = 0
+  #isSevered = false
   #isScheduled = false
   #isPaused = false
 
@@ -37,10 +58,25 @@ class Pipe {
     this.#to = to
   }
 
-  push(deliver: () => void, delayMs = 0): void {
+  push(deliver: () => void, delayMs = 0, transferMs = 0): void {
     if (!this.#from.alive) return
-    this.#queue.push({ at: this.#from.now() + this.#network.latencyMs + delayMs, deliver })
+    const at = this.#from.now() + this.#network.latencyMs + delayMs + transferMs
+    this.#queue.push({ at, transferMs, deliver })
     this.#schedule()
+  }
+
+  /** Calls `onSegment` with the size of each part of a message, and the bytes that are still missing. */
+  transfer(bytes: number, rate: number, onSegment: (bytes: number, left: number) => void): void {
+    const step = rate === Infinity ? bytes : segmentBytes
+    for (let left = bytes; left > 0; left -= step) {
+      const size = Math.min(step, left)
+      this.push(() => onSegment(size, left - size), 0, size / rate)
+    }
+  }
+
+  /** Nothing arrives any more, and neither end is told. */
+  sever(): void {
+    this.#isSevered = true
   }
 
   setPaused(isPaused: boolean): void {
@@ -49,8 +85,10 @@ class Pipe {
   }
 
   get #waitMs(): number {
-    const at = this.#isPaused ? Infinity : (this.#queue[0]?.at ?? Infinity)
-    return Math.max(0, Math.max(at, this.#network.stalledUntil) - this.#world.now)
+    const [next] = this.#queue
+    if (next === undefined || this.#isPaused || this.#isSevered) return Infinity
+    const freeAt = Math.max(this.#deliveredAt, this.#network.stalledUntil)
+    return Math.max(0, Math.max(next.at, freeAt + next.transferMs) - this.#world.now)
   }
 
   #schedule(): void {
@@ -60,7 +98,10 @@ class Pipe {
   }
 
   #read(): void {
-    while (this.#waitMs < 1e-6) this.#queue.shift()?.deliver()
+    while (this.#waitMs < 1e-6) {
+      this.#deliveredAt = this.#world.now
+      this.#queue.shift()?.deliver()
+    }
     this.#isScheduled = false
     this.#schedule()
   }
@@ -72,6 +113,8 @@ export class SocketPair {
   readonly toBroker: Pipe
   readonly toClient: Pipe
   #isClientClosed = false
+  #bytesRead = 0
+  #onInput: (bytes: number) => void = () => {}
 
   constructor(world: World, network: Network, client: EventLoop, broker: EventLoop) {
     this.toBroker = new Pipe(world, network, client, broker)
@@ -87,6 +130,11 @@ export class SocketPair {
     this.toClient.push(() => this.#closeClient(abnormalClose, ''))
   }
 
+  sever(): void {
+    this.toBroker.sever()
+    this.toClient.sever()
+  }
+
   #closeClient(code: number, reason: string): void {
     if (this.#isClientClosed) return
     this.#isClientClosed = true
@@ -94,14 +142,23 @@ export class SocketPair {
   }
 
   #createClient(network: Network, loop: EventLoop): FrameSocket {
+    const bytesRead = (): number | undefined => (network.isBrowser ? undefined : this.#bytesRead)
     return {
       bufferedAmount: 0,
+      get bytesRead() {
+        return bytesRead()
+      },
       onMessage: () => {},
       onClose: () => {},
       send: bytes => {
         const copy = Buffer.from(bytes)
         network.bytesToBroker += copy.length
-        this.toBroker.push(() => this.server.isClosed || this.server.onMessage(copy))
+        this.toBroker.transfer(copy.length, network.uploadRate, (size, left) => {
+          if (this.server.isClosed) return
+          this.server.partialBytes = left === 0 ? 0 : copy.length - left
+          if (left === 0) this.server.onMessage(copy)
+          this.#onInput(size)
+        })
       },
       close: (code = 1000, reason = '') => {
         this.toBroker.push(() => this.server.close(code, reason))
@@ -111,17 +168,27 @@ export class SocketPair {
   }
 
   #createServer(network: Network, loop: EventLoop): FakeSocket {
+    let inFlightBytes = 0
     const socket = new FakeSocket(bytes => {
       const copy = Buffer.from(bytes)
+      const { bufferBytes } = network
       network.bytesToClient += copy.length
       network.onBrokerSend?.(copy)
-      socket.bufferedAmount += copy.length
-      this.toClient.push(() => {
-        socket.bufferedAmount -= copy.length
-        if (socket.bufferedAmount === 0) loop.defer(() => socket.isClosed || socket.onDrain())
-        if (!this.#isClientClosed) this.client.onMessage(copy)
+      inFlightBytes += copy.length
+      if (inFlightBytes > (bufferBytes ?? 0)) socket.bufferedAmount += copy.length
+      this.toClient.transfer(copy.length, network.downloadRate, (size, left) => {
+        inFlightBytes -= size
+        this.#bytesRead += size
+        if (socket.bufferedAmount > 0 && inFlightBytes <= (bufferBytes ?? Infinity)) {
+          socket.bufferedAmount = bufferBytes === undefined ? inFlightBytes : 0
+          if (socket.bufferedAmount === 0) loop.defer(() => socket.isClosed || socket.onDrain())
+        }
+        if (left === 0 && !this.#isClientClosed) this.client.onMessage(copy)
       })
     })
+    socket.watchBytes = listener => {
+      this.#onInput = listener
+    }
     socket.close = (code?: number, reason?: string) => {
       if (socket.isClosed) return
       socket.isClosed = true

@@ -13,7 +13,7 @@ export class FakeSocket implements ServerSocket {
   bufferedAmount = 0
   readonly remoteAddress = '127.0.0.1'
   readonly remotePort = 1
-  readonly partialBytes = 0
+  partialBytes = 0
   isClosed = false
   private readonly onSend: (bytes: Uint8Array) => void
 
@@ -48,7 +48,7 @@ export class FakeSocket implements ServerSocket {
   cork(): void {}
   uncork(): void {}
   ping(): void {}
-  watchBytes(): void {}
+  watchBytes(_listener: (bytes: number) => void): void {}
 
   discardInput(): void {}
 }
