@@ -11,7 +11,7 @@ import { formatResumeToken, type Position, parseResumeToken } from '../base/posi
 import type { Topic } from '../base/topic.ts'
 import type { ClientStatus } from '../connection/status.ts'
 import type { ReadAs, ReadableTopic } from '../reader/decoder.ts'
-import type { ReadOptions } from '../reader/read-options.ts'
+import type { ReadFilter, ReadOptions } from '../reader/read-options.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
 import type { Reader } from '../reader/reader.ts'
 import { type OffsetRange, type Page, type RecordGap, RecordWindow } from './record-window.ts'
@@ -34,6 +34,7 @@ export interface RecordsState<V> extends LoadState {
 export interface TailSettings {
   readonly topic: ReadableTopic
   readonly as: ReadAs | undefined
+  readonly filter: ReadFilter | undefined
   readonly last: number
   readonly maxRecords: number
 }
@@ -85,16 +86,27 @@ export class RecordTail<V> {
   }
 
   async #readLast(): Promise<void> {
-    const { last } = this.#settings
-    const reader = this.#read({ from: { last }, until: 'end' }, gap => this.#window.addGap(gap))
+    const { filter, last } = this.#settings
+    const counts: number[] = []
+    const reader = this.#read({ from: { last }, until: 'end' }, gap => {
+      counts[gap.partition] = (counts[gap.partition] ?? 0) + 1
+      this.#window.addGap(gap)
+    })
     const positions = await reader.opened().catch(ifMissing(undefined))
     // The next read waits for the topic to be created.
     if (positions === undefined) return
     for (const { partition, next } of positions) this.#window.begin(partition, next)
     this.#position = { resumeToken: formatResumeToken(positions) }
     for await (const batch of reader.batches()) {
-      this.#window.append(batch.partition, batch.records)
+      const { partition, records } = batch
+      counts[partition] = (counts[partition] ?? 0) + records.length
+      this.#window.append(partition, records)
       this.#position = batch
+    }
+    // The offset of a filter's oldest match does not show that it is the oldest.
+    for (const { partition, next } of filter ? positions : []) {
+      if ((counts[partition] ?? 0) < last)
+        this.#window.prepend({ partition, from: 0, to: next, records: [], gaps: [] })
     }
   }
 
@@ -110,6 +122,8 @@ export class RecordTail<V> {
       this.#publish()
     })
     const firstEnds = new Map<number, number>()
+    // With a filter, most of the lag may be other records, so it first sees how many arrive.
+    let lateRecordsLeft = this.#settings.filter ? window.capacity : 0
     for await (const batch of this.#liveReader.batches()) {
       const { partition, records, next, end } = batch
       this.#applySkip(partition)
@@ -118,7 +132,9 @@ export class RecordTail<V> {
       this.#publish()
       const firstEnd = firstEnds.get(partition) ?? end
       firstEnds.set(partition, firstEnd)
-      if (next >= firstEnd && end - next > 2 * window.capacity) break
+      const isLate = next >= firstEnd && end - next > 2 * window.capacity
+      if (isLate) lateRecordsLeft -= records.length
+      if (lateRecordsLeft < 0) break
     }
     this.#mayBeBehind = true
   }
@@ -195,16 +211,22 @@ export class RecordTail<V> {
     const { partition, from, to } = range
     const records: ReadRecord<V>[] = []
     const gaps: RecordGap[] = []
-    const options = { partition, from, until: to, limit: this.#settings.maxRecords + 1 }
-    for await (const record of this.#read(options, gap => gaps.push(gap))) records.push(record)
-    return { ...range, records, gaps }
+    const { filter, maxRecords } = this.#settings
+    const last = to - from
+    const options = { partition, from: filter ? { last } : from, until: to, limit: maxRecords + 1 }
+    const reader = this.#read(options, gap => gaps.push(gap))
+    const [start] = filter ? await reader.opened() : []
+    for await (const record of reader) records.push(record)
+    if (start === undefined) return { ...range, records, gaps }
+    return { ...range, from: records.length + gaps.length < last ? 0 : start.next, records, gaps }
   }
 
   #read(options: ReadOptions, onGap: (gap: RecordGap) => void): Reader<V> {
     const { client, signal } = this.#context
-    const { topic, as } = this.#settings
+    const { topic, as, filter } = this.#settings
     return client.read(topic as Topic<V>, {
       ...options,
+      ...filter,
       ...(as && { as }),
       keyAs: 'text',
       signal,

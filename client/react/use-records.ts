@@ -4,6 +4,7 @@ import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import type { Topic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { decodeOptionNames, type ReadAs, type ReadableTopic } from '../reader/decoder.ts'
+import type { ReadFilter } from '../reader/read-options.ts'
 import { type RecordsState, RecordTail } from './record-tail.ts'
 import {
   type Retry,
@@ -20,6 +21,10 @@ export interface RecordsOptions {
   readonly last?: number
   /** The number of records to keep once `loadOlder` has been called; at least `last`. Default: 10000. */
   readonly maxRecords?: number
+  /** Filters, as for `client.read`. With a value of `null` or `undefined`, such as a missing user, it reads nothing. */
+  readonly key?: ReadFilter['key'] | Skip
+  readonly keyPrefix?: ReadFilter['keyPrefix'] | Skip
+  readonly headers?: ReadFilter['headers'] | Skip
 }
 
 /** What {@link useRecords} returns. */
@@ -29,7 +34,14 @@ type AnyOptions = RecordsOptions & { readonly as?: ReadAs }
 
 const recordsOptions: KnownOptions<AnyOptions> = {
   call: 'useRecords',
-  names: { last: true, maxRecords: true, as: decodeOptionNames.as },
+  names: {
+    last: true,
+    maxRecords: true,
+    as: decodeOptionNames.as,
+    key: true,
+    keyPrefix: true,
+    headers: true,
+  },
   // Ignoring an option of `read`, such as `from` or `partition`, would show other records.
   isStrict: true,
   aliases: { limit: 'last' },
@@ -76,19 +88,21 @@ export function useRecords(
   const store = useStore('useRecords')
   const stable = useStableTopic(topic)
   checkOptions(recordsOptions, options)
-  const { as } = options
+  const { as, last: _last, maxRecords: _maxRecords, ...conditions } = options
+  const values = [...Object.values(conditions), ...Object.values(conditions.headers ?? {})]
+  const filter = values.length === 0 ? undefined : (conditions as ReadFilter)
   const last = numberOption('last', options.last, 100, 1, recordsMax)
   const maxDefault = Math.max(last, 10_000)
   const maxRecords = numberOption('maxRecords', options.maxRecords, maxDefault, last, recordsMax)
   return useSource<RecordsState<unknown>>(
     store,
-    stable === undefined
+    stable === undefined || values.some(value => value === undefined || value === null)
       ? skippedSource('useRecords', initial)
       : {
-          key: JSON.stringify(['useRecords', stable.id, as, last, maxRecords]),
+          key: JSON.stringify(['useRecords', stable.id, as, filter, last, maxRecords]),
           initial,
           run: context =>
-            new RecordTail(context, { topic: stable.topic, as, last, maxRecords }).run(),
+            new RecordTail(context, { topic: stable.topic, as, filter, last, maxRecords }).run(),
         },
   )
 }

@@ -35,6 +35,28 @@ describe('useRecords', () => {
     expect(result).toMatchObject({ hasOlder: true, isFull: false, gaps: [], error: undefined })
   })
 
+  it('shows, pages and follows the records of one key, and nothing without one', async () => {
+    const name = newName()
+    await world.client.admin().createTopic(name, { partitions: 3 })
+    const producer = world.client.producer()
+    const send = (values: readonly number[]) =>
+      producer.sendBatch(values.map(value => ({ topic: name, key: `user-${value % 100}`, value })))
+    await send(range(0, 500))
+    const [ann, few, nobody] = [
+      probe(() => useRecords<number>(name, { as: 'json', key: 'user-7', last: 2 })),
+      probe(() => useRecords<number>(name, { as: 'json', keyPrefix: 'user-99', last: 6 })),
+      probe(() => useRecords<number>(name, { as: 'json', key: undefined })),
+    ]
+    mount(provide(ann.element(), few.element(), nobody.element()))
+    expect(await few.until(isLoaded)).toMatchObject({ records: { length: 5 }, hasOlder: false })
+    expect(values(await ann.until(isLoaded))).toEqual([307, 407])
+    expect(await loadOlder(ann)).toMatchObject({ records: { length: 4 }, hasOlder: true })
+    expect(await loadOlder(ann)).toMatchObject({ records: { length: 5 }, hasOlder: false })
+    await send(range(500, 600))
+    expect(values(await ann.until(endsWith(507)))).toEqual([7, 107, 207, 307, 407, 507])
+    expect(nobody.results.flatMap(({ records }) => records)).toEqual([])
+  })
+
   it('pages past a stored batch that spans a billion offsets, which producers can no longer write', async () => {
     const name = await world.topicWith(...range(0, 30))
     const { broker } = world.broker
