@@ -11,10 +11,15 @@ import type { ScanTarget } from '../service/read/filter/filter-scan.ts'
 import type { RecordFilter } from '../service/read/filter/record-filter.ts'
 import type { ReadFormat } from '../service/read/items.ts'
 import type { ReplayReader } from '../service/read/replay/replay-reader.ts'
-import type { PackedRead } from '../service/read/shared-reads.ts'
+import type { PackedRead, ReadParams } from '../service/read/shared-reads.ts'
 import { managerOf } from '../service/topic-hooks.ts'
 import { forTopic } from '../service/write/record-limits.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
+import {
+  endOf,
+  lastStableOffset,
+  type PartitionState,
+  type TopicState,
+} from '../state/topics/topics.ts'
 import { readFiltered } from './filtered-stream.ts'
 import type { PushScheduler } from './push-scheduler.ts'
 
@@ -29,12 +34,16 @@ export interface StreamStart {
   readonly format: ReadFormat
   /** Set if the subscription has a filter. */
   readonly target: ScanTarget | undefined
+  /** Whether the client accepts a large batch without its records before `next` and from `until` on. */
+  readonly isSliced: boolean
 }
 
 /** The client of a stream. */
 export interface Subscriber extends Pick<Caller, 'access' | 'reportDenied'> {
   readonly pushes: PushScheduler
 }
+
+const slicedBytesMin = 16 << 10
 
 export class PartitionStream {
   readonly topic: TopicState
@@ -51,6 +60,8 @@ export class PartitionStream {
   private readonly filter: RecordFilter | undefined
   private readonly reader: ReplayReader | FilterCursor
   private readonly stopListening: (() => void) | undefined
+  /** True while the next batch may extend beyond what the client wants. */
+  private maySlice: boolean
   /** The partition count last sent to the client. */
   private partitions: number
 
@@ -58,7 +69,7 @@ export class PartitionStream {
   constructor(
     context: ServiceContext,
     subscriber: Subscriber,
-    { topic, partition, next, until, asOf, format, target }: StreamStart,
+    { topic, partition, next, until, asOf, format, target, isSliced }: StreamStart,
     onChange: () => void,
   ) {
     this.context = context
@@ -72,6 +83,7 @@ export class PartitionStream {
     this.state = context.topics.partition(topic, partition)
     this.isAtTail = next >= lastStableOffset(this.state)
     this.filter = target?.filter
+    this.maySlice = isSliced && asOf === undefined && !format.records
     if (target === undefined) {
       this.stopListening = context.broker.onAppend(topic.id, partition, onChange)
       this.reader = subscriber.pushes.replay.open(this.state, next)
@@ -153,7 +165,7 @@ export class PartitionStream {
       until: this.until,
       asOf: this.asOf,
       format,
-      reader,
+      reader: this.slicingReader() ?? reader,
     })
     return reading instanceof Promise
       ? pushes.trackRead(this.expectedBytes(maxBytes), reading)
@@ -174,6 +186,26 @@ export class PartitionStream {
   close(): void {
     this.reader.end()
     this.stopListening?.()
+  }
+
+  /** Reads only the wanted part of the next batch, if that is large. A slow link would take seconds for the rest. */
+  private slicingReader(): ReadParams['reader'] {
+    if (!this.maySlice) return undefined
+    this.maySlice = this.until !== undefined
+    const { context, end, next, state } = this
+    const { partition, topicId } = state
+    const [entry] = context.broker.entriesFrom(state, next)
+    if (entry === undefined || entry.length < slicedBytesMin) return undefined
+    if (entry.base >= next && endOf(entry) <= end) return undefined
+    const source = context.slicer.sourceFor([[topicId, partition, next, end - next, 0]])
+    return {
+      read: async (from, _maxBytes, { until } = {}) => {
+        const read = await source.read(topicId, partition, from, 1, until)
+        // The whole batch may have been decoded. The push is charged when it is sent.
+        this.subscriber.pushes.charge(entry.length - read.bytes)
+        return read
+      },
+    }
   }
 
   /** Estimates the size of a read, which returns at least one batch however large it is. */

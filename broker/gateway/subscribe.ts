@@ -38,6 +38,7 @@ type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs' | 'isClosing' | '
 interface SubscribeRequest extends ReadRequest {
   readonly credit: number
   readonly until: number | undefined
+  readonly sliced: boolean | undefined
   /** The managed topic that `from` refers to. */
   readonly topicId: number | undefined
 }
@@ -49,6 +50,7 @@ interface WantedPartition {
   /** The exclusive end offset, unless the partition ends earlier. */
   readonly until: number | undefined
   readonly filter?: RecordFilter | undefined
+  readonly sliced: boolean | undefined
 }
 
 interface ResolvedStart extends StreamStart {
@@ -69,7 +71,13 @@ interface SubscribeManyRequest extends FormatOptions {
 
 export function parseSubscribe(frame: Frame): SubscribeRequest {
   const [until, topicId] = [optUint(frame, 'until'), optUint(frame, 'topicId')]
-  return { credit: uint(frame, 'credit'), until, topicId, ...read(frame) }
+  return {
+    credit: uint(frame, 'credit'),
+    until,
+    topicId,
+    sliced: optBool(frame, 'sliced'),
+    ...read(frame),
+  }
 }
 
 export async function subscribe(
@@ -108,7 +116,16 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
     slots.add(slot)
     const { topic, partition } = topicPartitionOf(row)
     const [from, until] = [offsetSpec(row, 'from'), optUint(row, 'until')]
-    return { slot, topic, partition, from, until, filter, stored: optBool(row, 'stored') }
+    return {
+      slot,
+      topic,
+      partition,
+      from,
+      until,
+      filter,
+      sliced: optBool(row, 'sliced'),
+      stored: optBool(row, 'stored'),
+    }
   })
   const credit = sub === undefined ? uint(frame, 'credit') : 0
   return { sub, credit, asOf: optUint(frame, 'asOf'), partitions, ...formatOf(frame) }
@@ -232,7 +249,7 @@ async function resolveManagedStart(
 async function startIn(
   context: ServiceContext,
   topic: TopicState,
-  { partition, from, until: limit, filter }: WantedPartition,
+  { partition, from, until: limit, filter, sliced }: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
@@ -253,7 +270,7 @@ async function startIn(
     target === undefined || last === undefined
       ? undefined
       : new LastMatches(context.filtered, target, last, until ?? lastStableOffset(state))
-  return { topic, partition, next, until, asOf, format, target, search }
+  return { topic, partition, next, until, asOf, format, target, search, isSliced: sliced === true }
 }
 
 /** The search, if there is one, MUST be done. */

@@ -47,6 +47,8 @@ export interface FeedOptions extends TopicPartition {
   readonly until?: number | undefined
   /** Whether the reader stops at `firstEnd`, so that a later subscription need not go beyond it. */
   readonly untilEnd?: boolean
+  /** Lets the broker omit the records of a batch that are before `from` or beyond `until`. */
+  readonly isSliced?: boolean
   /** The ID of the topic that `from` refers to, if it is known. */
   readonly topicId?: number | undefined
   /** Bounds on the bytes queued and in flight, unless it uses the window of its set. */
@@ -363,6 +365,7 @@ export class PartitionFeed implements SetMember {
     const fields: Frame = { topic, partition, from: this.#from }
     if (this.#isConverted) fields['stored'] = false
     if (until !== undefined) fields['until'] = until
+    if (this.#options.isSliced) fields['sliced'] = true
     if (set !== undefined && !this.isSeparate && link.features.has('subscribeMany')) {
       this.#slot = set.join(link, this, fields)
       return

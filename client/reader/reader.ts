@@ -268,6 +268,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       from,
       until,
       untilEnd,
+      isSliced: true,
       topicId: start.topicIds?.get(topic),
       window: this.#window(feeds),
       set: feeds > 1 || filter ? this.#set : undefined,

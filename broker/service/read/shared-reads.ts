@@ -51,7 +51,7 @@ export interface ReadParams extends TopicIdPartition {
   readonly asOf?: number | undefined
   readonly format: ReadFormat
   /** The reader of this partition, for callers that read sequentially. */
-  readonly reader?: PartitionReader
+  readonly reader?: Pick<PartitionReader, 'read'> | undefined
 }
 
 interface CachedRead {

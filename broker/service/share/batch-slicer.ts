@@ -1,4 +1,4 @@
-// Reduces batches to the records that a share group member has acquired.
+// Reduces batches to the records that a share group member has acquired, or that a subscriber wants.
 //
 // Guarantees: a batch is decoded once while members work through it, and not at all if a fetch takes most of
 // it. A batch that does not fit into the cache is sent whole, which costs less than decoding it for each fetch.

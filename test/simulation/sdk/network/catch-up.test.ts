@@ -8,11 +8,11 @@ const valueOf = (i: number): string => String(i).padEnd(100, '.')
 const range = (from: number, to: number): number[] =>
   Array.from({ length: to - from }, (_, i) => from + i)
 
-/** Writes the values `[from, to)` with 50 keys. The last 5000 are in batches of 50. */
-async function write({ backend }: Page, from: number, to: number): Promise<void> {
+/** Writes the values `[from, to)` with 50 keys. The last 5000 are in batches of `lastSize`. */
+async function write({ backend }: Page, from: number, to: number, lastSize = 50): Promise<void> {
   const producer = backend.producer()
   for (let next = from; next < to; ) {
-    const values = range(next, next + Math.min(to - next > 6000 ? 1000 : 50, to - next))
+    const values = range(next, next + Math.min(to - next > 6000 ? 1000 : lastSize, to - next))
     await producer.sendBatch(
       values.map(i => ({ topic: 't', key: `k${i % 50}`, value: valueOf(i) })),
     )
@@ -93,6 +93,32 @@ it.each([
     const put = async (): Promise<void> => void (await table.put('new', ''))
     expect(await catchUpBytes(page, 'reset', put, () => result().length === 101)).toBeLessThan(2000)
   }),
+)
+
+it.each([{}, { key: 'k49' }])(
+  'useRecords with %j downloads only its part of large batches',
+  filter =>
+    simulatePage(1, async page => {
+      await write(page, 0, 50)
+      const result = page.render(() => useRecords('t', { ...filter, last: 20 }))
+      const shows = (last: number) => (): boolean =>
+        result().records.at(-1)?.value === valueOf(last)
+      await page.simulation.until('it has loaded', 5000, shows(49))
+      const missed = (): Promise<void> => write(page, 50, 20_000, 1000)
+      expect(await catchUpBytes(page, 'reset', missed, shows(19_999))).toBeLessThan(8000)
+      const before = page.network.bytesToClient
+      result().loadOlder()
+      await page.simulation.until(
+        'it has older records',
+        5000,
+        () => result().records.length === 40,
+      )
+      expect(page.network.bytesToClient - before).toBeLessThan(8000)
+      const step = 'key' in filter ? 50 : 1
+      expect(result().records.map(({ offset }) => offset)).toEqual(
+        range(-39, 1).map(i => 19_999 + i * step),
+      )
+    }),
 )
 
 it('a read until the end downloads nothing beyond it after a reconnect', () =>

@@ -8,7 +8,14 @@ import {
   useStream,
 } from '../../../../client/react/index.ts'
 import { checkEqual } from '../../service/checks.ts'
-import { describeRows, writeStream, writeTable, writeTopic } from './readers.ts'
+import {
+  describeRows,
+  isSelected,
+  selection,
+  writeStream,
+  writeTable,
+  writeTopic,
+} from './readers.ts'
 import { digest, type Run, type Workload } from './run.ts'
 
 export const hooks = {
@@ -17,6 +24,13 @@ export const hooks = {
     const result = run.page.render(() => useRecords('t', { last: 5 }))
     await written
     await untilShown(run, result, shown, digestAll(values.slice(-5)))
+  },
+
+  async 'filtered useRecords'(run) {
+    const { values, written } = await writeTopic(run, run.rng.pick([1, 3]), 20)
+    const result = run.page.render(() => useRecords('t', { ...selection, last: 3 }))
+    await written
+    await untilShown(run, result, shown, digestAll(values.filter(isSelected).slice(-3)))
   },
 
   async loadOlder(run) {

@@ -18,6 +18,15 @@ export const readers = {
     checkEqual('the records', seen.sort(), values.map(digest).sort())
   },
 
+  async 'filtered read'(run) {
+    const values = (await writeTopic(run, run.rng.pick([1, 3]))).values.filter(isSelected)
+    const client = await connectReader(run.page.url, { ...run.page.options, lazy: true })
+    const seen: string[] = []
+    const options = { ...selection, from: { last: 100 }, limit: values.length }
+    for await (const { value } of client.read('t', options)) seen.push(digest(value))
+    checkEqual('the records', seen.sort(), values.map(digest).sort())
+  },
+
   async 'many reads'(run) {
     const { backend } = run.page
     const values = Array.from({ length: 5 }, () => run.values(1, 600_000)[0] as string)
@@ -117,9 +126,13 @@ export async function writeTopic(run: Run, partitions: number, count = 12): Prom
   return write(run, run.values(count), async value => {
     // Distinct timestamps order the partitions.
     await simulation.sleep(2)
-    await producer.send('t', { key: run.rng.hex(2), value })
+    await producer.send('t', { key: `${isSelected(value)}/${run.rng.hex(2)}`, value })
   })
 }
+
+/** A filter for about half of the values of {@link writeTopic}. */
+export const selection = { keyPrefix: 'true/' }
+export const isSelected = (value: string): boolean => value.length % 2 === 0
 
 /** @returns a function that describes the current rows */
 export async function writeTable(run: Run, isStatic = false) {
