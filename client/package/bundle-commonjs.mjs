@@ -43,6 +43,8 @@ await build({
   bundle: true,
   format: 'cjs',
   platform: 'node',
+  // Without `module`, so that `ws` stays a dependency.
+  conditions: [],
   external: ['fzstd', 'react', 'ws/package.json'],
   plugins: [nodeWs],
   define: { 'import.meta.url': '__filename' },

@@ -30,7 +30,7 @@ const destination = resolve(process.env.INIT_CWD ?? '.', process.argv[2] ?? root
 const staging = mkdtempSync(join(tmpdir(), 'logloom-client-'))
 try {
   const packages = copyModules()
-  const msgpackrVersion = copyMsgpackr()
+  copyMsgpackr()
   const isSdk = path => !basename(path).startsWith('broker.')
   cpSync(join(root, 'dist/commonjs'), join(staging, 'dist/commonjs'), {
     recursive: true,
@@ -38,7 +38,7 @@ try {
   })
   cpSync(join(root, 'LICENSE'), join(staging, 'LICENSE'))
   cpSync(join(root, 'client/package/README.md'), join(staging, 'README.md'))
-  write('package.json', `${JSON.stringify(manifest(packages, msgpackrVersion), undefined, 2)}\n`)
+  write('package.json', `${JSON.stringify(manifest(packages), undefined, 2)}\n`)
   mkdirSync(destination, { recursive: true })
   const pack = ['pack', '--loglevel=warn', '--pack-destination', destination]
   execFileSync('npm', pack, { cwd: staging, stdio: 'inherit' })
@@ -74,21 +74,25 @@ function resolveImport(file, specifier) {
   const targets = specifier.startsWith('#')
     ? Object.values(logloom.imports[specifier]).map(target => join(target))
     : [join(dirname(file), specifier)]
-  return file.endsWith('.d.ts')
-    ? targets.map(target => target.replace(/\.[jt]s$/, '.d.ts'))
-    : targets
+  if (!file.endsWith('.d.ts')) return targets
+  // TypeScript does not use the `module` condition.
+  return targets
+    .filter(target => !target.endsWith('.bundled.js'))
+    .map(target => target.replace(/\.[jt]s$/, '.d.ts'))
 }
 
-/** @returns its version */
 function copyMsgpackr() {
   const source = join(root, 'node_modules/msgpackr')
   for (const name of ['pack.js', 'unpack.js', 'LICENSE']) {
     cpSync(join(source, name), join(staging, msgpackrCopy, name))
   }
-  return JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')).version
 }
 
-function manifest(packages, msgpackrVersion) {
+function installedVersion(name) {
+  return JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8')).version
+}
+
+function manifest(packages) {
   const unknown = packages.filter(name => logloom.dependencies[name] === undefined)
   if (unknown.length > 0)
     throw new Error(`the SDK imports ${unknown.join()}, which is no dependency`)
@@ -110,8 +114,8 @@ function manifest(packages, msgpackrVersion) {
     peerDependenciesMeta: Object.fromEntries(
       Object.keys(peers).map(name => [name, { optional: true }]),
     ),
-    // For audits: package managers do not see the copy.
-    inlinedDependencies: { msgpackr: msgpackrVersion },
+    // For audits: package managers do not see the copies.
+    inlinedDependencies: { msgpackr: installedVersion('msgpackr'), ws: installedVersion('ws') },
   }
 }
 

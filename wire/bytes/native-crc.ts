@@ -2,8 +2,6 @@
 // several times as fast as CRC-32C in JavaScript. Callers fall back to those if the package has no build for the
 // platform or the runtime does not allow loading it.
 
-import { createRequire } from 'node:module'
-
 /** Continues a CRC (`seed`) with `bytes`. */
 type Crc = (bytes: Uint8Array, seed: number) => number
 
@@ -24,9 +22,16 @@ let loaded: { readonly native: NativeCrc | undefined } | undefined
  */
 export function nativeCrcFor(length: number): NativeCrc | undefined {
   if (length < nativeBytesMin) return undefined
-  // Throws if there is no file path, as in a bundle.
-  loaded ??= { native: loadVerified(() => createRequire(import.meta.url)('@node-rs/crc32')) }
+  loaded ??= { native: loadVerified(requireAddon) }
   return loaded.native
+}
+
+/**
+ * Bundlers follow an imported `createRequire`, and fail if the package is missing or because it is native code. They do
+ * not follow this one. @throws if the package cannot be resolved from this file, as in most bundles
+ */
+function requireAddon(): unknown {
+  return process.getBuiltinModule('node:module').createRequire(import.meta.url)('@node-rs/crc32')
 }
 
 /**

@@ -21,7 +21,7 @@ const platform = globalThis as unknown as {
   Buffer?: { alloc(bytes: number): Uint8Array }
   CompressionStream: new (format: string) => ByteStream
   DecompressionStream: new (format: string) => ByteStream
-  MessageChannel?: new () => { readonly port1: Port; readonly port2: Port }
+  MessageChannel: new () => { readonly port1: Port; readonly port2: Port }
 }
 
 export const platformCodecs: readonly ('gzip' | 'zstd')[] = ['gzip']
@@ -131,18 +131,18 @@ const defaultHeapBytes = 0x8000_0000
 /** Resolves in the next event loop iteration. A timer would take 4 ms, and a second or more in a background tab. */
 export function nextLoopIteration(): Promise<void> {
   return new Promise(resolve => {
-    // Some edge runtimes have no message channels.
-    if (platform.MessageChannel === undefined) {
+    try {
+      const { port1, port2 } = new platform.MessageChannel()
+      port1.addEventListener('message', () => {
+        port1.close()
+        resolve()
+      })
+      port1.start()
+      port2.postMessage(null)
+    } catch {
+      // In some edge runtimes, MessageChannel is missing or is a stub that throws.
       setTimeout(resolve)
-      return
     }
-    const { port1, port2 } = new platform.MessageChannel()
-    port1.addEventListener('message', () => {
-      port1.close()
-      resolve()
-    })
-    port1.start()
-    port2.postMessage(null)
   })
 }
 

@@ -1,5 +1,5 @@
 // Node's implementation of `#platform`: zlib for CRCs and codecs, and uninitialized buffers.
-// platform.browser.ts exports the same names; `#platform` in package.json selects one of the two.
+// platform.browser.ts exports the same names; `#platform` in package.json selects the implementation.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setMaxListeners } from 'node:events'
