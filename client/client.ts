@@ -12,6 +12,7 @@ import type { Lsn } from './base/positions.ts'
 import type { Ack } from './base/records.ts'
 import { topic as defineTopic, type Topic, topicName } from './base/topic.ts'
 import { Committer } from './commit/committer.ts'
+import type { BrokerAddresses } from './connection/broker-url.ts'
 import type { Connection } from './connection/connection.ts'
 import { MetadataCache } from './connection/metadata-cache.ts'
 import {
@@ -448,10 +449,7 @@ export class Client {
  * @param url one or more broker addresses, such as `ws://localhost:5640` or `broker1,broker2`
  * @throws TIMEOUT if no broker responds within `connectTimeoutMs`; UNSUPPORTED_PROTOCOL, INVALID_REQUEST
  */
-export async function connect(
-  url: string | readonly string[],
-  options: ClientOptions = {},
-): Promise<Client> {
+export async function connect(url: BrokerAddresses, options: ClientOptions = {}): Promise<Client> {
   const deliveryTimeoutMs = deliveryTimeoutOption(options)
   return new Client(await openConnection(url, options), deliveryTimeoutMs)
 }

@@ -2,6 +2,7 @@
 // producer and the admin client.
 
 import type { Topic } from './base/topic.ts'
+import type { BrokerAddresses } from './connection/broker-url.ts'
 import type { Connection } from './connection/connection.ts'
 import { type ClientOptions, openConnection } from './connection/open-connection.ts'
 import type { ClientStatus } from './connection/status.ts'
@@ -66,7 +67,7 @@ export class ReadClient {
  * @throws TIMEOUT, UNSUPPORTED_PROTOCOL, INVALID_REQUEST
  */
 export async function connectReader(
-  url: string | readonly string[],
+  url: BrokerAddresses,
   options: ClientOptions = {},
 ): Promise<ReadClient> {
   return new ReadClient(await openConnection(url, options))

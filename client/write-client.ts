@@ -4,6 +4,7 @@ import { checkOptions } from './base/check-options.ts'
 import type { CloseOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
 import { numberOption } from './base/validate-number.ts'
+import type { BrokerAddresses } from './connection/broker-url.ts'
 import type { Connection } from './connection/connection.ts'
 import { MetadataCache } from './connection/metadata-cache.ts'
 import {
@@ -90,7 +91,7 @@ export class WriteClient {
  * @throws TIMEOUT, UNSUPPORTED_PROTOCOL, INVALID_REQUEST
  */
 export async function connectWriter(
-  url: string | readonly string[],
+  url: BrokerAddresses,
   options: ClientOptions = {},
 ): Promise<WriteClient> {
   const deliveryTimeoutMs = deliveryTimeoutOption(options)

@@ -2,6 +2,9 @@
 
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 
+/** One address, or several. A string can be a comma-separated list. */
+export type BrokerAddresses = string | URL | readonly (string | URL)[]
+
 const defaultPort = 5640
 
 /**
@@ -9,7 +12,7 @@ const defaultPort = 5640
  * the default port. `http` is accepted because the broker serves browsers on the same port.
  * @throws INVALID_REQUEST
  */
-export function brokerUrls(given: string | URL | readonly (string | URL)[]): readonly string[] {
+export function brokerUrls(given: BrokerAddresses): readonly string[] {
   const list: readonly unknown[] = Array.isArray(given) ? given : [given]
   const urls = list.flatMap(each => {
     const text = each instanceof URL ? each.href : each

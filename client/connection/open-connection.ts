@@ -8,7 +8,7 @@ import { loadChunk } from '../base/load-chunk.ts'
 import { numberOption } from '../base/validate-number.ts'
 import type { TracingOptions } from '../tracing/api.ts'
 import type { Tracing } from '../tracing/tracing.ts'
-import { assertNoCredentials, brokerUrls } from './broker-url.ts'
+import { assertNoCredentials, type BrokerAddresses, brokerUrls } from './broker-url.ts'
 import { Connection } from './connection.ts'
 import type { TokenSource } from './credential.ts'
 
@@ -86,10 +86,7 @@ const warnAfterMs = 1000
  * Creates a connection to `url` (see {@link brokerUrls}). Resolves when it is open, or immediately if `lazy`.
  * @throws TIMEOUT, INVALID_REQUEST, or the signal's reason
  */
-export async function openConnection(
-  url: string | readonly string[],
-  o: ClientOptions,
-): Promise<Connection> {
+export async function openConnection(url: BrokerAddresses, o: ClientOptions): Promise<Connection> {
   checkOptions(connectOptions, o)
   const urls = brokerUrls(url)
   for (const each of urls) assertNoCredentials(each)

@@ -14,6 +14,7 @@ import {
 import { invalidRequest } from '../../wire/errors.ts'
 import { classTag } from '../base/values.ts'
 import { type Client, connect } from '../client.ts'
+import type { BrokerAddresses } from '../connection/broker-url.ts'
 import type { ClientOptions } from '../connection/open-connection.ts'
 import { connectReader, type ReadClient } from '../read-client.ts'
 import { Store } from './store.ts'
@@ -33,14 +34,14 @@ export type ProviderProps<C = Client> = { readonly children?: ReactNode } & (
     }
   | {
       /** The provider connects when it mounts, and closes the connection when it unmounts. */
-      readonly url: string | readonly string[]
+      readonly url: BrokerAddresses
       /** Compared by value. A new token function does not reconnect; it is used when a token is next needed. */
       readonly options?: ProviderOptions
       readonly client?: never
     }
 )
 
-type Connect = (url: string | readonly string[], options: ClientOptions) => Promise<BaseClient>
+type Connect = (url: BrokerAddresses, options: ClientOptions) => Promise<BaseClient>
 
 /** Provides a client to the hooks below it. @throws INVALID_REQUEST unless it has either `client` or `url` */
 export function LogloomProvider(props: ProviderProps): ReactElement {
@@ -82,7 +83,7 @@ function useProvider(
 }
 
 /** Equal for props that can keep the connection. Of functions, `tracing` and `clock`, only the presence counts. */
-function connectionKey(url: string | readonly string[], options: ProviderOptions): string {
+function connectionKey(url: BrokerAddresses, options: ProviderOptions): string {
   const { token, tracing, clock, ...plain } = options
   return JSON.stringify([url, plain, typeof token === 'function' || token, !tracing, !clock])
 }
