@@ -29,6 +29,7 @@ const packr = new Packr({
 
 /** Free space that msgpackr needs before it starts; otherwise it switches to a new buffer of the same size. */
 const packerHeadroomBytes = 0x800
+const TypedArray = Object.getPrototypeOf(Uint8Array) as new () => object
 const u32Max = 2 ** 32
 const soleKey = 'v'
 /** A fixmap with one pair, a fixstr with one character, and the character. */
@@ -150,7 +151,8 @@ function toWire(value: unknown, depth: number): unknown {
   if (value === null) return value
   if (value instanceof Uint8Array) {
     sizeBound += value.length
-    return value
+    // In the edge runtime, TextEncoder returns the bytes of another realm, which msgpackr would encode as a map.
+    return value instanceof TypedArray ? value : new Uint8Array(value)
   }
   if (depth > wireLimits.depthMax)
     throw new LogloomError(
