@@ -74,7 +74,7 @@ export { WritePolicy } from './service/write/write-policy.ts'
 // Requests, permissions and quotas.
 
 export { invalid as badRequest, sendError } from './gateway/http/http-error.ts'
-export { respond } from './gateway/http/request.ts'
+export { forwardedPrefixOf, respond } from './gateway/http/request.ts'
 export {
   invalid,
   optRows,

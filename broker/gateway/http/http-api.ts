@@ -15,7 +15,7 @@ import { errorBody, invalid, sendError } from './http-error.ts'
 import type { InFlightRequests } from './in-flight-requests.ts'
 import { openApi } from './openapi.ts'
 import { lostHeader } from './read-records.ts'
-import { bearerOf, HttpRequest } from './request.ts'
+import { bearerOf, forwardedPrefixOf, HttpRequest } from './request.ts'
 import { type Route, type RouteContext, routes } from './routes.ts'
 import { sessionTokenOf } from './session.ts'
 
@@ -49,7 +49,7 @@ export class HttpApi {
   private readonly requests: InFlightRequests
   private readonly routeContext: RouteContext
   private readonly patterns: readonly ReturnType<typeof withPattern>[]
-  private readonly openApi: () => string
+  private readonly openApi: (prefix: string) => string
 
   constructor(
     context: ServiceContext,
@@ -59,7 +59,7 @@ export class HttpApi {
   ) {
     const all = [...routes, ...services.routes]
     this.patterns = all.map(withPattern)
-    this.openApi = () => openApi(context.version, all, services.schemas)
+    this.openApi = prefix => openApi(context.version, all, services.schemas, prefix)
     this.context = context
     this.requests = requests
     this.routeContext = { publisher: new IdempotentPublisher(context), isSecure }
@@ -110,7 +110,7 @@ export class HttpApi {
     }
     if (match === undefined) {
       response.writeHead(200, { 'content-type': 'application/json' })
-      response.end(this.openApi())
+      response.end(this.openApi(forwardedPrefixOf(message)))
       return true
     }
     void this.dispatch(message, response, match.route, match.pattern.exec(path) as RegExpExecArray)

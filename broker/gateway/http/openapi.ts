@@ -105,10 +105,12 @@ const content = (schema: string): object =>
     ? { [schema === 'Text' ? 'text/plain' : 'application/octet-stream']: {} }
     : { 'application/json': { schema: { $ref: `#/components/schemas/${schema}` } } }
 
+/** `prefix` is the path under which clients reach the routes, or empty. */
 export function openApi(
   version: string,
   routes: readonly Route[],
   moreSchemas: Readonly<Record<string, object>>,
+  prefix: string,
 ): string {
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
@@ -121,6 +123,7 @@ export function openApi(
   return JSON.stringify({
     openapi: '3.1.0',
     info,
+    ...(prefix !== '' && { servers: [{ url: prefix }] }),
     paths,
     components: { schemas: { ...schemas, ...moreSchemas }, securitySchemes },
     security: [{}, { token: [] }],

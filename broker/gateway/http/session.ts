@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Grant } from '../../security/grant.ts'
 import { isWithin } from '../../security/scope.ts'
-import type { HttpRequest } from './request.ts'
+import { forwardedPrefixOf, type HttpRequest } from './request.ts'
 
 const name = 'logloom_session'
 /** Browsers silently drop a cookie with a larger name and value (RFC 6265bis). */
@@ -31,7 +31,8 @@ export function openSession(http: HttpRequest, isSecure: boolean): void {
       { hint: 'use a token with fewer or shorter read grants' },
     )
   const seconds = Math.max(1, Math.floor((expiresAt - http.context.broker.clock.wall()) / 1000))
-  const cookie = `${name}=${token}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
+  const path = `${forwardedPrefixOf(http.message)}/`
+  const cookie = `${name}=${token}; Max-Age=${seconds}; Path=${path}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
   http.json(200, JSON.stringify({ expiresAt, expiresInMs: seconds * 1000 }), {
     'set-cookie': cookie,
   })

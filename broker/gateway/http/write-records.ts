@@ -21,6 +21,8 @@ const partBytesMax = 512 << 10
 const partRecordsMax = 500
 /** How long to wait for more lines before writing a partial part. */
 const partLingerMs = 100
+/** Each line counts all input before it, so the client can resume without the earlier ones. */
+const deferredLinesMax = 100
 const oneLineHint =
   "write each record on one line (jq -c '.[]' does so for an array), or leave out atomic=false"
 
@@ -100,18 +102,21 @@ class PartWriter {
   private bytes = 0
   private lingerDeadline = Number.POSITIVE_INFINITY
   private readonly clock: Clock
+  /** The response lines for a client or proxy that stops sending the body once the response starts. */
+  private readonly deferredLines: string[] | undefined
 
   constructor(http: HttpRequest, topic: string, limit: BodyLimit) {
     this.http = http
     this.clock = http.context.broker.clock
     this.limit = limit
     this.topic = topic
+    this.deferredLines = http.message.headers['logloom-duplex'] === 'half' ? [] : undefined
   }
 
   async run(): Promise<void> {
     const { context, message, response } = this.http
     try {
-      await this.readAll()
+      await this.readAll().finally(() => this.sendDeferredLines())
       if (!response.headersSent) throw invalid('the body is empty', 'send one line per record')
       response.end()
     } catch (error) {
@@ -227,12 +232,23 @@ class PartWriter {
     this.bytes = 0
     this.lingerDeadline = Number.POSITIVE_INFINITY
     const reply = await http.call('publish', { records }, { bytes })
+    const line = `${JSON.stringify({ lines: this.lines, ...toResponseBody(reply) })}\n`
+    if (this.deferredLines === undefined) await this.send(line)
+    else if (this.deferredLines.push(line) > deferredLinesMax) this.deferredLines.shift()
+  }
+
+  private async sendDeferredLines(): Promise<void> {
+    if (this.deferredLines?.length) await this.send(this.deferredLines.join(''))
+  }
+
+  private send(lines: string): Promise<void> {
+    const { http } = this
     if (!http.response.headersSent)
       http.response.writeHead(200, {
         'content-type': 'application/x-ndjson',
         'cache-control': 'no-store',
       })
-    await http.write(`${JSON.stringify({ lines: this.lines, ...toResponseBody(reply) })}\n`)
+    return http.write(lines)
   }
 }
 

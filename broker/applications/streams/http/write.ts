@@ -9,6 +9,7 @@ import {
   type ApplicationOperation,
   type ApplicationRequest,
   badRequest,
+  forwardedPrefixOf,
   type TopicState,
 } from '../../../application-api.ts'
 import { contentTypeOf, decodeJson, defaultContentType, isJson, mediaTypeOf } from '../content.ts'
@@ -198,7 +199,7 @@ function parseWriter(http: ApplicationRequest): Writer | undefined {
 
 /** The gateway has checked the Host header. */
 function locationOf(http: ApplicationRequest, topic: string): string {
-  const path = pathPrefix + streamNameOf(topic)
+  const path = forwardedPrefixOf(http.message) + pathPrefix + streamNameOf(topic)
   const host = headerOf(http, 'host')
   const isSecure = 'encrypted' in http.message.socket || http.context.settings.tlsTerminatedUpstream
   return host === undefined ? path : `${isSecure ? 'https' : 'http'}://${host}${path}`
