@@ -64,7 +64,7 @@ export default defineConfig({
           name: 'long',
           include: ['test/**/*.long.test.ts'],
           exclude: [...configDefaults.exclude, eventLoopTest],
-          globalSetup: ['test/support/broker/cli/one-file.ts'],
+          globalSetup: ['test/support/broker/cli/one-file.ts', 'test/support/packages.ts'],
         },
       },
       {

@@ -42,7 +42,7 @@ export default defineConfig({
       AWS_ACCESS_KEY_ID: '',
       AWS_SESSION_TOKEN: '',
       // With this variable, Node parses all root certificates at each start, which triples its CPU time. Only npm needs
-      // the machine's extra certificates (package-run.ts).
+      // the machine's extra certificates (test/support/packages.ts).
       NODE_EXTRA_CA_CERTS: '',
       REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
     },

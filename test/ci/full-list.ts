@@ -128,6 +128,12 @@ const fixedParts: TestList = {
       'integration/grafana': 'dashboards',
     }),
   },
+  deployment: {
+    files: longFiles({
+      'integration/broker/gateway': 'nginx-suites',
+      'integration/deployment': 'bundlers webpack',
+    }),
+  },
   faults: {
     workers: 1,
     files: longFiles({

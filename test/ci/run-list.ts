@@ -30,6 +30,7 @@ export const runList: TestList = {
       'integration/broker/snapshot': 'round-trip',
       'integration/browser': 'browser chat console',
       'integration/client': 'package producer/retries reader/as-of',
+      'integration/deployment': 'turbopack',
       'integration/docs': 'samples',
       'integration/examples': 'postgres-loglet',
       'integration/grafana': 'values',

@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { publint } from 'publint'
 import { formatMessage } from 'publint/utils'
 import { deadLinks } from '../../repo/links.ts'
-import { rootDirectory } from '../../repo/sources.ts'
+import { npm, packLogloom } from '../../support/packages.ts'
 
 const execute = promisify(execFile)
 /** Files that the package must not contain. */
@@ -27,20 +27,9 @@ export interface PackageReport {
   readonly faults: readonly string[]
 }
 
-interface Packed {
-  readonly filename: string
-  readonly size: number
-  readonly unpackedSize: number
-  readonly files: readonly { readonly path: string }[]
-}
-
 /** Works inside `directory`. Requires a build. */
 export async function packageRun(directory: string): Promise<PackageReport> {
-  // Run the `prepack` step directly: npm's lifecycle scripts would rebuild while other tests use the build.
-  await execute(process.execPath, [join(rootDirectory, 'broker/sbom.mjs')])
-  const pack = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory]
-  const { stdout } = await execute('npm', pack, { cwd: rootDirectory, maxBuffer: 64 << 20 })
-  const [packed] = JSON.parse(stdout.slice(stdout.indexOf('['))) as [Packed]
+  const packed = await packLogloom(directory)
   const paths = packed.files.map(({ path }) => path)
   const faults = [
     ...paths
@@ -56,9 +45,8 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     join(home, 'package.json'),
     '{"name":"empty","version":"1.0.0","private":true,"type":"module"}',
   )
-  const tarball = join(directory, packed.filename.replaceAll('/', '-').replace('@', ''))
-  faults.push(...(await lintTarball(tarball)))
-  await npm(home, ['install', tarball])
+  faults.push(...(await lintTarball(packed.tarball)))
+  await npm(home, ['install', packed.tarball])
   const pages = paths.filter(path => path.endsWith('.md') && !path.startsWith('node_modules/'))
   faults.push(
     ...deadLinks(join(home, 'node_modules/logloom'), pages).map(link => `dead link in ${link}`),
@@ -79,16 +67,6 @@ async function lintTarball(path: string): Promise<readonly string[]> {
   const tarball = new Uint8Array(readFileSync(path)).buffer
   const { messages, pkg } = await publint({ pack: { tarball }, level: 'warning' })
   return messages.map(message => formatMessage(message, pkg, { color: false }) ?? message.code)
-}
-
-async function npm(home: string, args: readonly string[]): Promise<void> {
-  // vitest.config.ts renames the variable.
-  const certificates = process.env['REGISTRY_CA_CERTS'] ?? process.env['NODE_EXTRA_CA_CERTS']
-  const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
-  await execute('npm', [...args, ...options], {
-    cwd: home,
-    env: { ...process.env, NODE_EXTRA_CA_CERTS: certificates },
-  })
 }
 
 /** The SBOM must list the installed dependencies. */

@@ -16,33 +16,26 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { packageVersion } from '../../../broker/host/package-version.ts'
 import * as sdk from '../../../client/index.ts'
 import * as hooks from '../../../client/react/index.ts'
 import { rootDirectory } from '../../repo/sources.ts'
 import { sideOf } from '../../support/broker/kafka/side-of.ts'
 import { framings, topicWith } from '../../support/client/reader/kafka-batches.ts'
+import { npm, packClient } from '../../support/packages.ts'
 import { type KafkaTestBroker, startKafkaBroker } from '../broker/kafka/start-kafka-broker.ts'
 
 const execute = promisify(execFile)
 let project: string
+let tarball: string
 let kafka: KafkaTestBroker
 
 beforeAll(async () => {
   project = mkdtempSync(join(tmpdir(), 'logloom-client-package-'))
   kafka = await startKafkaBroker()
   writeFileSync(join(project, 'package.json'), '{"private":true,"type":"module"}')
-  await execute(process.execPath, [join(rootDirectory, 'client/package/pack.mjs'), project])
-  await install(project)
+  tarball = await packClient(project)
+  await npm(project, ['install', tarball])
 })
-
-async function install(cwd: string, ...others: readonly string[]): Promise<void> {
-  const tarball = join(project, `logloom-client-${packageVersion()}.tgz`)
-  // vitest.config.ts renames the variable.
-  const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env['REGISTRY_CA_CERTS'] }
-  const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
-  await execute('npm', ['install', tarball, ...others, ...options], { cwd, env })
-}
 
 afterAll(async () => {
   await kafka.close()
@@ -199,7 +192,7 @@ it.each([
   const cwd = mkdtempSync(join(tmpdir(), 'logloom-jest-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   writeFileSync(join(cwd, 'package.json'), '{"private":true}')
-  await install(cwd, ...packages, 'react@19.3.1')
+  await npm(cwd, ['install', tarball, ...packages, 'react@19.3.1'])
   symlinkSync(rootDirectory, join(cwd, 'node_modules/logloom'))
   cpSync(join(import.meta.dirname, 'jest-suite.cjs'), join(cwd, 'app.test.js'))
   const side = sideOf(kafka)

@@ -23,9 +23,17 @@ export const sampleCompilerOptions = {
   lib: ['esnext', 'dom'],
 } as const
 
+/** The path of a Next.js sample, from its first line. test/integration/deployment/ builds and runs those. */
+export function projectPathOf(text: string): string | undefined {
+  return /^\/\/ ((?:app|lib)\/\S+)\n/.exec(text)?.[1]
+}
+
 /** A sample that imports neither logloom nor kafkajs continues the first sample of its page. */
 export function samplesOf({ name, blocks }: Page): readonly Sample[] {
-  const samples = blocks.filter(({ language }) => /^(js|ts|jsx|tsx|html)$/.test(language))
+  const samples = blocks.filter(
+    ({ language, text }) =>
+      /^(js|ts|jsx|tsx|html)$/.test(language) && projectPathOf(text) === undefined,
+  )
   const first = samples[0]?.text ?? ''
   return samples.map(({ language, text, line, file }) => {
     const isComplete =

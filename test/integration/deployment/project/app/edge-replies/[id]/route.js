@@ -1,0 +1,3 @@
+export { GET } from '../../api/replies/[id]/route'
+
+export const runtime = 'edge'

@@ -1,0 +1,5 @@
+import { exercise } from '../../../lib/exercise'
+
+export async function POST(request) {
+  return Response.json(await exercise(await request.json()))
+}
