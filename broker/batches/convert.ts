@@ -31,7 +31,7 @@ export function gzipLevel(original: KafkaCodec, bodyBytes: number): number | und
   return bodyBytes <= fastGzipBytesMax ? 1 : 6
 }
 
-/** Converts a Kafka batch. @throws BATCH_CORRUPT */
+/** Converts any batch to a native one, with gzip or uncompressed. @throws BATCH_CORRUPT */
 export async function toNative(stored: Uint8Array): Promise<Uint8Array> {
   const { codec } = readStoredHeader(stored)
   const batch = await rebuild(stored)

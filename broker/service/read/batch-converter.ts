@@ -1,6 +1,7 @@
 // Converts batches to the consumer's format, so that native and Kafka clients can read each other's records. An LRU
 // cache lets consumers at the same position share one conversion.
 
+import { codecOf, supportedCodecs } from '../../../wire/batches/batch.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
 import { toKafka, toNative } from '../../batches/convert.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
@@ -8,6 +9,8 @@ import type { ReadItem, ReadResult } from '../../engine/read/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
 export const convertedBytesMax = 16 << 20
+
+const hasZstd = supportedCodecs.includes('zstd')
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
 
@@ -21,19 +24,23 @@ export class BatchConverter {
   private bytes = 0
 
   /**
-   * Converts the Kafka batches that `format` does not accept to the native format. The result is returned unchanged if
-   * there are none. Otherwise, views of the tail cache are copied, because they are valid only synchronously. A batch
-   * that cannot be converted becomes a `lost` gap.
+   * Converts the Kafka and zstd batches that `format` does not accept to native ones, with gzip or uncompressed. The
+   * result is returned unchanged if there are none. Otherwise, views of the tail cache are copied, because they are
+   * valid only synchronously. A batch that cannot be converted becomes a `lost` gap.
    */
   asNative(
     topicId: number,
     partition: number,
     result: ReadResult,
-    { kafkaCodecs }: ReadFormat,
+    { codecs, kafkaCodecs }: ReadFormat,
   ): ReadResult | Promise<ReadResult> {
     const { items } = result
+    // Browsers cannot read zstd, so one writer's choice of codec would end the reads of all pages.
+    const convertsZstd = hasZstd && !codecs.has('zstd') && codecs.has('gzip')
     const needsConversion = (batch: Uint8Array): boolean =>
-      isKafkaBatch(batch) && !kafkaCodecs.includes(kafkaCodecOf(batch))
+      isKafkaBatch(batch)
+        ? !kafkaCodecs.includes(kafkaCodecOf(batch))
+        : convertsZstd && codecOf(batch) === 'zstd'
     if (!items.some(item => item.kind === 'batch' && needsConversion(item.batch))) return result
     const partitionKey = `${topicId}/${partition}`
     const converted = items.map(async (item): Promise<ReadItem> => {
@@ -64,7 +71,9 @@ export class BatchConverter {
   ): Promise<Uint8Array> {
     if (isSlice) return convert(batch)
     // The length distinguishes a batch from its version after compaction.
-    const key = `${partitionKey}/${offset}/${lsn}/${batch.length}/${readStoredHeader(batch).count}`
+    const { count } = readStoredHeader(batch)
+    const target = convert === toKafka ? 'kafka' : 'native'
+    const key = `${partitionKey}/${offset}/${lsn}/${batch.length}/${count}/${target}`
     const cached = this.cache.get(key)
     if (cached !== undefined) {
       this.cache.delete(key)
