@@ -15,6 +15,7 @@ import { assistantKey, membersTable, presenceTable, roomTopic, userPattern } fro
 
 // @ts-expect-error start.js defines it.
 const brokers = BROKERS
+const messageLengthMax = 2000
 
 async function api(action, body = {}) {
   const response = await fetch(`/api/${action}`, { method: 'POST', body: JSON.stringify(body) })
@@ -94,7 +95,7 @@ function Chat({ user, isModerator, onClosed }) {
   const createRoom = fields =>
     api('createRoom', fields).then(({ room }) => location.assign(`#${room}`))
   return (
-    <div className="chat">
+    <div className={open ? 'chat in-room' : 'chat'}>
       <nav>
         <h1>Logloom chat</h1>
         <ul aria-label="Rooms">
@@ -143,11 +144,16 @@ function Room({ user, room, title }) {
   const { records, error, hasOlder, loadOlder } = useRecords(roomTopic(room), { last: 30 })
   // A reply has two records. The second has the final text, and replaces the first.
   const messages = new Map()
-  for (const { offset, key, value } of records) {
+  for (const { offset, timestamp, key, value } of records) {
     if (typeof value !== 'string') continue // A member can also write bytes or a tombstone.
     // Only the backend can write with this key. The values of users are never parsed.
     const reply = key === assistantKey ? JSON.parse(value) : undefined
-    messages.set(reply?.stream ?? offset, { sender: key, value, reply })
+    messages.set(reply?.stream ?? offset, {
+      sender: key,
+      timestamp,
+      value: value.slice(0, messageLengthMax),
+      reply,
+    })
   }
   async function send({ text, ask }) {
     await client?.transaction(tx => tx.send(roomTopic(room), { key: user, value: text }))
@@ -158,6 +164,7 @@ function Room({ user, room, title }) {
     <>
       <header>
         <div>
+          <a href="#">‹ Rooms</a>
           <h2>{title}</h2>
           <Presence user={user} room={room} />
         </div>
@@ -169,9 +176,10 @@ function Room({ user, room, title }) {
       <section aria-label="History" tabIndex={0}>
         <div role="log">
           {hasOlder && <button onClick={loadOlder}>Older messages</button>}
-          {[...messages].map(([id, { sender, value, reply }]) => (
+          {[...messages].map(([id, { sender, timestamp, value, reply }]) => (
             <article key={id} className={reply ? 'reply' : sender === user ? 'own' : undefined}>
               <b>{sender}</b>
+              <Time timestamp={timestamp} />
               {reply ? <Reply reply={reply} canStop={reply.user === user} /> : <p>{value}</p>}
             </article>
           ))}
@@ -180,7 +188,7 @@ function Room({ user, room, title }) {
       <Alert error={error} />
       <small role="status">{status.type !== 'open' && `Connection: ${status.type}`}</small>
       <Form onSubmit={send}>
-        <Field label="Message" name="text" maxLength={2000} />
+        <Field label="Message" name="text" maxLength={messageLengthMax} />
         <button>Send</button>
         <button name="ask" value="yes">
           Ask the assistant
@@ -188,6 +196,18 @@ function Room({ user, room, title }) {
       </Form>
     </>
   )
+}
+
+/** The sender chooses the timestamp, so it may be wrong or outside the range of a date. */
+function Time({ timestamp }) {
+  const date = new Date(timestamp)
+  if (Number.isNaN(date.getTime())) return null
+  const isToday = date.toDateString() === new Date().toDateString()
+  const text = date.toLocaleString([], {
+    dateStyle: isToday ? undefined : 'medium',
+    timeStyle: 'short',
+  })
+  return <time dateTime={date.toISOString()}>{text}</time>
 }
 
 function Reply({ reply, canStop }) {

@@ -187,8 +187,8 @@ describe.skipIf(isSkipped)('the chat on three nodes', () => {
     await expect.poll(() => reply(ann).textContent()).toBe('So far')
     backend.send(false)
     await expect
-      .poll(() => ann.locator('.reply').textContent())
-      .toBe('@assistantSo farReply failed')
+      .poll(() => ann.locator('.reply > :not(time)').allTextContents())
+      .toEqual(['@assistant', 'So far', 'Reply failed'])
   })
 
   it('shows a reply as interrupted if its stream expired before its text was stored', async () => {
@@ -264,6 +264,32 @@ describe.skipIf(isSkipped)('the chat on three nodes', () => {
     backend.send(true)
   })
 
+  it("keeps the input on a phone's screen, whatever a member sends", async () => {
+    const phone = await signIn(url, 'cleo')
+    onTestFinished(() => phone.context().close())
+    await phone.setViewportSize({ width: 360, height: 640 })
+    const room = await createRoom(phone, 'Phone')
+    const anyTime = { 'message.timestamp.after.max.ms': String(Number.MAX_SAFE_INTEGER) }
+    await admin.admin().alterTopic(`chat.room.${room}`, anyTime)
+    const producer = (await connectWith(await tokenFor(phone, room))).producer()
+    const values = ['x'.repeat(900_000), '\n'.repeat(2000), 'late']
+    const timestamps = [0, Date.now(), Number.MAX_SAFE_INTEGER]
+    for (const [i, value] of values.entries())
+      await producer.send(`chat.room.${room}`, {
+        key: 'cleo',
+        value,
+        timestamp: timestamps[i] ?? 0,
+      })
+    await expect.poll(() => texts(phone)).toEqual(values.map(value => value.slice(0, 2000)))
+    expect(await phone.locator('article time').count()).toBe(2)
+    const size = '[document.documentElement.scrollWidth, document.documentElement.scrollHeight]'
+    expect(await phone.evaluate(size)).toEqual([360, 640])
+    await submit(phone, 'Message', 'Hello', 'Send')
+    await expect.poll(async () => (await texts(phone)).at(-1)).toBe('Hello')
+    await phone.getByRole('link', { name: 'Rooms' }).click()
+    await phone.getByRole('link', { name: 'Phone' }).waitFor()
+  })
+
   it('rejects unsafe names, wrong passwords, other origins, and bans by other users', async () => {
     for (const name of ['@assistant', 'ann/', 'ann*', 'ann\n', '', ['ann']]) {
       expect(await status(an, 'signIn', { name, password: 'long enough' })).toBe(400)
@@ -294,7 +320,9 @@ describe.skipIf(isSkipped)('the chat on three nodes', () => {
     await expect.poll(() => texts(bob)).toEqual(history)
     await older.waitFor({ state: 'detached' })
     await submit(bob, 'Message', 'Hello', 'Send')
-    await expect.poll(() => ann.locator('article').last().textContent()).toBe('bobHello')
+    await expect
+      .poll(() => ann.locator('article').last().textContent())
+      .toMatch(/^bob.*\d:\d\d.*Hello$/)
 
     await bob.goto('about:blank')
     await online(ann).toEqual(['ann'])
