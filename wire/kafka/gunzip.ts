@@ -49,7 +49,8 @@ function skipHeader(input: BitReader): void {
   if (magic !== 0x8b1f || method !== 8 || present & flags.reserved) corrupt('invalid gzip header')
   input.take(6)
   if (present & flags.extra) input.take(input.read(16))
-  for (const text of [flags.name, flags.comment]) while (present & text && input.read(8) !== 0);
+  if (present & flags.name) while (input.read(8) !== 0);
+  if (present & flags.comment) while (input.read(8) !== 0);
   if (present & flags.headerCrc) input.take(2)
 }
 

@@ -241,7 +241,7 @@ export function bearerOf({ headers }: IncomingMessage): string | undefined {
   return /^Bearer +([\x21-\x7e]+) *$/i.exec(headers.authorization ?? '')?.[1]
 }
 
-/** The path prefix that a reverse proxy has stripped, without a final slash. Empty if it sent none or an invalid one. */
+/** The path prefix that a reverse proxy has stripped, without a final slash. Empty if it is missing or invalid. */
 export function forwardedPrefixOf({ headers }: IncomingMessage): string {
   return /^((?:\/[\w.~%@+-]+)*)\/?$/.exec(String(headers['x-forwarded-prefix']))?.[1] ?? ''
 }

@@ -31,8 +31,8 @@ export function openSession(http: HttpRequest, isSecure: boolean): void {
       { hint: 'use a token with fewer or shorter read grants' },
     )
   const seconds = Math.max(1, Math.floor((expiresAt - http.context.broker.clock.wall()) / 1000))
-  const path = `${forwardedPrefixOf(http.message)}/`
-  const cookie = `${name}=${token}; Max-Age=${seconds}; Path=${path}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
+  const scope = `Max-Age=${seconds}; Path=${forwardedPrefixOf(http.message)}/`
+  const cookie = `${name}=${token}; ${scope}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
   http.json(200, JSON.stringify({ expiresAt, expiresInMs: seconds * 1000 }), {
     'set-cookie': cookie,
   })

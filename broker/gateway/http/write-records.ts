@@ -116,10 +116,12 @@ class PartWriter {
   async run(): Promise<void> {
     const { context, message, response } = this.http
     try {
-      await this.readAll().finally(() => this.sendDeferredLines())
+      await this.readAll()
+      await this.sendDeferredLines()
       if (!response.headersSent) throw invalid('the body is empty', 'send one line per record')
       response.end()
     } catch (error) {
+      await this.sendDeferredLines()
       if (!response.headersSent) throw error
       // All acknowledged parts are written, so the client can resume after them.
       await endEarly(
@@ -238,7 +240,7 @@ class PartWriter {
   }
 
   private async sendDeferredLines(): Promise<void> {
-    if (this.deferredLines?.length) await this.send(this.deferredLines.join(''))
+    if (this.deferredLines?.length) await this.send(this.deferredLines.splice(0).join(''))
   }
 
   private send(lines: string): Promise<void> {

@@ -23,16 +23,9 @@ interface Usage {
 
 const markup = '<img src=x onerror="document.body.remove()">'
 const badValues: readonly Value[] = [
-  ...[
-    null,
-    Uint8Array.of(0xff),
-    new Uint8Array(500_000).fill(0xff),
-    'x'.repeat(900_000),
-    '',
-    markup,
-  ],
-  ...['{', 'null', '[]', '{"name":{"a":1}}', '{"toString":1}', '['.repeat(100_000)],
-]
+  [null, Uint8Array.of(0xff), new Uint8Array(500_000).fill(0xff), 'x'.repeat(900_000), '', markup],
+  ['{', 'null', '[]', '{"name":{"a":1}}', '{"toString":1}', '['.repeat(100_000)],
+].flat()
 
 const sendTo =
   (topic: string): Usage['write'] =>

@@ -24,11 +24,11 @@ interface Result {
 
 const origin = 'https://example.com'
 const awkwardNames = [
-  ...['https://example.com/a', 'a//b', '//', '/first', 'last/', 'ann/../bob', './a', 'a/.', '../a'],
-  ...['../../users/rows/root', '../../../health', '../../../../site', 'stream/', '/stream/x'],
-  ...['%2F', '%', '%zz', '100%25', 'a?b=c&d', 'a#b', 'a b', ' ', 'a+b', 'a;b', 'a\\b', '$1$uri'],
-  ...['a\r\nb', 'a\tb', '"<>', 'é€😀', 'e\u0301', 'é'.repeat(100)],
-]
+  ['https://example.com/a', 'a//b', '//', '/first', 'last/', 'ann/../bob', './a', 'a/.', '../a'],
+  ['../../users/rows/root', '../../../health', '../../../../site', 'stream/', '/stream/x'],
+  ['%2F', '%', '%zz', '100%25', 'a?b=c&d', 'a#b', 'a b', ' ', 'a+b', 'a;b', 'a\\b', '$1$uri'],
+  ['a\r\nb', 'a\tb', '"<>', 'é€😀', 'e\u0301', 'é'.repeat(100)],
+].flat()
 
 describe.skipIf(lacksNginx)('a broker behind nginx (needs nginx)', () => {
   let broker: SecureBroker
@@ -128,7 +128,10 @@ describe.skipIf(lacksNginx)('a broker behind nginx (needs nginx)', () => {
     const start = 'é'.repeat(511)
     for (const last of 'abc') await client.table('long').put(start + last, '')
     const query = new URLSearchParams({ prefix: start, from: start, to: `${start}c`, limit: '1' })
-    expect(await keysFrom(`/tables/long/rows?${query}`)).toEqual([`${start}a`, `${start}b`])
+    expect(await keysFrom(`/tables/long/rows?${query.toString()}`)).toEqual([
+      `${start}a`,
+      `${start}b`,
+    ])
   })
 
   it('commits the offsets of exactly the group that a name names', async () => {

@@ -25,7 +25,9 @@ it.each(supportedCodecs)('serves %s to a reader without zstd, and to Kafka', asy
     (await decodeBatch(batch)).map(record => Buffer.from(record.value ?? '').toString()),
   ).toEqual([value])
   // Both conversions share a cache.
-  const { topics } = await withSide(broker().url, side => readBack(side, { name: 't', index: 0 }))
+  const { topics } = await withSide(broker().url, side =>
+    readBack(side, { name: 't', topicId: '', index: 0 }),
+  )
   const magicOffset = 16
   expect(topics[0]?.partitions[0]?.records?.[magicOffset]).toBe(2)
 })

@@ -1,5 +1,5 @@
 import { constants, gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { OutputLimitError } from '../../../../wire/kafka/decompress.ts'
 import { gunzip } from '../../../../wire/kafka/gunzip.ts'

@@ -11,7 +11,7 @@ export function Hooks({ user }) {
   useEffect(() => {
     globalThis.exercise = exercise
   }, [])
-  const send = () => client.producer().send('app.chat', { key: user, value: `from ${user}` })
+  const send = () => void client.producer().send('app.chat', { key: user, value: `from ${user}` })
   return (
     <>
       <p id="status">{useStatus().type}</p>

@@ -5,6 +5,7 @@ import { currentUser } from '../lib/session'
 import { Hooks } from './hooks'
 import { Live } from './live'
 
+// oxlint-disable-next-line import/no-default-export -- Next.js requires it
 export default async function Page() {
   const user = await currentUser()
   if (user === undefined) return <p id="server">signed out</p>
