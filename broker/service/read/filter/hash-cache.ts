@@ -1,5 +1,5 @@
-// Remembers a field's hash for each offset that a filter has scanned, so that later filters on that field skip the
-// offsets with other hashes. Without it, each subscriber would scan the same batches again after a broker restart.
+// Remembers a field's hash for each offset that was scanned or dispatched, so that later reads skip the offsets with
+// other hashes. Without it, each subscriber would scan the same batches again after a broker restart.
 //
 // A committed record never changes, and compaction only removes records, so an entry is never wrong about a match.
 
@@ -60,6 +60,7 @@ export class FieldHashes {
     const isScanned = this.at(first) !== unknownHash
     let last = first
     for (let offset = first + 1; offset < to && offset - last <= joinedDistanceMax; offset++) {
+      if (isScanned && this.at(offset) === unknownHash) break
       if (this.mayHave(offset, hash)) last = offset
       // A read is limited by its size too, so the exact end of a long run does not matter.
       if (last - first > pageOffsets) return { from: first, to, isScanned }
