@@ -199,8 +199,8 @@ export class PartitionStream {
     if (entry.base >= next && endOf(entry) <= end) return undefined
     const source = context.slicer.sourceFor([[topicId, partition, next, end - next, 0]])
     return {
-      read: async (from, _maxBytes, { until } = {}) => {
-        const read = await source.read(topicId, partition, from, 1, until)
+      read: async from => {
+        const read = await source.read(topicId, partition, from, 1, this.until)
         // The whole batch may have been decoded. The push is charged when it is sent.
         this.subscriber.pushes.charge(entry.length - read.bytes)
         return read

@@ -59,24 +59,27 @@ export async function findLastMatches(
 ): Promise<number> {
   const { caller, context } = http
   const { filter, partition, topic } = request
-  let search: LastMatches | undefined
-  const handle: Handler<FetchRequest> = async (_context, _request, _caller, call) => {
-    if (search === undefined) {
-      const state = await context.topics.findPartition(
-        await existingTopic(context, topic),
-        partition,
-      )
-      await context.broker.fresh()
-      search = new LastMatches(context.filtered, { state, filter }, count, lastStableOffset(state))
-    }
-    const bytesMax = withinQuota(call.quota, context.settings.fetchBytesMax)
-    await caller.output.reserve(call, bytesMax)
-    while (!search.isDone && call.readBytes < bytesMax && !caller.isClosing)
-      call.readBytes += await search.step(bytesMax - call.readBytes)
-    return {}
+  const step = (handle: Handler<FetchRequest>): Promise<unknown> =>
+    http.call('fetch', { ...request, from: { last: count } }, { handle })
+  // An empty step checks the permission before the topic is looked up.
+  await step(() => ({}))
+  const state = await context.topics.findPartition(await existingTopic(context, topic), partition)
+  await context.broker.fresh()
+  const search = new LastMatches(
+    context.filtered,
+    { state, filter },
+    count,
+    lastStableOffset(state),
+  )
+  while (!search.isDone) {
+    if (caller.isClosing) throw new LogloomError('SHUTTING_DOWN', 'the connection is closing')
+    await step(async (_context, _request, _caller, call) => {
+      const bytesMax = withinQuota(call.quota, context.settings.fetchBytesMax)
+      await caller.output.reserve(call, bytesMax)
+      while (!search.isDone && call.readBytes < bytesMax && !caller.isClosing)
+        call.readBytes += await search.step(bytesMax - call.readBytes)
+      return {}
+    })
   }
-  do await http.call('fetch', { ...request, from: { last: count } }, { handle })
-  while (search?.isDone === false && !caller.isClosing)
-  if (search?.isDone !== true) throw new LogloomError('SHUTTING_DOWN', 'the connection is closing')
   return search.offset
 }

@@ -44,7 +44,10 @@ function readOnlyScope(scope: readonly Grant[] = readOnly): readonly Grant[] {
   const grants = scope
     .filter(({ resource }) => resource === 'topic' || resource === 'row')
     .filter(({ operations }) => operations.includes('read'))
-    .map(({ key: _, ...grant }): Grant => ({ ...grant, operations: ['read'] }))
+    .map((grant): Grant => {
+      const { key: _writeKey, ...rest } = grant
+      return { ...rest, operations: ['read'] }
+    })
   return grants.length === 0 ? readOnly : grants
 }
 

@@ -94,7 +94,7 @@ describe('many subscribers', () => {
     const raw = await rawClient()
     const keys = range(2000)
     for (let i = 0; i < keys.length; i += 10) await produce(raw, keys.slice(i, i + 10))
-    const { bytes } = broker().broker.topicByName('t')?.partitions[0] as PartitionState
+    const bytes = broker().broker.topicByName('t')?.partitions[0]?.bytes ?? 0
     const { open } = filteredReads()
     const results = await Promise.all(keys.map(key => drain(open(key, 0))))
     expect(results.map(({ offsets }) => offsets)).toEqual(keys.map((_, i) => [i]))

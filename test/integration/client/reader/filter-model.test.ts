@@ -207,7 +207,7 @@ class Scenario {
   private urlOf({ headers = {}, ...key }: TextFilter, query: Record<string, string>): string {
     const named = Object.entries(headers).map(([name, value]) => [`header.${name}`, value])
     const parameters = new URLSearchParams({ ...query, ...key, ...Object.fromEntries(named) })
-    return `http://127.0.0.1:${broker().port}/topics/t/records?${parameters}`
+    return `http://127.0.0.1:${broker().port}/topics/t/records?${parameters.toString()}`
   }
 }
 
