@@ -17,8 +17,8 @@ export const runList: TestList = {
       'chaos/acceptance': 'applications',
       'chaos/reliability': 'supply-chain',
       'integration/backends': 'etcd-store kafka-loglet s3-store versions zookeeper-session',
-      'integration/broker/applications':
-        'leases/faults streams/conformance verifiable/proof zookeeper/differential',
+      'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults verifiable/proof
+        zookeeper/differential`,
       'integration/broker/cli': 'admin/health sql/file-columns',
       'integration/broker/cluster': 'five-nodes members storage',
       'integration/broker/engine': 'check-store checkpoint-crash',

@@ -1,6 +1,6 @@
 // Content types, and the batches for a stream's values.
 
-import { runSliced } from '../../../wire/async/time-slice.ts'
+import { runSliced, scanChunkBytes } from '../../../wire/async/time-slice.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
@@ -9,10 +9,19 @@ import { findJsonError } from '../../../wire/text/json-check.ts'
 import type { ApplicationContext, PartitionBatch, TopicState } from '../../application-api.ts'
 import { streamKeys } from './state/stream-topics.ts'
 
+/** Strings are stored as UTF-8. */
+export type Values = Iterable<Uint8Array | string>
+/** Their `topicId` is left to the caller. */
+export type Batches = readonly Omit<PartitionBatch, 'topicId'>[]
+
 export const defaultContentType = 'application/octet-stream'
 
 /** RFC 9110, 8.3.1. It is sent back as a header, so parameters may have only printable ASCII. */
 const contentTypePattern = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+ *(;[ -~]*)?$/
+/** A reader decodes a whole batch at a time. */
+const batchValuesMax = 10_000
+/** What a value costs besides its bytes, for time slicing. */
+const valueOverheadBytes = 32
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** @throws INVALID_REQUEST */
@@ -34,6 +43,8 @@ export const mediaTypeOf = (contentType: string): string =>
 
 export const isJson = (contentType: string): boolean =>
   mediaTypeOf(contentType) === 'application/json'
+
+export const isText = (contentType: string): boolean => mediaTypeOf(contentType).startsWith('text/')
 
 /** Decodes a JSON text. @throws INVALID_REQUEST that calls it `label` */
 export async function decodeJson(bytes: Uint8Array, label: string): Promise<string> {
@@ -60,32 +71,36 @@ export async function checkValues(topic: TopicState, values: readonly Uint8Array
     await decodeJson(value, `value ${i} for stream ${streamNameOf(topic.name)}`)
 }
 
-/** Their `topicId` is left to the caller. @throws MESSAGE_TOO_LARGE, LIMIT_EXCEEDED */
-export function buildBatches(
+/** Steps for `runSliced`. @throws MESSAGE_TOO_LARGE */
+export function* buildBatches(
   { broker, settings }: ApplicationContext,
-  values: readonly (Uint8Array | string)[],
-  key: Uint8Array | null,
-): readonly Omit<PartitionBatch, 'topicId'>[] {
-  checkKeyBytes((key?.length ?? 0) * values.length, settings.frameBytesMax)
+  values: Values,
+  key: Uint8Array | null = null,
+): Generator<void, Batches> {
   const options = {
     bytesMax: settings.batchBytesMax,
     now: Math.floor(broker.clockGuard.clientTime),
   }
-  const builders: BatchBuilder[] = []
+  const batches: Uint8Array[] = []
+  let builder = new BatchBuilder(options)
+  let stepBytes = 0
   for (const value of values) {
-    if (builders.at(-1)?.tryAppend({ key, value }) === true) continue
-    const builder = new BatchBuilder(options)
-    builder.tryAppend({ key, value })
-    builders.push(builder)
+    if (builder.count === batchValuesMax || !builder.tryAppend({ key, value })) {
+      batches.push(builder.build())
+      builder = new BatchBuilder(options)
+      builder.tryAppend({ key, value })
+    }
+    stepBytes += value.length + valueOverheadBytes
+    if (stepBytes < scanChunkBytes) continue
+    stepBytes = 0
+    yield
   }
-  return builders.map(builder => {
-    const batch = builder.build()
-    return { partition: 0, batch, header: readBatchHeader(batch) }
-  })
+  if (builder.count > 0) batches.push(builder.build())
+  return batches.map(batch => ({ partition: 0, batch, header: readBatchHeader(batch) }))
 }
 
-/** A request has its key once, but each record stores it. */
-function checkKeyBytes(actual: number, limit: number): void {
+/** A request has its key once, but each record stores it. @throws LIMIT_EXCEEDED */
+export function checkKeyBytes(actual: number, limit: number): void {
   if (actual <= limit) return
   throw new LogloomError(
     'LIMIT_EXCEEDED',

@@ -6,6 +6,8 @@ import type { Application, ApplicationBroker, TopicChange } from '../../applicat
 import { checkContentType, contentTypeOf } from './content.ts'
 import { currentStream, streamEnd, unknownStream } from './directory.ts'
 import { expiryCheckMs, StreamExpiry } from './expiry.ts'
+import { ProducerOrder } from './http/producer-order.ts'
+import { ProducerRetries } from './http/producer-retries.ts'
 import { streamRoutes } from './http/routes.ts'
 import { streamOperations } from './operations.ts'
 import { streamsLevel } from './state/commands.ts'
@@ -19,7 +21,7 @@ export const streams: Application = {
     const expiry = new StreamExpiry(broker, logger)
     return {
       operations: streamOperations(expiry),
-      routes: streamRoutes,
+      routes: streamRoutes({ order: new ProducerOrder(), retries: new ProducerRetries() }),
       rules: { checkChange: command => checkRestoredStream(broker, command) },
       managedTopics: {
         find: (name, topicId) => currentStream(context, name, topicId),

@@ -1,5 +1,6 @@
 // The WebSocket operations on streams (protocol.md 18). Clients read a stream with `subscribe`.
 
+import { runUnsliced } from '../../../wire/async/time-slice.ts'
 import {
   optArray,
   optBin,
@@ -19,7 +20,7 @@ import {
   invalid,
   topicRule,
 } from '../../application-api.ts'
-import { checkValues, defaultContentType } from './content.ts'
+import { buildBatches, checkKeyBytes, checkValues, defaultContentType } from './content.ts'
 import { currentStream, streamClosed } from './directory.ts'
 import type { StreamExpiry } from './expiry.ts'
 import { findStreamIds } from './list.ts'
@@ -109,7 +110,7 @@ const appendOperation = (expiry: StreamExpiry): ApplicationOperation<StreamReque
   rule: mayAppend,
   parse: parseAppend,
   handle: async (context, request, { principal }) => {
-    const { topic: name, topicId, values, close } = request
+    const { topic: name, topicId, values, key, close } = request
     const isEmpty = values.length === 0 && close === undefined
     // Apply rejects an id that is outdated.
     const known = context.broker.managedTopic(name)
@@ -120,12 +121,15 @@ const appendOperation = (expiry: StreamExpiry): ApplicationOperation<StreamReque
       expiry.touch(topic)
       return { topicId: topic.id, state: 'open' }
     }
-    await checkValues(topic, values as readonly Uint8Array[])
+    checkKeyBytes((key?.length ?? 0) * values.length, context.settings.frameBytesMax)
+    await checkValues(topic, values)
+    // A frame has few enough values.
+    const batches = runUnsliced(buildBatches(context, values, key))
     const writer = request.writer && {
       ...request.writer,
       id: writerId(principal, request.writer.id),
     }
-    const { offset, state } = await appendToStream(context, topic, { ...request, writer })
+    const { offset, state } = await appendToStream(context, topic, { ...request, writer }, batches)
     return { topicId: topic.id, offset, state }
   },
 })

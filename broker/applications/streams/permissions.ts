@@ -1,11 +1,11 @@
 // Authorization rules for streams (protocol.md 18). A stream has the permissions of its topic, `/NAME`.
 
-import { type Rule, requireWrite } from '../../application-api.ts'
+import { type Access, type Rule, requireWrite } from '../../application-api.ts'
 import type { Append, NewStream } from './service.ts'
 
 export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, request) => {
   access.requireCreate(request.topic)
-  if (request.initial !== undefined) mayAppend(access, { topic: request.topic, ...request.initial })
+  if (request.initial !== undefined) requireAppend(access, request.topic, request.initial.close)
 }
 
 /**
@@ -14,7 +14,16 @@ export const mayCreate: Rule<Pick<NewStream, 'topic' | 'initial'>> = (access, re
  */
 export const mayAppend: Rule<Append & { readonly topic: string }> = (access, request) => {
   const { topic, values, key, close } = request
+  const isStop = close === 'ended' && values.length === 0
+  if (!isStop || !access.may('topic', topic, 'alter')) requireAppend(access, topic, close, key)
+}
+
+function requireAppend(
+  access: Access,
+  topic: string,
+  close: Append['close'],
+  key?: Uint8Array,
+): void {
   if (close === undefined) requireWrite(access, topic)?.require(key)
-  else if (values.length > 0 || close === 'failed' || !access.may('topic', topic, 'alter'))
-    access.require('topic', topic, 'write')
+  else access.require('topic', topic, 'write')
 }

@@ -1,6 +1,7 @@
 // Creates, appends to, describes and deletes streams, for the WebSocket operations and the HTTP adapter alike. The
 // callers authorize each request first.
 
+import { runSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import {
   checkStreamName,
@@ -22,7 +23,14 @@ import {
   rejectionError,
   type TopicState,
 } from '../../application-api.ts'
-import { buildBatches, checkContentType, contentTypeOf, mediaTypeOf } from './content.ts'
+import {
+  type Batches,
+  buildBatches,
+  checkContentType,
+  contentTypeOf,
+  mediaTypeOf,
+  type Values,
+} from './content.ts'
 import { partitionOfStream, unknownStream } from './directory.ts'
 import {
   type AppendResult,
@@ -43,11 +51,11 @@ export interface NewStream {
   /** Makes a retry of the request report `created` too. */
   readonly requestId?: string | undefined
   /** The initial content. Readers never see the stream without it. */
-  readonly initial?: Pick<Append, 'values' | 'close'> | undefined
+  readonly initial?: ({ readonly values: Values } & Pick<Append, 'close'>) | undefined
 }
 
 export interface Append {
-  readonly values: readonly (Uint8Array | string)[]
+  readonly values: readonly Uint8Array[]
   /** The record key of all values. */
   readonly key?: Uint8Array | undefined
   readonly close?: 'ended' | 'failed' | undefined
@@ -74,7 +82,8 @@ export async function createStream(
     const more = { topics: 1, partitions: 1 }
     checkTopicQuota(broker, owner => load.accounts.quotaOf(owner), principal.name, more)
   }
-  const batches = buildBatches(context, initial?.values ?? [], null)
+  const batches =
+    initial === undefined ? [] : await runSliced(buildBatches(context, initial.values))
   const config = {
     [streamKeys.state]: initial === undefined ? 'open' : 'creating',
     [streamKeys.contentType]: contentType,
@@ -91,7 +100,7 @@ export async function createStream(
   if (streamStateOf(topic) !== 'creating') return { topic, created: result.created === true }
   // The first of the concurrent requests with the same options provides the content.
   if (initial === undefined || !hasOptions(topic, request)) throw streamExists(name)
-  const { duplicate } = await propose(context, topic, initial, batches, true)
+  const { duplicate } = await appendToStream(context, topic, initial, batches, true)
   return { topic, created: !duplicate }
 }
 
@@ -108,24 +117,16 @@ export function streamExists(topic: string, hint?: string): LogloomError {
 }
 
 /**
- * Appends values and closes the stream, atomically. The caller has checked the values against its content type.
- * @throws UNKNOWN_TOPIC, STREAM_CLOSED, MESSAGE_TOO_LARGE, and the rejections of a writer or a `seq`
+ * Appends batches and closes the stream, atomically. It proposes synchronously. The caller has checked the values
+ * against the content type.
+ * @throws UNKNOWN_TOPIC, STREAM_CLOSED, and the rejections of a writer or a `seq`
  */
-export function appendToStream(
-  context: ApplicationContext,
-  topic: TopicState,
-  append: Append,
-): Promise<AppendResult> {
-  const batches = buildBatches(context, append.values, append.key ?? null)
-  return propose(context, topic, append, batches, false)
-}
-
-async function propose(
+export async function appendToStream(
   context: ApplicationContext,
   { id: topicId, name }: TopicState,
-  { close, reason, writer, seq }: Append,
-  built: ReturnType<typeof buildBatches>,
-  isInitial: boolean,
+  { close, reason, writer, seq }: Omit<Append, 'values' | 'key'>,
+  built: Batches,
+  isInitial = false,
 ): Promise<AppendResult> {
   const fields: AppendStream = {
     type: 'appendStream',

@@ -169,9 +169,9 @@ export class HttpRequest {
    * Writes to a streaming response and waits for backpressure to clear, except during shutdown. Node closes the
    * connection if the client reads nothing for `slowConsumerMs`.
    */
-  async write(text: string): Promise<void> {
+  async write(chunk: string | Uint8Array): Promise<void> {
     const { caller, message, response } = this
-    if (response.write(text) || caller.isInterrupted) return
+    if (response.write(chunk) || caller.isInterrupted) return
     message.socket.setTimeout(this.context.settings.slowConsumerMs)
     await new Promise<void>(resolve => {
       const done = (): void => {

@@ -1,15 +1,17 @@
-// A plain `EventSource` in a real browser receives every record once and in order across a broker restart.
+// A plain `EventSource` in a real browser receives every record, and every value of a stream, once and in order.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
+import { until } from '../../support/until.ts'
+import { CuttingProxy } from '../client/cutting-proxy.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
@@ -74,6 +76,54 @@ it('misses no records across a restart', async ({ skip }) => {
     const ofKey = records.filter(record => record.key === key).map(({ value }) => Number(value))
     expect(ofKey).toEqual([...ofKey].sort((a, b) => a - b))
   }
+})
+
+it('resumes streams exactly after cuts and a restart, and stops once they are closed', async ({
+  skip,
+}) => {
+  skip(isSkipped, `${chromiumPath} is missing`)
+  // Each connection breaks at another byte of its first events.
+  let connections = 0
+  const proxy = await CuttingProxy.start(broker.port, () => 1500 + ((connections++ * 67) % 400))
+  onTestFinished(() => proxy.stop())
+  const client = await connect(broker.url)
+  onTestFinished(() => client.close())
+  const streams = (['text', 'json', 'bytes'] as const).map(as => client.stream<unknown>(as, { as }))
+  for (const stream of streams) await stream.create()
+  await browser.page.goto(`http://localhost:${(server.address() as AddressInfo).port}/`)
+  await browser.page.evaluate(`window.sources = ['text', 'json', 'bytes'].map(name => {
+    const source = new EventSource('${proxy.url.replace('ws', 'http')}v1/stream/' + name + '?offset=-1&live=sse')
+    source.seen = []
+    source.addEventListener('data', ({ data }) => source.seen.push(data))
+    return source
+  })`)
+  const seen = async (): Promise<readonly string[]> => {
+    const [text = [], json = [], bytes = []] = await browser.page.evaluate<string[][]>(
+      'sources.map(each => each.seen)',
+    )
+    return [
+      text.join(''),
+      json.flatMap(data => JSON.parse(data) as string[]).join(''),
+      bytes.map(data => Buffer.from(data, 'base64').toString()).join(''),
+    ]
+  }
+  let expected = ''
+  for (let i = 0; i < 8; i++) {
+    const value = ` ${i}€😀\n`
+    expected += value
+    for (const stream of streams)
+      await stream.append(stream.name === 'bytes' ? Buffer.from(value) : value)
+    await until(async () => (await seen()).every(each => each.length >= expected.length))
+    if (i !== 3) continue
+    await broker.close()
+    broker = await start()
+  }
+  for (const stream of streams) await stream.close()
+  await browser.page.waitForFunction(
+    'sources.every(each => each.readyState === EventSource.CLOSED)',
+  )
+  expect(await seen()).toEqual([expected, expected, expected])
+  expect(proxy.cuts).toBeGreaterThan(3)
 })
 
 it('authenticates with a session cookie from another port of the same site', async ({ skip }) => {

@@ -1,16 +1,28 @@
 // `live=sse` of the Durable Streams protocol. Each page is a `data` event, followed by a `control` event with the
 // offset to resume from. Content cannot forge an event, because each of its lines gets a `data:` prefix.
+//
+// The `id` of each event is the offset after it, so an EventSource resumes exactly, wherever its connection breaks.
 
 import { runSliced, scanChunkBytes } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
-import { contentTypeOf, isJson, mediaTypeOf } from '../content.ts'
+import { contentTypeOf, isJson, isText } from '../content.ts'
 import { streamKeys } from '../state/stream-topics.ts'
-import { contentOf, nextCursor, type Page, readPage, waitForChange } from './pages.ts'
+import { EventText } from './event-text.ts'
+import {
+  contentOf,
+  nextCursor,
+  type Page,
+  readPage,
+  waitForChange,
+  wholeCharacters,
+} from './pages.ts'
 import { formatOffset } from './protocol.ts'
-import { textEnd } from './text-end.ts'
 
-/** The protocol expects clients to reconnect this often, which also restarts the TTL. */
+/** The `id` of the last event of a closed stream. */
+export const finalEventId = 'closed'
+
+/** The protocol expects clients to reconnect this often. */
 const connectionMs = 60_000
 const keepaliveMs = 15_000
 
@@ -24,19 +36,25 @@ export async function sendEvents(
 ): Promise<void> {
   const { clock } = http.context.broker
   const contentType = contentTypeOf(stream)
-  const isText = isJson(contentType) || mediaTypeOf(contentType).startsWith('text/')
+  const text = isText(contentType) ? new EventText(http, stream, from) : undefined
+  const encoding = text !== undefined || isJson(contentType) ? 'utf8' : 'base64'
+  const encode = ({ values }: Page): string =>
+    values.length === 0 ? '' : contentOf(stream, values).toString(encoding)
+  const idField = (offset: number): string => `id:${formatOffset(stream.id, offset)}\n`
   const cursor = nextCursor(http, previousCursor)
   const endsAt = clock.now() + connectionMs
-  http.startEvents('\n', {
+  http.startEvents(`${idField(from)}\n`, {
     'cache-control': 'no-store, no-cache',
-    ...(!isText && { 'stream-sse-data-encoding': 'base64' }),
+    ...(encoding === 'base64' && { 'stream-sse-data-encoding': encoding }),
   })
   try {
     for (let [at, page] = [from, first]; ; page = await readPage(http, stream, at)) {
-      const whole = isText ? wholeCharacters(page, at) : page
-      const text = contentOf(stream, whole.values).toString(isText ? 'utf8' : 'base64')
-      const data = whole.values.length === 0 ? '' : await runSliced(formatDataEvent(text))
-      await http.write(data + controlEvent(stream, whole, cursor))
+      const whole = text === undefined ? page : wholeCharacters(page, at)
+      const data = text === undefined ? encode(whole) : await text.decode(whole)
+      const id = idField(whole.next)
+      const dataEvent = data === '' ? '' : id + (await runSliced(formatDataEvent(data)))
+      const controlId = whole.isLast ? `id:${finalEventId}\n` : id
+      await http.write(dataEvent + controlId + formatControlEvent(stream, whole, cursor))
       at = whole.next
       const seen = page.isUpToDate ? page.next : at
       if (whole.isLast || !(await waitForMore(http, stream, seen, endsAt))) break
@@ -64,23 +82,6 @@ async function waitForMore(
   return false
 }
 
-/** Holds back the last values if they end inside a UTF-8 sequence, until the rest of it has been appended. */
-function wholeCharacters(page: Page, from: number): Page {
-  const { values, isLast, isUpToDate } = page
-  let count = values.length
-  // A sequence has at most four bytes, so its start is in the last three values.
-  const endsInside = (): boolean => {
-    const tail = values.slice(Math.max(0, count - 3), count).map(value => value.subarray(-3))
-    const bytes = Buffer.concat(tail)
-    return textEnd(bytes) < bytes.length
-  }
-  if (isLast) return page
-  while (count > 0 && endsInside()) count--
-  // A full page without any boundary has to be sent as it is.
-  if (count === values.length || (count === 0 && !isUpToDate)) return page
-  return { values: values.slice(0, count), next: from + count, isUpToDate: false, isLast: false }
-}
-
 /** Steps for `runSliced`, since a page can have millions of lines. */
 export function* formatDataEvent(text: string): Generator<void, string> {
   let event = 'event: data\ndata:'
@@ -99,7 +100,7 @@ export function* formatDataEvent(text: string): Generator<void, string> {
   return `${event}\n\n`
 }
 
-function controlEvent(stream: TopicState, page: Page, streamCursor: string): string {
+function formatControlEvent(stream: TopicState, page: Page, streamCursor: string): string {
   const streamFailed = stream.config[streamKeys.reason]
   const control = {
     streamNextOffset: formatOffset(stream.id, page.next),

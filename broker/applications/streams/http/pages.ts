@@ -12,6 +12,7 @@ import { contentTypeOf, isJson } from '../content.ts'
 import { partitionOfStream, unknownStream } from '../directory.ts'
 import { isClosedStream } from '../state/stream-topics.ts'
 import { gone } from './protocol.ts'
+import { textEnd } from './text-end.ts'
 
 export interface Page {
   readonly values: readonly Uint8Array[]
@@ -20,6 +21,8 @@ export interface Page {
   readonly isUpToDate: boolean
   /** There will never be anything after it. */
   readonly isLast: boolean
+  /** The next value cannot be read. */
+  readonly isBeforeGap?: true
 }
 
 /** About 10,000 values. A page also ends after about 1 MiB. */
@@ -50,7 +53,8 @@ export async function readPage(
   const values: Uint8Array[] = []
   for (const { gap, offset, value } of reply['items'] as readonly Frame[]) {
     if (gap === undefined) values.push(value as Uint8Array)
-    else if (values.length > 0) return pageOf(stream, values, offset as number)
+    else if (values.length > 0)
+      return { ...pageOf(stream, values, offset as number), isBeforeGap: true }
     else throw gone(stream, `cannot be read at value ${from}, which is ${gap as string}`)
   }
   return pageOf(stream, values, reply['next'] as number)
@@ -59,6 +63,23 @@ export async function readPage(
 export function pageOf(stream: TopicState, values: readonly Uint8Array[], next: number): Page {
   const isUpToDate = next === partitionOfStream(stream).next
   return { values, next, isUpToDate, isLast: isUpToDate && isClosedStream(stream) }
+}
+
+/** Holds back the last values if they end inside a UTF-8 sequence, until the rest of it has been appended. */
+export function wholeCharacters(page: Page, from: number): Page {
+  const { values, isLast, isUpToDate } = page
+  let count = values.length
+  // A sequence has at most four bytes, so its start is in the last three values.
+  const endsInside = (): boolean => {
+    const tail = values.slice(Math.max(0, count - 3), count).map(value => value.subarray(-3))
+    const bytes = Buffer.concat(tail)
+    return textEnd(bytes) < bytes.length
+  }
+  if (isLast) return page
+  while (count > 0 && endsInside()) count--
+  // A full page without any boundary has to be sent as it is.
+  if (count === values.length || (count === 0 && !isUpToDate)) return page
+  return { values: values.slice(0, count), next: from + count, isUpToDate: false, isLast: false }
 }
 
 /** The values as they are, or for a JSON stream as an array. */

@@ -15,6 +15,9 @@ import { streamKeys, streamStateOf } from '../state/stream-topics.ts'
 
 export const pathPrefix = '/v1/stream/'
 
+/** The requests that the protocol's own producer has in flight by default. */
+const producerInFlightMax = 5
+
 export type Headers = Record<string, string>
 
 /**
@@ -98,12 +101,21 @@ export function sendProtocolError(http: ApplicationRequest, error: unknown): Pro
   if (mapped === undefined || http.response.headersSent) throw error
   const [status, headers = {}] = mapped
   const { context, message, response } = http
+  // The protocol's own producer takes any 409 for a gap, and resends forever unless its sequence number was expected.
+  const sequence = headerOf(http, 'producer-seq')
+  if (status === 409 && sequence !== undefined)
+    response.setHeader('producer-expected-seq', sequence)
   for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
   return sendError(context.broker.clock, message, response, error as LogloomError, status)
 }
 
-function statusOf({ code, details }: LogloomError): readonly [number, Headers?] | undefined {
+function statusOf({
+  code,
+  details,
+  retriable,
+}: LogloomError): readonly [number, Headers?] | undefined {
   const { actual, end, expected, producerEpoch, topicId } = details
+  const gap = { 'producer-expected-seq': String(expected), 'producer-received-seq': String(actual) }
   switch (code) {
     case 'STREAM_CLOSED': {
       const offset = formatOffset(Number(topicId), Number(end))
@@ -112,10 +124,11 @@ function statusOf({ code, details }: LogloomError): readonly [number, Headers?] 
     case 'PRODUCER_FENCED':
       return [403, { 'producer-epoch': String(producerEpoch) }]
     case 'OUT_OF_ORDER_SEQUENCE':
-      return [
-        409,
-        { 'producer-expected-seq': String(expected), 'producer-received-seq': String(actual) },
-      ]
+      return [409, gap]
+    // The protocol has 400 for a new epoch that does not start at sequence 0. But one of the first requests may only
+    // have overtaken that one, and clients resend it only after a 409.
+    case 'INVALID_REQUEST':
+      return expected === 0 && Number(actual) < producerInFlightMax ? [409, gap] : undefined
     case 'OFFSET_CONFLICT':
     case 'CONFLICT':
       return [409]
@@ -125,6 +138,8 @@ function statusOf({ code, details }: LogloomError): readonly [number, Headers?] 
       return [400]
     case 'TOPIC_RESTORING':
       return [503]
+    case 'UNSUPPORTED_VERSION':
+      return retriable ? [503] : undefined
     default:
       return undefined
   }

@@ -10,11 +10,20 @@ import {
   type TopicState,
   topicRule,
 } from '../../../application-api.ts'
-import { contentTypeOf } from '../content.ts'
+import { contentTypeOf, isText } from '../content.ts'
 import { currentStream, partitionOfStream } from '../directory.ts'
 import { describeStream } from '../service.ts'
-import { sendEvents } from './events.ts'
-import { contentOf, nextCursor, type Page, pageOf, readPage, waitForChange } from './pages.ts'
+import { catchUpEnd, sendCatchUp } from './catch-up.ts'
+import { finalEventId, sendEvents } from './events.ts'
+import {
+  contentOf,
+  nextCursor,
+  type Page,
+  pageOf,
+  readPage,
+  waitForChange,
+  wholeCharacters,
+} from './pages.ts'
 import {
   closedHeaders,
   formatOffset,
@@ -46,14 +55,34 @@ export async function head(http: ApplicationRequest, topic: string): Promise<voi
 
 export async function get(http: ApplicationRequest, topic: string): Promise<void> {
   checkDestination(http)
-  const { offset, live, cursor } = parseParameters(http.query)
+  const parameters = parseParameters(http.query)
+  const lastEventId = parameters.live === 'sse' ? headerOf(http, 'last-event-id') : undefined
+  if (!lastEventId) return read(http, topic, parameters)
+  // An EventSource reconnects after any response that ends, and never after one with another status than 200.
+  if (lastEventId === finalEventId) return sendStatus(http, 204, {})
+  parseOffset(lastEventId)
+  try {
+    await read(http, topic, { ...parameters, offset: lastEventId })
+  } catch (error) {
+    if (!(error instanceof LogloomError && error.retriable)) throw error
+    http.startEvents(`id:${lastEventId}\n\n`)
+    http.endEvents()
+  }
+}
+
+async function read(
+  http: ApplicationRequest,
+  topic: string,
+  { offset, live, cursor }: ReturnType<typeof parseParameters>,
+): Promise<void> {
   const position = offset === '-1' || offset === 'now' ? undefined : parseOffset(offset)
   const stream = await find(http, topic, 'read')
   if (position !== undefined && position.topicId !== stream.id)
     throw gone(stream, 'was deleted and recreated since it had this offset')
   const end = partitionOfStream(stream).next
   const from = position?.offset ?? (offset === 'now' ? end : beginningOf(stream))
-  http.context.applications.managedTopics?.onRead(stream)
+  // A live read restarts the TTL only when it gets values, because a reader that waits repeats its request forever.
+  if (live === undefined) http.context.applications.managedTopics?.onRead(stream)
   let page = await readPage(http, stream, from)
   if (live === 'sse') return sendEvents(http, stream, from, page, cursor)
   if (live !== undefined && page.values.length === 0) {
@@ -62,20 +91,27 @@ export async function get(http: ApplicationRequest, topic: string): Promise<void
     const hasChanged = await waitForChange(http, stream, from, deadline)
     page = hasChanged ? await readPage(http, stream, from) : pageOf(stream, [], from)
   }
+  // Clients decode each response by itself.
+  if (!page.isUpToDate && isText(contentTypeOf(stream))) page = wholeCharacters(page, from)
+  const hasMore =
+    live === undefined && page.values.length > 0 && !page.isUpToDate && page.isBeforeGap !== true
+  const last = hasMore ? catchUpEnd(stream, page) : page
   const headers: Headers = {
-    'stream-next-offset': formatOffset(stream.id, page.next),
-    ...(page.isUpToDate && { 'stream-up-to-date': 'true' }),
-    ...(page.isLast && closedHeaders(stream)),
-    ...(live !== undefined && !page.isLast && { 'stream-cursor': nextCursor(http, cursor) }),
+    'stream-next-offset': formatOffset(stream.id, last.next),
+    ...(last.isUpToDate && { 'stream-up-to-date': 'true' }),
+    ...(last.isLast && closedHeaders(stream)),
+    ...(live !== undefined && !last.isLast && { 'stream-cursor': nextCursor(http, cursor) }),
   }
   if (live !== undefined && page.values.length === 0) return sendStatus(http, 204, headers)
   if (offset !== 'now') {
-    const etag = etagOf(stream, from, page)
+    const etag = etagOf(stream, from, last)
     Object.assign(headers, { etag, 'cache-control': cacheControl })
     const known = headerOf(http, 'if-none-match')?.split(',') ?? []
     if (known.some(each => each.trim().replace(/^W\//, '') === etag))
       return sendStatus(http, 304, headers)
   }
+  if (hasMore)
+    return sendCatchUp(http, stream, page, last.next, { 'cache-control': 'no-store', ...headers })
   respond(http.response, 200, contentTypeOf(stream), contentOf(stream, page.values), headers)
 }
 

@@ -4,7 +4,7 @@
 import type { ApplicationRequest, ApplicationRoute } from '../../../application-api.ts'
 import { pathPrefix, securityHeaders, sendProtocolError, topicOfPath } from './protocol.ts'
 import { get, head } from './read.ts'
-import { post, put, remove } from './write.ts'
+import { type Producers, post, put, remove } from './write.ts'
 
 const exposedHeaders = [
   'location',
@@ -39,7 +39,7 @@ const route = (
 
 const closed = { 'Stream-Closed': 'true: close the stream after the body' }
 
-export const streamRoutes: readonly ApplicationRoute[] = [
+export const streamRoutes = (producers: Producers): readonly ApplicationRoute[] => [
   route('PUT', put, {
     summary: 'Create a stream, with the body as its initial content',
     headers: {
@@ -50,7 +50,7 @@ export const streamRoutes: readonly ApplicationRoute[] = [
     body: 'Bytes',
     statuses: { 201: 'Created', 409: 'It exists with other options' },
   }),
-  route('POST', post, {
+  route('POST', (http, topic) => post(http, topic, producers), {
     summary: 'Append to a stream, close it, or both',
     headers: {
       'Stream-Seq': 'must sort after that of the previous append',
@@ -69,6 +69,7 @@ export const streamRoutes: readonly ApplicationRoute[] = [
       live: 'long-poll or sse: wait for more',
       cursor: 'the Stream-Cursor of the previous live response',
     },
+    headers: { 'Last-Event-ID': 'with live=sse: replaces offset' },
     statuses: { 204: 'Nothing new', 304: 'Not modified', 410: 'The offset is gone' },
   }),
   route('DELETE', remove, { summary: 'Delete a stream', statuses: { 204: 'Deleted' } }),

@@ -1,17 +1,16 @@
-// PUT, POST and DELETE of the Durable Streams protocol. A body is one value, or in a JSON stream one per array element.
+// PUT, POST and DELETE of the Durable Streams protocol.
 
-import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
+import { runSliced } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { streamLimits, streamNameOf } from '../../../../wire/streams.ts'
 import { parseIsoTime } from '../../../../wire/text/iso-time.ts'
-import { elementsOf } from '../../../../wire/text/json-text.ts'
 import {
   type ApplicationOperation,
   type ApplicationRequest,
   badRequest,
   type TopicState,
 } from '../../../application-api.ts'
-import { contentTypeOf, decodeJson, defaultContentType, isJson, mediaTypeOf } from '../content.ts'
+import { buildBatches, contentTypeOf, defaultContentType, mediaTypeOf } from '../content.ts'
 import { currentStream, partitionOfStream, streamClosed } from '../directory.ts'
 import { deleteOperation } from '../operations.ts'
 import { mayAppend, mayCreate } from '../permissions.ts'
@@ -27,13 +26,23 @@ import {
 } from '../service.ts'
 import type { AppendResult, Writer } from '../state/commands.ts'
 import { isClosedStream } from '../state/stream-topics.ts'
+import { readBody, splitBody } from './body.ts'
+import type { ProducerOrder } from './producer-order.ts'
+import type { ProducerRetries } from './producer-retries.ts'
 import { formatOffset, headerOf, pathPrefix, sendStatus, uintHeader } from './protocol.ts'
-import { textEnd } from './text-end.ts'
 
-/** A larger body is stored as several values, because each must fit in a batch. */
-const valueBytesMax = 256 << 10
-/** Bounds the time to build the batches of one request. */
-const valuesMax = 10_000
+/** What the requests of idempotent producers share. */
+export interface Producers {
+  readonly order: ProducerOrder
+  readonly retries: ProducerRetries
+}
+
+type AppendRequest = Append & { readonly topic: string }
+type AppendHeaders = Omit<AppendRequest, 'values'>
+type Appended = AppendResult & { readonly topicId: number; readonly hasBody: boolean }
+
+/** How long a producer's request may wait in total. It is below the timeout of common proxies. */
+const producerWaitMsMax = 50_000
 
 export async function put(http: ApplicationRequest, topic: string): Promise<void> {
   if (headerOf(http, 'stream-forked-from') !== undefined)
@@ -50,7 +59,7 @@ export async function put(http: ApplicationRequest, topic: string): Promise<void
     api: 'produce',
     rule: mayCreate,
     handle: async (context, _, { principal }) => {
-      const values = await valuesOf(body, options.contentType)
+      const values = await splitBody(body, options.contentType)
       const request = { ...options, initial: initial && { values, close } }
       outcome = await createStream(context, request, principal)
       return {}
@@ -70,25 +79,23 @@ export async function put(http: ApplicationRequest, topic: string): Promise<void
   })
 }
 
-export async function post(http: ApplicationRequest, topic: string): Promise<void> {
+export async function post(
+  http: ApplicationRequest,
+  topic: string,
+  producers: Producers,
+): Promise<void> {
   const [close, writer] = [parseClose(http), parseWriter(http)]
-  const seq = checkText('Stream-Seq', headerOf(http, 'stream-seq'))
-  const body = await readBody(http)
-  const contentType = headerOf(http, 'content-type')
-  const hasBody = body.length > 0
-  if (!hasBody && close === undefined)
-    throw badRequest('the body is empty', 'send the content to append, or Stream-Closed: true')
-  if (hasBody && !contentType)
-    throw badRequest('the request has no Content-Type', 'send that of the stream')
-  const operation: Omit<ApplicationOperation<Append & { readonly topic: string }>, 'parse'> = {
-    api: 'produce',
-    hasRecords: () => hasBody,
-    rule: mayAppend,
-    handle: (_, request) => append(http, request, body, contentType ?? ''),
+  const headers = {
+    topic,
+    close,
+    writer,
+    seq: checkText('Stream-Seq', headerOf(http, 'stream-seq')),
   }
-  const parse = () => ({ topic, values: hasBody ? [body] : [], close, writer, seq })
-  const reply = await http.run({ op: 'appendStream', operation, parse, bytes: body.length })
-  const { topicId, endOffset, state, duplicate, sequence } = reply as Appended
+  // A request that will be denied must not wait, which would reveal that the stream exists.
+  const mayWait = writer !== undefined && http.caller.access?.may('topic', topic, 'write') !== false
+  const { topicId, endOffset, state, duplicate, sequence, hasBody } = mayWait
+    ? await appendInOrder(http, { ...headers, writer }, producers)
+    : await appendBody(http, headers, await readBody(http))
   sendStatus(http, writer !== undefined && hasBody && !duplicate ? 200 : 204, {
     'stream-next-offset': formatOffset(topicId, endOffset),
     ...(state !== 'open' && { 'stream-closed': 'true' }),
@@ -105,25 +112,65 @@ export async function remove(http: ApplicationRequest, topic: string): Promise<v
   sendStatus(http, 204, {})
 }
 
-type Appended = AppendResult & { readonly topicId: number }
+function appendInOrder(
+  http: ApplicationRequest,
+  headers: AppendHeaders & { readonly writer: Writer },
+  { order, retries }: Producers,
+): Promise<Appended> {
+  const request = {
+    http,
+    ...headers,
+    deadline: http.context.broker.clock.now() + producerWaitMsMax,
+  }
+  http.markLongLived()
+  return order.run(request, async onProposed => {
+    await retries.waitForMemory(request)
+    const body = await readBody(http)
+    return retries.run(request, body.length, () => appendBody(http, headers, body, onProposed))
+  })
+}
+
+/** One attempt, which is authorized and counts toward the quotas. */
+async function appendBody(
+  http: ApplicationRequest,
+  headers: AppendHeaders,
+  body: Uint8Array,
+  onProposed?: () => void,
+): Promise<Appended> {
+  const hasBody = body.length > 0
+  if (!hasBody && headers.close === undefined)
+    throw badRequest('the body is empty', 'send the content to append, or Stream-Closed: true')
+  if (hasBody && !headerOf(http, 'content-type'))
+    throw badRequest('the request has no Content-Type', 'send that of the stream')
+  const operation: Omit<ApplicationOperation<AppendRequest>, 'parse'> = {
+    api: 'produce',
+    hasRecords: () => hasBody,
+    rule: mayAppend,
+    handle: () => append(http, headers, body, onProposed),
+  }
+  const parse = (): AppendRequest => ({ ...headers, values: hasBody ? [body] : [] })
+  return (await http.run({ op: 'appendStream', operation, parse, bytes: body.length })) as Appended
+}
 
 /** Tries the stream that this broker knows first, which saves a check of the log's tail. */
 async function append(
-  { context }: ApplicationRequest,
-  request: Append & { readonly topic: string },
+  http: ApplicationRequest,
+  request: AppendHeaders,
   body: Uint8Array,
-  contentType: string,
+  onProposed: (() => void) | undefined,
 ): Promise<Appended> {
+  const { context } = http
+  const contentType = headerOf(http, 'content-type') ?? ''
+  const hasBody = body.length > 0
   const accepts = (stream: TopicState): boolean =>
-    body.length === 0 || mediaTypeOf(contentType) === mediaTypeOf(contentTypeOf(stream))
+    !hasBody || mediaTypeOf(contentType) === mediaTypeOf(contentTypeOf(stream))
   const appendTo = async (stream: TopicState): Promise<Appended> => {
-    const values = await valuesOf(body, contentType)
-    if (body.length > 0 && values.length === 0)
+    const batches = await runSliced(buildBatches(context, await splitBody(body, contentType)))
+    if (hasBody && batches.length === 0)
       throw badRequest('the body is an empty array', 'send at least one element')
-    return {
-      topicId: stream.id,
-      ...(await appendToStream(context, stream, { ...request, values })),
-    }
+    const appended = appendToStream(context, stream, request, batches)
+    onProposed?.()
+    return { topicId: stream.id, hasBody, ...(await appended) }
   }
   const known = context.broker.managedTopic(request.topic)
   try {
@@ -137,35 +184,6 @@ async function append(
   const [expected, actual] = [contentTypeOf(stream), contentType.slice(0, 60)]
   const message = `the stream has the content type ${expected}, not ${actual}`
   throw new LogloomError('CONFLICT', message, { expected, actual }, { hint: `send ${expected}` })
-}
-
-function readBody(http: ApplicationRequest): Promise<Uint8Array> {
-  const bytesMax = http.context.settings.frameBytesMax
-  return http.body({ name: 'frameBytesMax', bytesMax, hint: 'append it in several requests' })
-}
-
-/** JSON keeps its text, and so the digits of its numbers. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
-async function valuesOf(body: Uint8Array, contentType: string): Promise<Append['values']> {
-  const values: (Uint8Array | string)[] = []
-  if (body.length === 0 || !isJson(contentType)) {
-    for (let rest = body; rest.length > 0; ) {
-      const isLast = rest.length <= valueBytesMax
-      const end = isLast ? rest.length : textEnd(rest.subarray(0, valueBytesMax))
-      values.push(rest.subarray(0, end))
-      rest = rest.subarray(end)
-    }
-    return values
-  }
-  const text = (await decodeJson(body, 'the body')).trim()
-  for (const element of text.startsWith('[') ? elementsOf(text) : [text]) {
-    if (values.push(element.trim()) > valuesMax)
-      throw new LogloomError('LIMIT_EXCEEDED', `the array has more than ${valuesMax} elements`, {
-        limit: valuesMax,
-      })
-    const wait = yieldIfNeeded()
-    if (wait !== undefined) await wait
-  }
-  return values
 }
 
 function parseOptions(http: ApplicationRequest): Omit<NewStream, 'topic'> {

@@ -2,6 +2,8 @@
 // of docs/reference/http.md.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { ProducerOrder } from '../../../../broker/applications/streams/http/producer-order.ts'
+import { ProducerRetries } from '../../../../broker/applications/streams/http/producer-retries.ts'
 import { streamRoutes } from '../../../../broker/applications/streams/http/routes.ts'
 import { tableRoutes } from '../../../../broker/applications/tables/http/routes.ts'
 import { routes } from '../../../../broker/gateway/http/routes.ts'
@@ -167,7 +169,7 @@ describe('the HTTP API', () => {
     const all = [
       ...routes,
       ...tableRoutes(() => Promise.resolve()),
-      ...streamRoutes,
+      ...streamRoutes({ order: new ProducerOrder(), retries: new ProducerRetries() }),
       { method: 'POST', path: '/sql' },
       { method: 'GET', path: '/topics/{topic}/partitions/{partition}/checkpoint' },
       { method: 'GET', path: '/topics/{topic}/partitions/{partition}/tile/{tile}' },

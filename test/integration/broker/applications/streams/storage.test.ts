@@ -1,6 +1,7 @@
 // Streams meet expiry, restarts, retention, trims, snapshots, metrics and the other protocols.
 
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it } from 'vitest'
 import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -46,6 +47,21 @@ describe('a stream', () => {
     await piped.close()
     expect(await piping).toMatchObject(closed)
   })
+
+  it.each(['long-poll', 'sse'])(
+    'expires under a reader that repeats its %s request',
+    async live => {
+      const { client, running } = await start()
+      await created(client, 'idle', { ttlMs: 1000 })
+      const url = httpUrl(running, `/v1/stream/idle?offset=now&live=${live}`)
+      const statuses: Promise<number>[] = []
+      while ((await client.stream('idle').describe()) !== undefined) {
+        statuses.push(fetch(url).then(response => response.text().then(() => response.status)))
+        await sleep(200)
+      }
+      expect(await Promise.all(statuses)).toContain(live === 'sse' ? 200 : 404)
+    },
+  )
 
   it('keeps its content, state and deadline across a switch and a restart', async () => {
     const options = { data: join(fixture.directory, 'data'), loglet: 'file' }

@@ -1,0 +1,46 @@
+// A catch-up response with more than one page. With `live: false`, the protocol's own client reads only one response,
+// even if that is not up to date. So it has all values if possible, and is sent page by page to bound its memory.
+
+import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
+import { contentTypeOf, isJson } from '../content.ts'
+import { partitionOfStream } from '../directory.ts'
+import { contentOf, type Page, pageOf, readPage } from './pages.ts'
+import type { Headers } from './protocol.ts'
+
+/** Clients keep a whole response in memory. */
+const responseBytesMax = 64 << 20
+/** The protocol's own client passes the elements of a response as arguments, and more overflow its stack. */
+const responseElementsMax = 100_000
+
+/** Where the response that starts with `first` ends. It has no values. The size is estimated from the average value. */
+export function catchUpEnd(stream: TopicState, first: Page): Page {
+  const { bytes, next, start } = partitionOfStream(stream)
+  const valuesMax = Math.floor((responseBytesMax * (next - start)) / Math.max(1, bytes))
+  const elementsMax = isJson(contentTypeOf(stream))
+    ? responseElementsMax - first.values.length
+    : Infinity
+  return pageOf(stream, [], Math.min(next, first.next + Math.min(valuesMax, elementsMax)))
+}
+
+/** Sends the values of `first`, and the rest before `to`. @throws like {@link readPage}, after the headers are sent */
+export async function sendCatchUp(
+  http: ApplicationRequest,
+  stream: TopicState,
+  first: Page,
+  to: number,
+  headers: Headers,
+): Promise<void> {
+  const contentType = contentTypeOf(stream)
+  const isArray = isJson(contentType)
+  http.response.writeHead(200, { 'content-type': contentType, ...headers })
+  for (let page = first; ; page = await readPage(http, stream, page.next)) {
+    if (page.values.length === 0) continue
+    const from = page.next - page.values.length
+    const content = contentOf(stream, page.values.slice(0, to - from))
+    // The arrays of the pages are joined into one.
+    if (isArray && page !== first) content.write(',')
+    await http.write(isArray && page.next < to ? content.subarray(0, -1) : content)
+    if (page.next >= to) break
+  }
+  http.response.end()
+}
