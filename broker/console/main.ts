@@ -15,6 +15,7 @@ import { groupsView } from './views/groups.ts'
 import { logView } from './views/log.ts'
 import { overviewView } from './views/overview.ts'
 import { securityView } from './views/security.ts'
+import { streamsView } from './views/streams.ts'
 import { tablesView } from './views/tables.ts'
 import { topicsView } from './views/topics.ts'
 
@@ -22,6 +23,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly show: Vi
   overview: { title: 'Overview', show: overviewView },
   topics: { title: 'Topics', show: topicsView },
   tables: { title: 'Tables', show: tablesView },
+  streams: { title: 'Streams', show: streamsView },
   jobs: { title: 'Jobs', show: jobsView },
   sql: { title: 'SQL', show: sqlView },
   groups: { title: 'Groups', show: groupsView },

@@ -103,6 +103,11 @@ async function fill(client: Client): Promise<void> {
   const stock = client.table('stock', { as: 'json' })
   for (let i = 100; i < 200; i++)
     await stock.put(`fruit/${i}`, { left: i % 17 }, i % 3 === 0 ? { ttlMs: 3_600_000 } : {})
+  const reply = client.stream('replies/ann/1')
+  await reply.create()
+  await reply.append('Flights from Denver were 12 minutes late on average. '.repeat(20))
+  await reply.fail('the model is overloaded')
+  await client.stream('progress/import', { as: 'json' }).create({ ttlMs: 600_000 })
   const producer = client.producer()
   let n = 0
   const put = (topic: string, key: string): unknown =>
@@ -190,7 +195,16 @@ async function pictures(ui: ConsolePage, take: (name: string) => Promise<void>):
     await take(name)
     await page.keyboard.press('Escape')
   }
-  for (const view of ['overview', 'topics', 'tables', 'groups', 'brokers', 'log', 'connections']) {
+  for (const view of [
+    'overview',
+    'topics',
+    'tables',
+    'streams',
+    'groups',
+    'brokers',
+    'log',
+    'connections',
+  ]) {
     await open(view)
     await take(view)
     if (view === 'topics') await dialog('New topic…', 'dialog-new-topic')
@@ -200,6 +214,8 @@ async function pictures(ui: ConsolePage, take: (name: string) => Promise<void>):
     }
     if (view === 'connections') await dialog(/^Disconnect/, 'dialog-disconnect')
   }
+  await open('streams/replies/ann/1')
+  await take('stream')
   await open('tables/stock')
   await take('table')
   await dialog('fruit/100', 'dialog-row', () => page.getByText('Edit', { exact: true }).click())
