@@ -271,6 +271,11 @@ describe('group offsets', () => {
           offsets: [{ topic: 't', partition: 0, offset: 5, generation: by }],
         },
       })
+    const offsets = [{ topic: 't', partition: 0, offset: 5 }]
+    expect(await a.errorOf('commitOffsets', { group: 'g', memberId: 'a', offsets })).toMatchObject({
+      code: 'STALE_GENERATION',
+      message: 'the commit for t[0] has a memberId, but no generation',
+    })
     expect(await publish(generation + 7)).toMatchObject({ error: { code: 'STALE_GENERATION' } })
     expect(await a.call('listOffsets', { topic: 'out', at: 'end' })).toMatchObject({
       offsets: [{ offset: 0 }],
