@@ -165,7 +165,11 @@ export type { SqlValue } from './sql/values.ts'
 export type { StreamSource } from './stream/pipe.ts'
 export type { ReadOnlyStream, StreamReader, StreamRecord } from './stream/read-only-stream.ts'
 export type { CreateStreamOptions, PipeOptions, Stream } from './stream/stream.ts'
-export type { StreamOptions, StreamReadOptions } from './stream/stream-options.ts'
+export type {
+  StreamBytesOptions,
+  StreamOptions,
+  StreamReadOptions,
+} from './stream/stream-options.ts'
 export type { Lease, LeaseOptions } from './table/lease.ts'
 export type { Lock, LockOptions, TryLockOptions, TryLockResult } from './table/lock.ts'
 export type { RowRange } from './table/lookup.ts'

@@ -17,6 +17,8 @@ export const streamLimits = {
   streamWritersMax: 1000,
   /** A writer that was idle for this long may be forgotten, if the stream needs the space. */
   streamWriterIdleMs: 600_000,
+  /** A stream fails if the writer that pipes into it sends nothing for this long. */
+  streamWriterTimeoutMs: 10_000,
   /** About ten years. */
   streamTtlMsMax: 315_360_000_000,
   /** Streams in one page of `listStreams`. */

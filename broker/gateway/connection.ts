@@ -60,6 +60,7 @@ export class Connection
   closed = false
   private readonly openedAt: number
   private closedAt = 0
+  private receivedAt: number | undefined
   private readonly context: ServiceContext
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly socket: ServerSocket
@@ -118,6 +119,11 @@ export class Connection
 
   get failsOver(): boolean {
     return this.handshake.client.failsOver === true
+  }
+
+  /** See `Caller.activeAt`. */
+  get activeAt(): number | undefined {
+    return this.inbound.isPaused && !this.closed ? this.context.broker.clock.now() : this.receivedAt
   }
 
   get idle(): boolean {
@@ -380,6 +386,7 @@ export class Connection
       this.peer.discardInput(bytes)
       return
     }
+    this.receivedAt = this.context.broker.clock.now()
     if (this.isAuthenticated) this.inbound.checkPartialMessage()
     if (isSliceOver()) this.inbound.defer()
   }

@@ -26,6 +26,7 @@ export interface SessionConnection {
   readonly address: string
   readonly output: Output
   readonly closed: boolean
+  readonly activeAt?: number | undefined
   push(frame: Frame): void
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void
   pushShared(message: SharedMessage): void
@@ -104,6 +105,10 @@ export class Session implements MemberCaller, Receiver {
 
   pushShared(message: SharedMessage): void {
     this.connection.pushShared(message)
+  }
+
+  get activeAt(): number | undefined {
+    return this.connection.activeAt
   }
 
   beginLongPoll(): () => void {

@@ -50,6 +50,8 @@ export interface Caller {
   readonly access: Access | undefined
   /** True after a disconnect or during shutdown. Long polls must complete immediately. */
   readonly isClosing: boolean
+  /** The monotonic time of its connection's last input, or the current time while the broker does not read it. */
+  readonly activeAt?: number | undefined
   readonly output: ResponseBudget
   /** Calls `fn` on disconnect or shutdown. @returns a function that unsubscribes */
   onClosing(fn: () => void): () => void

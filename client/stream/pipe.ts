@@ -1,11 +1,12 @@
 // Copies an iterable to a stream and closes it.
 //
 // Guarantees: the stream gets a prefix of the source, and ends only after all of it. Memory is bounded. While the
-// source is silent, the stream does not expire, and a close by someone else is noticed within a second.
+// source is silent, the stream does not expire, and a close by someone else is noticed within a second
+// (heartbeats.ts).
 
 import { abortable, linkSignals } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
-import { LogloomError, warn } from '../../wire/index.ts'
+import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
 import { Notifier } from '../base/notifier.ts'
 import { typeName } from '../base/values.ts'
@@ -30,7 +31,6 @@ export interface ChunkEncoder {
 }
 
 const pendingBytesMax = 1 << 20
-const silenceMs = 500
 
 export class Pipe {
   readonly #writes: StreamWrites
@@ -39,8 +39,6 @@ export class Pipe {
   readonly #stop = new AbortController()
   readonly #progress = new Notifier()
   #pendingBytes = 0
-  #hasWritten = false
-  #cancelTimer = (): void => {}
 
   constructor(writes: StreamWrites, target: Target) {
     this.#writes = writes
@@ -55,10 +53,15 @@ export class Pipe {
   ): Promise<void> {
     const { signal, release } = linkSignals(this.#stop.signal, this.#writes.closing, abort)
     let chunks: AsyncIterator<unknown> | Iterator<unknown> | undefined
+    let hasSourceEnded = false
+    let stopHeartbeats: (() => void) | undefined
     try {
       if (typeof source !== 'function' && !(source instanceof Promise)) chunks = iteratorOf(source)
       signal.throwIfAborted()
-      this.#watch()
+      stopHeartbeats = this.#writes.heartbeats.add(this.#target, error => {
+        // After that, the response to the close decides.
+        if (!hasSourceEnded) this.#stop.abort(error)
+      })
       const started = typeof source === 'function' ? source(signal) : source
       chunks ??= iteratorOf(await abortable(Promise.resolve(started), signal))
       for (;;) {
@@ -70,7 +73,7 @@ export class Pipe {
         while (this.#isFull) await abortable(this.#progress.wait(), signal)
       }
       encoder.end()
-      this.#cancelTimer()
+      hasSourceEnded = true
       this.#push({ close: { close: 'ended' } })
       // An abort can no longer keep the stream from ending.
       while (this.#pendingBytes > 0) await this.#progress.wait()
@@ -81,7 +84,7 @@ export class Pipe {
       if (chunks !== undefined) void this.#cancel(chunks, error)
       throw error
     } finally {
-      this.#cancelTimer()
+      stopHeartbeats?.()
       release()
     }
   }
@@ -112,26 +115,13 @@ export class Pipe {
       this.#stop.abort(error)
       settle()
     }
-    const succeed = (_: number, state: unknown): void => {
+    const succeed = (_: number, { state, reason }: Frame): void => {
       if (state !== 'failed' || write.close === undefined) return settle()
-      const message = `stream ${this.#target.name} has already failed`
+      const message = `stream ${this.#target.name} has already failed${typeof reason === 'string' ? `: ${reason}` : ''}`
       fail(new LogloomError('STREAM_CLOSED', message, { topic: streamTopic(this.#target.name) }))
     }
     this.#writes.push({ target: this.#target, ...write, succeed, fail })
     this.#pendingBytes += bytes
-    this.#hasWritten ||= write.value !== undefined
-  }
-
-  #watch(): void {
-    this.#cancelTimer = this.#writes.connection.clock.schedule(silenceMs, () => {
-      try {
-        if (!this.#hasWritten && this.#pendingBytes === 0) this.#push({})
-        this.#hasWritten = false
-        this.#watch()
-      } catch (error) {
-        this.#stop.abort(error)
-      }
-    })
   }
 }
 

@@ -14,6 +14,7 @@ import type { Reader } from '../reader/reader.ts'
 import {
   formatOf,
   readableTopic,
+  type StreamBytesOptions,
   type StreamCallOptions,
   type StreamOptions,
   type StreamReadOptions,
@@ -36,6 +37,8 @@ export interface ReadOnlyStream<V = string> {
    * @throws during iteration: UNKNOWN_TOPIC if the stream is missing or expires; STREAM_FAILED after its last record
    */
   read(options?: StreamReadOptions): StreamReader<V>
+  /** The stored bytes, as the body of a `Response` needs them. The values are not delimited. */
+  readable(options: StreamBytesOptions): ReadableStream<Uint8Array>
   /** Like {@link read}, as a `ReadableStream` of the values. Cancelling it stops only this read. */
   readable(options?: StreamReadOptions): ReadableStream<V>
   /** Resolves with undefined if the stream does not exist. It does not restart the TTL. */
@@ -56,6 +59,10 @@ export class StreamReads<V> implements ReadOnlyStream<V> {
   }
 
   read(options: StreamReadOptions = {}): StreamReader<V> {
+    return this.#open(options, this.#as)
+  }
+
+  #open(options: StreamReadOptions, as: ReturnType<typeof formatOf>): StreamReader<V> {
     checkOptions(streamReadOptions, options)
     const { from = 'beginning', onGap } = options
     const topic = streamTopic(this.name)
@@ -65,12 +72,15 @@ export class StreamReads<V> implements ReadOnlyStream<V> {
     // A power failure would otherwise leave a hole with only a warning.
     const onLost = onGap === undefined ? 'error' : 'skip'
     const settings = { ...options, from, onLost, partition: 0 } as const
-    const reader = this.#readers.open(readableTopic(this.name, this.#as), settings)
+    const reader = this.#readers.open(readableTopic(this.name, as), settings)
     return reader as unknown as StreamReader<V>
   }
 
-  readable(options: StreamReadOptions = {}): ReadableStream<V> {
-    const reader = this.read(options)
+  readable(options: StreamBytesOptions): ReadableStream<Uint8Array>
+  readable(options?: StreamReadOptions): ReadableStream<V>
+  readable(options: Partial<StreamBytesOptions> = {}): ReadableStream<V | Uint8Array> {
+    const { as, ...rest } = options
+    const reader = as === 'bytes' ? this.#open(rest, as) : this.read(options)
     const records = reader[Symbol.asyncIterator]()
     let isCancelled = false
     const pull = async (controller: ReadableStreamDefaultController<V>): Promise<void> => {

@@ -22,6 +22,9 @@ export type StreamReadOptions = Pick<
   'from' | 'until' | 'limit' | 'maxBytes' | 'signal' | 'onRetry' | 'onGap' | 'onInvalid'
 >
 
+/** Options of {@link Stream.readable} for the stored bytes, whatever the format of the handle. */
+export type StreamBytesOptions = StreamReadOptions & { readonly as: 'bytes' }
+
 export interface StreamCallOptions {
   readonly signal?: AbortSignal | undefined
 }

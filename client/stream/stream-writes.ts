@@ -12,6 +12,7 @@ import { Notifier } from '../base/notifier.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
+import { Heartbeats } from './heartbeats.ts'
 import { explainNoStreams } from './read-only-stream.ts'
 
 /** What a handle knows about its stream. */
@@ -21,7 +22,7 @@ export interface Target {
   topicId: number | undefined
 }
 
-/** A value, a close, or neither: then it only checks that the stream is open. One callback is called, once. */
+/** A value or a close. One callback is called, once. */
 export interface Write {
   readonly target: Target
   readonly value?: Uint8Array
@@ -29,7 +30,7 @@ export interface Write {
   readonly close?:
     | { readonly close: 'ended' }
     | { readonly close: 'failed'; readonly reason: string }
-  succeed(offset: number, state: unknown): void
+  succeed(offset: number, response: Frame): void
   fail(error: LogloomError): void
 }
 
@@ -45,6 +46,7 @@ export const heldBytes = ({ value }: Pick<Write, 'value'>): number =>
 
 export class StreamWrites {
   readonly connection: Connection
+  readonly heartbeats: Heartbeats
   queuedBytes = 0
   readonly #timeoutMs: number
   readonly #id = randomId()
@@ -59,6 +61,7 @@ export class StreamWrites {
     this.connection = connection
     // A retry must arrive while the stream still remembers its writer.
     this.#timeoutMs = Math.min(deliveryTimeoutMs, streamLimits.streamWriterIdleMs / 2)
+    this.heartbeats = new Heartbeats(connection, (op, fields) => this.#call(op, fields))
   }
 
   /** Aborts when the client starts to close. */
@@ -119,8 +122,9 @@ export class StreamWrites {
     while (queue.length > 0) {
       const writes = queue.splice(0, countJoinable(queue))
       try {
-        const { offset, state } = await this.#send(writes)
-        for (const [i, write] of writes.entries()) this.#release(write).succeed(offset + i, state)
+        const { offset, response } = await this.#send(writes)
+        for (const [i, write] of writes.entries())
+          this.#release(write).succeed(offset + i, response)
       } catch (cause) {
         const error = asLogloomError(cause)
         const target = writes[0]?.target
@@ -140,7 +144,7 @@ export class StreamWrites {
   }
 
   /** `offset` is that of the first value. */
-  async #send(writes: readonly Write[]): Promise<{ offset: number; state: unknown }> {
+  async #send(writes: readonly Write[]): Promise<{ offset: number; response: Frame }> {
     const { target, key } = writes[0] as Write
     const values = writes.flatMap(({ value }) => (value === undefined ? [] : [value]))
     const close = writes.at(-1)?.close
@@ -153,11 +157,13 @@ export class StreamWrites {
       writer: values.length > 0 ? { id: this.#id, epoch: this.#epoch++, sequence: 0 } : undefined,
       ...close,
     })
-    const response = await this.connection
-      .call('appendStream', fields, { timeoutMs: this.#timeoutMs })
-      .catch(explainFailure)
+    const response = await this.#call('appendStream', fields)
     target.topicId ??= uintOf(response, 'topicId')
-    return { offset: values.length > 0 ? uintOf(response, 'offset') : 0, state: response['state'] }
+    return { offset: values.length > 0 ? uintOf(response, 'offset') : 0, response }
+  }
+
+  #call(op: string, fields: Frame): Promise<Frame> {
+    return this.connection.call(op, fields, { timeoutMs: this.#timeoutMs }).catch(explainFailure)
   }
 }
 
@@ -167,9 +173,9 @@ function countJoinable(queue: readonly Write[]): number {
   let bytes = first.value?.length ?? 0
   let count = 1
   for (; count < Math.min(queue.length, requestValuesMax); count++) {
-    const { target, value, key, close } = queue[count] as Write
+    const { target, value, key } = queue[count] as Write
     bytes += (value?.length ?? 0) + (key?.length ?? 0)
-    const fits = value === undefined ? close !== undefined : key === first.key
+    const fits = value === undefined || key === first.key
     const followsValue = queue[count - 1]?.value !== undefined
     if (!fits || !followsValue || target !== first.target || bytes > requestBytesMax) break
   }

@@ -20,7 +20,12 @@ import {
   type StreamReader,
   StreamReads,
 } from './read-only-stream.ts'
-import type { StreamCallOptions, StreamOptions, StreamReadOptions } from './stream-options.ts'
+import type {
+  StreamBytesOptions,
+  StreamCallOptions,
+  StreamOptions,
+  StreamReadOptions,
+} from './stream-options.ts'
 import type { StreamWrites, Target, Write } from './stream-writes.ts'
 
 /** Options of {@link Stream.create}. */
@@ -118,8 +123,8 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
   /**
    * Appends all chunks of the source, and then closes the stream. If the source throws, `signal` aborts or the client
    * closes, it fails the stream instead, and rethrows. A text stream also takes chunks of UTF-8, such as a response
-   * body.
-   * @throws STREAM_CLOSED if someone else has closed the stream. The source is then cancelled.
+   * body. The broker fails the stream if this client dies, or is unreachable for 10 s.
+   * @throws STREAM_CLOSED if someone else has closed or failed the stream. The source is then cancelled.
    */
   async pipeFrom(
     source: StreamSource<Input | (Input extends string ? Uint8Array : never)>,
@@ -178,7 +183,9 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     return this.#source.read(options)
   }
 
-  readable(options?: StreamReadOptions): ReadableStream<V> {
+  readable(options: StreamBytesOptions): ReadableStream<Uint8Array>
+  readable(options?: StreamReadOptions): ReadableStream<V>
+  readable(options?: StreamReadOptions): ReadableStream<V | Uint8Array> {
     return this.#source.readable(options)
   }
 
@@ -186,8 +193,7 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     return this.#source.describe(options)
   }
 
-  /** Fails the stream even if `reason` throws. */
-  /** Never rejects, because the caller needs `cause`. A stream that cannot be failed stays open until it expires. */
+  /** Fails the stream even if `reason` throws. Never rejects, because the caller needs `cause`. */
   async #failAfter(cause: unknown, reason: (error: unknown) => string): Promise<void> {
     let text = reasonDefault
     try {
@@ -198,8 +204,9 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
     try {
       await this.fail(text)
     } catch (error) {
-      const isRepeated = error instanceof LogloomError && error.code === Object(cause).code
-      if (isRepeated || isMissingTopic(error)) return
+      if (isMissingTopic(error)) return
+      this.#writes.heartbeats.reset()
+      if (error instanceof LogloomError && error.code === Object(cause).code) return
       warn(`cannot mark stream ${this.name} as failed: ${String(error)}`, 'LOGLOOM_CONNECTION')
     }
   }

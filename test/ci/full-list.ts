@@ -122,9 +122,9 @@ const fixedParts: TestList = {
     files: longFiles({
       'compatibility/pairwise': 'compatibility verifiable',
       'integration/browser': `console-admin console-format console-jobs console-log console-proxy console-records
-        console-sql console-tables event-source kafka-codecs rejected-origin sign-in watch`,
+        console-sql console-streams console-tables event-source kafka-codecs rejected-origin sign-in watch`,
       'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
-        sql/query table/reconnect`,
+        sql/query stream/dead-writer-cluster table/reconnect`,
       'integration/grafana': 'dashboards',
     }),
   },

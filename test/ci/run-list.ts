@@ -29,8 +29,8 @@ export const runList: TestList = {
       'integration/broker/security': 'authentication tls',
       'integration/broker/snapshot': 'round-trip',
       'integration/browser': 'browser chat console',
-      'integration/client': 'package producer/retries reader/as-of',
-      'integration/docs': 'samples',
+      'integration/client': 'package producer/retries reader/as-of stream/dead-writer',
+      'integration/docs': 'python samples',
       'integration/examples': 'postgres-loglet',
       'integration/grafana': 'values',
       'integration/sql': `clients/libraries clients/node-postgres differential/events differential/imports

@@ -16,7 +16,10 @@ const connection = `gateway/client-connection gateway/connection gateway/output 
 const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   jobs: {},
   leases: {},
-  streams: {},
+  streams: {
+    'the writer of a pipe has a lease':
+      'applications/leases/propose applications/leases/renewals applications/leases/state/lease-machine',
+  },
   tables: {
     'a condition can name a lease': 'applications/leases/state/lease-machine',
     'its rows are derived from stored batches': 'batches/decompress-stored batches/stored-batch',

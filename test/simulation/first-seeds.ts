@@ -363,6 +363,7 @@ export const commandSeeds: SeedTable = {
       'created with content: true',
       'archived a deleted stream',
       'stream restored',
+      'heartbeatStreams ok',
       'rebuilt from a checkpoint',
       'applied relocate',
       'switch',

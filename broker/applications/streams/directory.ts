@@ -45,8 +45,10 @@ export const partitionOfStream = (topic: TopicState): PartitionState =>
 /** For a write to a closed stream, and for a reader at the end of one that has not failed. */
 export function streamClosed(topic: TopicState): LogloomError {
   const details = { topic: topic.name, topicId: topic.id, end: partitionOfStream(topic).next }
-  const message = `stream ${streamNameOf(topic.name)} is closed`
-  return withoutStack(() => new LogloomError('STREAM_CLOSED', message, details))
+  const reason = topic.config[streamKeys.reason]
+  const message = `stream ${streamNameOf(topic.name)} is closed${reason === undefined ? '' : `, because it has failed: ${reason}`}`
+  const all = { ...details, ...(reason !== undefined && { reason }) }
+  return withoutStack(() => new LogloomError('STREAM_CLOSED', message, all))
 }
 
 /** What a reader gets after the last value of a closed stream. */

@@ -1,5 +1,5 @@
 // Expires idle streams. Apply sees the writes itself; each broker reports the reads that it serves, and the maintenance
-// leader proposes the expiry.
+// leader proposes the expiry. It also fails the streams of dead writers (writer-leases.ts).
 
 import {
   type ApplicationBroker,
@@ -62,6 +62,14 @@ export class StreamExpiry {
     const [reported, expired] = await Promise.allSettled([this.report(), this.expire(signal)])
     if (expired.status === 'rejected') throw expired.reason
     if (reported.status === 'rejected') throw reported.reason
+  }
+
+  /** Fails the streams whose writer's lease has expired. */
+  async failAbandoned(signal: AbortSignal): Promise<void> {
+    const { broker } = this
+    const { rows } = broker.machineOf(streamState)
+    while (!signal.aborted && broker.isOldest && rows.firstExpiredLease() !== undefined)
+      await this.propose({ type: 'failAbandonedStreams', now: broker.now }, streamsPerCommandMax)
   }
 
   private async expire(signal: AbortSignal): Promise<void> {

@@ -13,14 +13,16 @@ import { streamOperations } from './operations.ts'
 import { streamsLevel } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
 import { streamKeys } from './state/stream-topics.ts'
+import { renewalCheckMs, WriterLeases } from './writer-leases.ts'
 
 export const streams: Application = {
   state: streamState,
   start: context => {
     const { broker, logger } = context
     const expiry = new StreamExpiry(broker, logger)
+    const writers = new WriterLeases(context)
     return {
-      operations: streamOperations(expiry),
+      operations: streamOperations(expiry, writers),
       routes: streamRoutes({ order: new ProducerOrder(), retries: new ProducerRetries() }),
       rules: { checkChange: command => checkRestoredStream(broker, command) },
       managedTopics: {
@@ -35,6 +37,18 @@ export const streams: Application = {
           consequence: 'streams do not expire, or reads do not keep them from expiring',
           intervalMs: expiryCheckMs,
           run: signal => expiry.run(signal),
+        },
+        {
+          name: 'stream-writer-renewal',
+          consequence: 'streams fail although their writers are alive',
+          intervalMs: renewalCheckMs,
+          run: () => writers.renew(),
+        },
+        {
+          name: 'stream-writer-timeout',
+          consequence: 'the streams of dead writers stay open',
+          intervalMs: expiryCheckMs,
+          run: signal => expiry.failAbandoned(signal),
         },
       ],
       metrics: registry => {

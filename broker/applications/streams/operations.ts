@@ -1,6 +1,6 @@
 // The WebSocket operations on streams (protocol.md 18). Clients read a stream with `subscribe`.
 
-import { runUnsliced } from '../../../wire/async/time-slice.ts'
+import { mapSliced, runUnsliced } from '../../../wire/async/time-slice.ts'
 import {
   optArray,
   optBin,
@@ -36,7 +36,8 @@ import {
   streamExists,
   writerId,
 } from './service.ts'
-import { isClosedStream } from './state/stream-topics.ts'
+import { isClosedStream, streamKeys, streamStateOf } from './state/stream-topics.ts'
+import type { WriterLeases } from './writer-leases.ts'
 
 interface StreamRequest {
   readonly topic: string
@@ -44,10 +45,24 @@ interface StreamRequest {
   readonly topicId: number | undefined
 }
 
-export function streamOperations(expiry: StreamExpiry): Record<string, AnyOperation> {
+interface AppendRequest extends StreamRequest, Append {
+  /** The id under which the client sends heartbeats. */
+  readonly pipe: string | undefined
+}
+
+interface Heartbeat {
+  readonly pipe: string
+  readonly topicIds: readonly number[]
+}
+
+export function streamOperations(
+  expiry: StreamExpiry,
+  writers: WriterLeases,
+): Record<string, AnyOperation> {
   return {
     createStream: createOperation,
-    appendStream: appendOperation(expiry),
+    appendStream: appendOperation(expiry, writers),
+    heartbeatStreams: heartbeatOperation(expiry, writers),
     describeStream: describeOperation,
     deleteStream: deleteOperation,
     listStreams: listOperation,
@@ -85,10 +100,12 @@ const createOperation: ApplicationOperation<NewStream & { readonly ifNotExists: 
   },
 }
 
-function parseAppend(frame: Frame): StreamRequest & Append {
-  const values = optArray(frame, 'values') ?? []
-  if (!values.every(value => value instanceof Uint8Array))
-    throw invalid(frame, 'each value must be binary', 'values')
+function parseAppend(frame: Frame): AppendRequest {
+  const values = (optArray(frame, 'values') ?? []).map(value => {
+    if (typeof value === 'string') return Buffer.from(value)
+    if (value instanceof Uint8Array) return value
+    throw invalid(frame, 'each value must be binary or a string', 'values')
+  })
   const close = optStr(frame, 'close')
   if (close !== undefined && close !== 'ended' && close !== 'failed')
     throw invalid(frame, 'close must be ended or failed', 'close')
@@ -99,18 +116,26 @@ function parseAppend(frame: Frame): StreamRequest & Append {
     epoch: uint(given, 'epoch'),
     sequence: uint(given, 'sequence'),
   }
+  const pipe = checkText('pipe', optStr(frame, 'pipe'))
+  if (pipe !== undefined && (values.length > 0 || close !== undefined))
+    throw invalid(frame, 'send pipe in a request without values and close', 'pipe')
   const { topic, topicId } = parseStream(frame)
-  return { topic, topicId, values, key: optBin(frame, 'key'), close, reason, writer }
+  return { topic, topicId, values, key: optBin(frame, 'key'), close, reason, writer, pipe }
 }
 
-/** Without values or `close`, it only restarts the TTL and checks that the stream is still open. */
-const appendOperation = (expiry: StreamExpiry): ApplicationOperation<StreamRequest & Append> => ({
+/** Without values or `close`, it restarts the TTL, checks that the stream is still open, and attaches a `pipe`. */
+const appendOperation = (
+  expiry: StreamExpiry,
+  writers: WriterLeases,
+): ApplicationOperation<AppendRequest> => ({
   api: 'produce',
   hasRecords: ({ values }) => values.length > 0,
   rule: mayAppend,
+  hasByteStrings: ({ values }) =>
+    Array.isArray(values) && values.some(value => typeof value === 'string'),
   parse: parseAppend,
-  handle: async (context, request, { principal }) => {
-    const { topic: name, topicId, values, key, close } = request
+  handle: async (context, request, caller) => {
+    const { topic: name, topicId, values, key, close, pipe } = request
     const isEmpty = values.length === 0 && close === undefined
     // Apply rejects an id that is outdated.
     const known = context.broker.managedTopic(name)
@@ -119,7 +144,8 @@ const appendOperation = (expiry: StreamExpiry): ApplicationOperation<StreamReque
     if (isEmpty) {
       if (isClosedStream(topic)) throw streamClosed(topic)
       expiry.touch(topic)
-      return { topicId: topic.id, state: 'open' }
+      const attached = pipe !== undefined && (await writers.attach(caller, pipe, topic))
+      return { topicId: topic.id, state: 'open', ...(attached && { attached }) }
     }
     checkKeyBytes((key?.length ?? 0) * values.length, context.settings.frameBytesMax)
     await checkValues(topic, values)
@@ -127,10 +153,37 @@ const appendOperation = (expiry: StreamExpiry): ApplicationOperation<StreamReque
     const batches = runUnsliced(buildBatches(context, values, key))
     const writer = request.writer && {
       ...request.writer,
-      id: writerId(principal, request.writer.id),
+      id: writerId(caller.principal, request.writer.id),
     }
     const { offset, state } = await appendToStream(context, topic, { ...request, writer }, batches)
-    return { topicId: topic.id, offset, state }
+    const reason = topic.config[streamKeys.reason]
+    return { topicId: topic.id, offset, state, ...(reason !== undefined && { reason }) }
+  },
+})
+
+/** It does not wait for the log, and is never shed. A stream that this broker does not know yet counts as stopped. */
+const heartbeatOperation = (
+  expiry: StreamExpiry,
+  writers: WriterLeases,
+): ApplicationOperation<Heartbeat> => ({
+  api: 'group',
+  rule: anyPrincipal,
+  parse: frame => {
+    const topicIds = optArray(frame, 'topicIds') ?? []
+    if (!topicIds.every(id => typeof id === 'number'))
+      throw invalid(frame, 'each topic id must be a number', 'topicIds')
+    return { pipe: checkText('pipe', str(frame, 'pipe')), topicIds }
+  },
+  handle: async ({ broker }, { pipe, topicIds }, caller) => {
+    writers.heartbeat(caller, pipe)
+    const stopped: number[] = []
+    await mapSliced(topicIds, id => {
+      const topic = broker.topicById(id)
+      const isOpen = topic !== undefined && streamStateOf(topic) === 'open'
+      if (isOpen && caller.access?.may('topic', topic.name, 'write') !== false) expiry.touch(topic)
+      else stopped.push(id)
+    })
+    return { stopped }
   },
 })
 

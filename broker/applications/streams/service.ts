@@ -31,7 +31,7 @@ import {
   mediaTypeOf,
   type Values,
 } from './content.ts'
-import { partitionOfStream, unknownStream } from './directory.ts'
+import { partitionOfStream, streamClosed, unknownStream } from './directory.ts'
 import {
   type AppendResult,
   type AppendStream,
@@ -123,11 +123,12 @@ export function streamExists(topic: string, hint?: string): LogloomError {
  */
 export async function appendToStream(
   context: ApplicationContext,
-  { id: topicId, name }: TopicState,
+  topic: TopicState,
   { close, reason, writer, seq }: Omit<Append, 'values' | 'key'>,
   built: Batches,
   isInitial = false,
 ): Promise<AppendResult> {
+  const { id: topicId, name } = topic
   const fields: AppendStream = {
     type: 'appendStream',
     now: context.broker.now,
@@ -144,9 +145,9 @@ export async function appendToStream(
   const decision = await appendRecords(context, {
     action: { command, batches, appended: ({ duplicate }) => (duplicate ? [] : batches) },
   })
-  if (!decision.ok)
-    throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
-  return decision.result as AppendResult
+  if (decision.ok) return decision.result as AppendResult
+  if (decision.code === 'STREAM_CLOSED') throw streamClosed(topic)
+  throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
 }
 
 export async function deleteStream(context: ApplicationContext, { id }: TopicState): Promise<void> {

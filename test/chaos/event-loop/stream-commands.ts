@@ -103,6 +103,16 @@ export const streamCommands: Readonly<Record<string, readonly Case[]>> = {
       refused: 'LIMIT_EXCEEDED',
     },
   ],
+  heartbeatStreams: [
+    {
+      what: 'the most streams',
+      fields: async world => {
+        await createAll(world, valuesMax, { [streamKeys.ttlMs]: '60000' })
+        const topicIds = [...world.running.broker.streams.byName.values()].map(({ id }) => id)
+        return { pipe: 'p', topicIds: topicIds.slice(-valuesMax) }
+      },
+    },
+  ],
   describeStream: [{ fields: world => newStream(world) }],
   deleteStream: [{ what: 'the most writers', fields: fullStream }],
   listStreams: [list('a full page', {}), list('no match', { prefix: 'absent' })],

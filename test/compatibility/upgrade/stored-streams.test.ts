@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:f
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
+import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
 import { connected } from '../../support/broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../support/broker/snapshot/fixture.ts'
@@ -32,6 +33,14 @@ describe.each(formats)('streams of %s', format => {
       const { url, broker } = await scene.broker({ data, authentication: 'none', ...afterDowntime })
       const client = await scene.clientOf(url)
       expect(await readStreamState(client)).toEqual(expected.killed)
+      const leases = broker.machineOf(leaseState).list()
+      expect(leases).toHaveLength(expected.hasWriter === true ? 1 : 0)
+      for (const [lease] of leases) {
+        await connected(url, connection => connection.call('endLease', { lease }))
+        await expect
+          .poll(() => client.stream('kept/attached').describe())
+          .toMatchObject({ state: 'failed' })
+      }
       expect(await appendAs(url, 1, 'b')).toBe(204)
       expect(await appendAs(url, 2, 'b')).toBe(409)
       expect(await appendAs(url, 2, 'c')).toBe(200)

@@ -1,4 +1,5 @@
-// Streams need feature level 23, while ACLs for them and bounded reads work before it; for rolling-upgrade.ts.
+// Streams need feature level 23, while ACLs for them and bounded reads work before it. Failing the stream of a dead writer
+// needs level 26. For rolling-upgrade.ts.
 
 import { expect } from 'vitest'
 import type { ReadOptions } from '../../../client/index.ts'
@@ -105,4 +106,38 @@ export const streams = {
       expect(await read(url, lastBefore)).toEqual(['2', '3'])
     }
   },
+}
+
+/** Needs a cluster with streams. */
+export const streamWriters = {
+  async expectClosed(urls: readonly string[]): Promise<void> {
+    for (const [n, url] of urls.entries()) {
+      expect(await attachWriter(url, `unattached/${n}`)).not.toHaveProperty('attached')
+      await expectStoppablePipe(url, `unattached/${n}`)
+    }
+  },
+  async expectOpen(urls: readonly string[]): Promise<void> {
+    for (const [n, url] of urls.entries()) {
+      await expect.poll(() => attachWriter(url, `attached/${n}`)).toMatchObject({ attached: true })
+      await expectStoppablePipe(url, `attached/${n}`)
+    }
+  },
+}
+
+async function attachWriter(url: string, stream: string): Promise<Frame> {
+  await call(url, 'createStream', { stream, ifNotExists: true })
+  return call(url, 'appendStream', { stream, pipe: 'gate' })
+}
+
+function expectStoppablePipe(url: string, stream: string): Promise<void> {
+  return withClient({ url }, async client => {
+    const source = new ReadableStream<string>({ start: controller => controller.enqueue('a') })
+    const piping = client
+      .stream(stream)
+      .pipeFrom(source)
+      .catch((error: unknown) => error)
+    expect(await valuesOf(client.stream(stream).read({ limit: 1 }))).toEqual(['a'])
+    await client.stream(stream).close()
+    expect(await piping).toMatchObject({ code: 'STREAM_CLOSED' })
+  })
 }

@@ -1,4 +1,4 @@
-// What feature level 23 stores, for streams, as plain values.
+// What a release stores for streams, as plain values.
 
 import type { Client } from '../../../client/index.ts'
 
@@ -6,6 +6,8 @@ import type { Client } from '../../../client/index.ts'
 export interface StreamFixture {
   readonly snapshot: unknown
   readonly killed: unknown
+  /** Whether `kept/attached` has a writer with a lease, which needs feature level 26. */
+  readonly hasWriter?: boolean
 }
 
 /** The streams that never expire, without their topic ids, which a restore changes. */

@@ -19,7 +19,7 @@ if (folder === undefined || target === undefined)
   throw new Error('usage: write-stream-fixtures.js BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
 const pathOf = (suffix: string): string => resolve(target, `streams.${suffix}`)
 if (existsSync(pathOf('json'))) throw new Error(`${pathOf('json')} exists, and must not change`)
-const { cli, client } = await releaseIn(folder)
+const { cli, client, openConnection } = await releaseIn(folder)
 
 const hourMs = 3_600_000
 
@@ -40,6 +40,15 @@ async function fill(sdk: Client, suffix: string): Promise<void> {
   const startedAt = performance.now()
   while (performance.now() - startedAt < 300) for await (const _ of expired.read({ limit: 1 }));
   await until(async () => (await expired.describe()) === undefined)
+}
+
+/** Attaches a writer that sends no heartbeats, if the release can. */
+async function attachWriter(url: string, stream: string): Promise<boolean> {
+  const connection = await openConnection(url, {})
+  await connection.call('createStream', { stream })
+  const { attached } = await connection.call('appendStream', { stream, pipe: stream })
+  await connection.close()
+  return attached === true
 }
 
 await withDirectory(async directory => {
@@ -91,7 +100,10 @@ await withDirectory(async directory => {
   const last = await client.connect(broker.url)
   await fill(last, 'replayed')
   await appendAs(broker.url, 1, 'b')
-  const fixture: StreamFixture = { snapshot, killed: await readStreamState(last) }
+  if (await attachWriter(broker.url, 'kept/abandoned'))
+    await until(async () => (await last.stream('kept/abandoned').describe())?.state === 'failed')
+  const hasWriter = await attachWriter(broker.url, 'kept/attached')
+  const fixture: StreamFixture = { snapshot, killed: await readStreamState(last), hasWriter }
   await last.close()
   await broker.kill('SIGKILL')
   await forgetMachine(data)

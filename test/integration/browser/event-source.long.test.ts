@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
-import { connect } from '../../../client/index.ts'
+import { connect, type Stream } from '../../../client/index.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
 import { until } from '../../support/until.ts'
 import { CuttingProxy } from '../client/cutting-proxy.ts'
@@ -88,7 +88,11 @@ it('resumes streams exactly after cuts and a restart, and stops once they are cl
   onTestFinished(() => proxy.stop())
   const client = await connect(broker.url)
   onTestFinished(() => client.close())
-  const streams = (['text', 'json', 'bytes'] as const).map(as => client.stream<unknown>(as, { as }))
+  const streams = [
+    client.stream('text'),
+    client.stream('json', { as: 'json' }),
+    client.stream('bytes', { as: 'bytes' }),
+  ] as readonly Stream<unknown>[]
   for (const stream of streams) await stream.create()
   await browser.page.goto(`http://localhost:${(server.address() as AddressInfo).port}/`)
   await browser.page.evaluate(`window.sources = ['text', 'json', 'bytes'].map(name => {

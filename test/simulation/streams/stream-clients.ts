@@ -242,7 +242,10 @@ export async function follow(
 }
 
 /** One of the last streams that were visible, whether it still exists or not. */
-function pickRecent({ rng }: ServiceCluster, { history }: StreamModel): StreamRef | undefined {
+export function pickRecent(
+  { rng }: ServiceCluster,
+  { history }: StreamModel,
+): StreamRef | undefined {
   const recent = [...history.lives.values()].filter(({ versions }) => versions.some(isVisible))
   const candidates = rng.chance(0.7) ? recent.filter(life => isVisible(lastVersion(life))) : recent
   return candidates.length === 0 ? undefined : rng.pick(candidates.slice(-names.length * 2))

@@ -3,7 +3,8 @@
 //
 //   faults ── clocks are synchronized ── short TTLs expire ── read and remove the rest ── restore ── remove ── no rows
 
-import { streamsLevel } from '../../../broker/applications/streams/state/commands.ts'
+import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'
+import { attachedWritersLevel } from '../../../broker/applications/streams/state/commands.ts'
 import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
 import type { ApplicationHost } from '../../../broker/state/application.ts'
 import { isStreamTopic, streamTopic } from '../../../wire/streams.ts'
@@ -15,6 +16,7 @@ import { repeat, ServiceClient } from '../service/service-client.ts'
 import { type ServiceCluster, simulateServices, type Workload } from '../service/service-cluster.ts'
 import { type Archive, restoreSnapshot, takeSnapshot } from '../service/snapshot-client.ts'
 import { cleaningSettings } from '../sim-broker.ts'
+import { attachWriters, expectNoLeases, failDeadWriter } from './piping-writers.ts'
 import {
   checkEnd,
   closeAndDelete,
@@ -49,6 +51,7 @@ class Streams implements Workload {
   readonly clients = [
     ...['w1', 'w2', 'w3'].map(id => () => new StreamWriter(this.cluster, this.model, id).run()),
     () => createWithContent(this.cluster, this.model),
+    () => attachWriters(this.cluster, this.model),
     () => closeAndDelete(this.cluster, this.model),
     () => subscriber(this.cluster, this.model),
     () => subscriber(this.cluster, this.model),
@@ -74,7 +77,7 @@ class Streams implements Workload {
     // Each broker must have seen the feature level.
     const isFinalized = (): boolean =>
       cluster.nodes.length === cluster.machines.nodes.length &&
-      cluster.nodes.every(({ broker }) => broker.levels.finalized >= streamsLevel)
+      cluster.nodes.every(({ broker }) => broker.levels.finalized >= attachedWritersLevel)
     while (!isFinalized()) await cluster.clock.sleep(20)
   }
 
@@ -96,6 +99,7 @@ class Streams implements Workload {
     const { archive, cluster, model } = this
     check(archive !== undefined, 'no snapshot was taken')
     await this.waitForExpiry(shortTtlMsMax)
+    await this.waitForWriterTimeouts()
     await cluster.rebuildState()
     await cluster.converge()
     await this.compareList()
@@ -103,8 +107,11 @@ class Streams implements Workload {
     for (const life of this.history.current.filter(each => isVisible(lastVersion(each))))
       await this.readToEnd(life, life.topicId)
     await this.restore(archive)
-    // It needs two new streams.
-    if (!isLowered('streams.count') && !isLowered('streams.ids')) await this.keepByReading()
+    // Each needs two new streams.
+    if (!isLowered('streams.count') && !isLowered('streams.ids')) {
+      await this.keepByReading()
+      await failDeadWriter(cluster, model)
+    }
     await this.expectNothingLeft()
     model.verifyHistory()
   }
@@ -126,6 +133,17 @@ class Streams implements Workload {
   private waitForExpiry(ttlMs: number): Promise<void> {
     return this.cluster.strict.until(`the expiry of TTLs up to ${ttlMs} ms`, healMs, () =>
       this.history.current.every(life => life.ttlMs > ttlMs || !isVisible(lastVersion(life))),
+    )
+  }
+
+  /** The later checks need streams that do not change by themselves. */
+  private waitForWriterTimeouts(): Promise<void> {
+    return this.cluster.strict.until('the timeouts of writers', healMs, () =>
+      this.cluster.nodes.every(
+        ({ broker }) =>
+          broker.machineOf(leaseState).size === 0 &&
+          broker.machineOf(streamState).rows.firstExpiredLease() === undefined,
+      ),
     )
   }
 
@@ -221,6 +239,7 @@ class Streams implements Workload {
     const { cluster } = this
     await this.deleteAll()
     await cluster.converge()
+    expectNoLeases(cluster)
     for (const { name, broker } of cluster.nodes) {
       const host: ApplicationHost = Reflect.get(broker.machineOf(streamState), 'host')
       const topics = [...host.topics.byId.values()].filter(topic => isStreamTopic(topic.name))

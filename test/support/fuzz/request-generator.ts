@@ -343,6 +343,8 @@ const streamFields: Readonly<Record<string, Field>> = {
   close: mostlyNil(mostlyNil(text('ended', 'failed', 'deleted'))),
   reason: shortText,
   writer: either(mostlyNil(flag), mapOf({ id: shortText, epoch: counter, sequence: counter })),
+  pipe: mostlyNil(shortText),
+  topicIds: listOf(number(1, 7, 8, 9, 2 ** 32, 2 ** 53 - 1)),
   prefix: mostlyNil(streamName),
   after: mostlyNil(offset),
 }
@@ -350,6 +352,7 @@ const streamFields: Readonly<Record<string, Field>> = {
 export const streamOperations: readonly string[] = [
   'createStream',
   'appendStream',
+  'heartbeatStreams',
   'describeStream',
   'deleteStream',
   'listStreams',

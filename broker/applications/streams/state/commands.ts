@@ -7,6 +7,8 @@ import type { TopicState } from '../../../application-api.ts'
 
 /** The feature level that added this application. */
 export const streamsLevel = 23
+/** The feature level from which a stream fails when its writer dies. */
+export const attachedWritersLevel = 26
 
 /** An idempotent writer of one stream, as in the Durable Streams protocol. */
 export type Writer = {
@@ -41,8 +43,20 @@ export type AppendStream = {
   readonly seq: string | null
 }
 
+/** Ties an open stream to the lease of its writer, and grants or renews that lease. */
+export type AttachStreamWriter = {
+  readonly type: 'attachStreamWriter'
+  readonly topicId: number
+  readonly lease: string
+  readonly ttlMs: number
+  readonly owner: string | null
+}
+
 export type StreamCommand =
   | CreateStream
+  | AttachStreamWriter
+  /** Fails up to {@link streamsPerCommandMax} streams whose writer's lease has expired. */
+  | { readonly type: 'failAbandonedStreams'; readonly now: number }
   | { readonly type: 'deleteStream'; readonly topicId: number }
   /** The streams were read. */
   | { readonly type: 'touchStreams'; readonly now: number; readonly topicIds: readonly number[] }

@@ -2,7 +2,8 @@
 // decides which appends take effect, and when a stream is deleted.
 //
 // Guarantees: a closed stream never changes. An append with a writer takes effect at most once, and its retry is
-// reported as a duplicate even after the stream was closed. Nothing expires while a snapshot is running.
+// reported as a duplicate even after the stream was closed. Nothing expires while a snapshot is running. A stream
+// that is attached to a lease fails after that lease has expired, and a lease ends with its last stream.
 
 import { isStreamTopic, streamLimits, streamNameOf } from '../../../../wire/streams.ts'
 import {
@@ -24,9 +25,12 @@ import {
   topicRestoring,
   unknownTopic,
 } from '../../../application-api.ts'
+import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import {
   type AppendResult,
   type AppendStream,
+  type AttachStreamWriter,
+  attachedWritersLevel,
   type CreateStream,
   type StreamCommand,
   streamsLevel,
@@ -55,6 +59,8 @@ export const streamState: StateApplication<StreamMachine> = {
     deleteStream: { code: 170, level: streamsLevel, isNeverRejected: true },
     touchStreams: { code: 171, level: streamsLevel, isNeverRejected: true },
     expireStreams: { code: 172, level: streamsLevel, isNeverRejected: true },
+    attachStreamWriter: { code: 173, level: attachedWritersLevel },
+    failAbandonedStreams: { code: 174, level: attachedWritersLevel, isNeverRejected: true },
   },
   statusOf: streamStatusOf,
   open: host => new StreamMachine(host),
@@ -64,14 +70,26 @@ export const streamState: StateApplication<StreamMachine> = {
 const atOnce = 0
 /** How often a stream that is being restored is checked. Its TTL starts at the first check after the restore. */
 const restoringMs = 10_000
+const abandoned = {
+  close: 'failed',
+  reason: 'the writer stopped responding',
+  isInitial: false,
+  seq: null,
+} as const
 
 export class StreamMachine implements ApplicationMachine {
   readonly rows: StreamRows
   private readonly host: ApplicationHost
+  private readonly leases: LeaseMachine
 
   constructor(host: ApplicationHost) {
     this.host = host
     this.rows = new StreamRows(host.rows)
+    this.leases = host.machine(leaseState)
+    // A lease can have too many streams to fail them in the same command.
+    this.leases.onEnd(lease =>
+      this.rows.setExpired(lease, this.rows.attachedTo(lease, 1).length > 0),
+    )
   }
 
   /** Only restores reach these hooks. */
@@ -80,7 +98,9 @@ export class StreamMachine implements ApplicationMachine {
       if (isStreamTopic(name)) this.rows.update(id, { deadline: atOnce, isRestored: true })
     },
     deleted: ({ id, name }) => {
-      if (isStreamTopic(name)) this.rows.delete(id)
+      if (!isStreamTopic(name)) return
+      this.detach(id)
+      this.rows.delete(id)
     },
     trimLimit: () => Number.POSITIVE_INFINITY,
   }
@@ -115,6 +135,11 @@ export class StreamMachine implements ApplicationMachine {
     switch (command.type) {
       case 'createStream':
         return this.create(command, context)
+      case 'attachStreamWriter':
+        return this.attach(command)
+      case 'failAbandonedStreams':
+        this.failAbandoned(timeOf(command.now, context.time))
+        return done
       case 'deleteStream': {
         const topic = this.find(command.topicId)
         if (topic !== undefined) this.delete(topic, context)
@@ -187,7 +212,46 @@ export class StreamMachine implements ApplicationMachine {
     return { ok: true, result: { topicId: topic.id, created: true } }
   }
 
-  private changeState(topic: TopicState, command: AppendStream, time: number): void {
+  /** A stream that is not open is no error here: the writer's next heartbeat reports it. */
+  private attach({ topicId, lease, ttlMs, owner }: AttachStreamWriter): Outcome {
+    const topic = this.find(topicId)
+    if (topic === undefined || streamStateOf(topic) !== 'open') return done
+    const outcome = this.leases.apply(
+      this.leases.isLive(lease)
+        ? { type: 'renewLeases', ids: [lease] }
+        : { type: 'grantLease', id: lease, ttlMs, owner, token: null },
+    )
+    if (!outcome.ok) return outcome
+    this.rows.setExpired(lease, false)
+    if (this.rows.get(topicId).lease === lease) return done
+    this.detach(topicId)
+    this.rows.update(topicId, { lease })
+    return done
+  }
+
+  private detach(topicId: number): void {
+    const { lease } = this.rows.get(topicId)
+    if (!lease) return
+    this.rows.update(topicId, { lease: null })
+    if (this.rows.attachedTo(lease, 1).length > 0) return
+    this.rows.setExpired(lease, false)
+    this.leases.apply({ type: 'endLease', id: lease })
+  }
+
+  private failAbandoned(time: number): void {
+    for (let count = 0; count < streamsPerCommandMax; count++) {
+      const lease = this.rows.firstExpiredLease()
+      const [topicId] = lease === undefined ? [] : this.rows.attachedTo(lease, 1)
+      if (topicId === undefined) return
+      this.changeState(this.host.topics.byId.get(topicId) as TopicState, abandoned, time)
+    }
+  }
+
+  private changeState(
+    topic: TopicState,
+    command: Pick<AppendStream, keyof typeof abandoned>,
+    time: number,
+  ): void {
     const { close, isInitial, reason, seq } = command
     const state = close ?? (isInitial ? 'open' : null)
     if (state !== null || seq !== null) {
@@ -197,6 +261,7 @@ export class StreamMachine implements ApplicationMachine {
         ...(seq !== null && { [streamKeys.seq]: seq }),
       })
     }
+    if (close !== null) this.detach(topic.id)
     if (isInitial) this.rows.update(topic.id, { deadline: deadlineOf(topic, time) })
     else this.touch(topic, time)
   }
@@ -217,6 +282,7 @@ export class StreamMachine implements ApplicationMachine {
 
   /** While a snapshot is running, this only frees the name. */
   private delete(topic: TopicState, { time }: ApplyContext): void {
+    this.detach(topic.id)
     if (this.host.isHeld(time)) {
       this.host.managedTopics.configure(topic, { [streamKeys.state]: 'deleted' })
       this.rows.update(topic.id, { deadline: atOnce })

@@ -1,11 +1,13 @@
 // The rows of the streams application. Snapshots do not include them.
 //
-//   0, topic                     → the stream's deadline, creator and number of writers
+//   0, topic                     → the stream's deadline, creator, lease and number of writers
 //   1, deadline, topic           → nothing: the streams in the order in which they expire
 //   2, topic, 0, minute, writer  → nothing: the writers by the time of their last append, so that no command scans them
 //   2, topic, writer             → the writer's last append
+//   3, lease, 0, topic           → nothing: the open streams that are attached to a lease
+//   4, lease                     → nothing: the leases that have expired, and still have streams
 //
-// topic, minute: u32; deadline: u64; writer: base64url.
+// topic, minute: u32; deadline: u64; writer: base64url; lease: printable ASCII.
 
 import { getU32, putU32, putU64 } from '../../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../../wire/frames/frame.ts'
@@ -19,6 +21,8 @@ export type StreamRow = {
   readonly writers: number
   /** It came from a snapshot, and `deadline` is only when to start its TTL. */
   readonly isRestored: boolean
+  /** That of the writer that pipes into it, while it is open. */
+  readonly lease?: string | null
 }
 
 export type WriterRow = {
@@ -49,11 +53,16 @@ export class StreamRows {
     const before = this.get(topicId)
     const after = { ...before, ...change }
     this.rows.put(topicKey(0, topicId), packFrame(after))
+    if (after.lease !== before.lease) {
+      if (before.lease) this.rows.delete(attachmentKey(before.lease, topicId))
+      if (after.lease) this.rows.put(attachmentKey(after.lease, topicId), noValue)
+    }
     if (after.deadline === before.deadline) return
     if (before.deadline !== null) this.rows.delete(deadlineKey(before.deadline, topicId))
     if (after.deadline !== null) this.rows.put(deadlineKey(after.deadline, topicId), noValue)
   }
 
+  /** The stream must have no lease. */
   delete(topicId: number): void {
     const { deadline, writers } = this.get(topicId)
     this.rows.delete(topicKey(0, topicId))
@@ -66,6 +75,28 @@ export class StreamRows {
     return this.rows
       .range({ from: deadlineKey(0, 0), to: deadlineKey(Math.floor(time) + 1, 0), limit })
       .map(([key]) => getU32(key, 9))
+  }
+
+  /** The ids of the first streams with this lease. */
+  attachedTo(lease: string, limit: number): readonly number[] {
+    return this.rows
+      .range({ from: attachmentKey(lease, 0), to: Buffer.from(`\x03${lease}\x01\0`), limit })
+      .map(([key]) => getU32(key, key.length - 4))
+  }
+
+  /** A lease that has expired, and still has streams. */
+  firstExpiredLease(): string | undefined {
+    const [[key] = []] = this.rows.range({
+      from: expiredKey(''),
+      to: Uint8Array.of(5, 0),
+      limit: 1,
+    })
+    return key && latin1Of(key.subarray(1))
+  }
+
+  setExpired(lease: string, isExpired: boolean): void {
+    if (isExpired) this.rows.put(expiredKey(lease), noValue)
+    else if (this.rows.get(expiredKey(lease)) !== undefined) this.rows.delete(expiredKey(lease))
   }
 
   writer(topicId: number, id: string): WriterRow | undefined {
@@ -105,6 +136,14 @@ function topicKey(kind: number, topicId: number, suffix = ''): Uint8Array {
   key.write(suffix, 5, 'latin1')
   return key
 }
+
+function attachmentKey(lease: string, topicId: number): Uint8Array {
+  const key = Buffer.from(`\x03${lease}\0\0\0\0\0`)
+  putU32(key, key.length - 4, topicId)
+  return key
+}
+
+const expiredKey = (lease: string): Uint8Array => Buffer.from(`\x04${lease}`)
 
 const minuteOf = ({ time }: WriterRow): number => Math.floor(time / 60_000)
 

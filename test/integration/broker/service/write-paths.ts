@@ -281,6 +281,7 @@ export const withoutRecords: readonly string[] = [
   'fetchTile',
   'getJobs',
   'grantLease',
+  'heartbeatStreams',
   'listJobs',
   'listStreams',
   'listTables',

@@ -88,6 +88,15 @@ describe('a reader', () => {
     expect(await values.read()).toEqual({ done: true, value: undefined })
   })
 
+  it('is the body of a Response with the stored bytes', async () => {
+    const stream = await created('a€', '', '😀')
+    await stream.close()
+    expect(await new Response(stream.readable({ as: 'bytes' })).text()).toBe('a€😀')
+    expect(await new Response(stream.readable({ as: 'bytes', from: 2 })).text()).toBe('😀')
+    expectTypeOf(stream.readable()).toEqualTypeOf<ReadableStream<string>>()
+    expect(() => stream.readable({ as: 'json' } as never)).toThrow('has no option as')
+  })
+
   it('ends on a stream that was closed without a value', async () => {
     const stream = await created()
     await stream.close()

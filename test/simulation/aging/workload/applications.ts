@@ -43,13 +43,14 @@ export const tableRepair: Activity = async ({ client, cluster, name }) => {
   return () => client.admin().deleteTopic(name)
 }
 
-export const streams: Activity = async ({ client, name }) => {
+export const streams: Activity = async ({ client, name, raw }) => {
   for (const ending of ['deleted', 'closed', 'abandoned']) {
     const stream = client.stream(`${name}/${ending}`)
     await stream.create({ ttlMs: 5 * dayMs })
     await stream.append(name)
     if (ending === 'deleted') await stream.delete()
-    if (ending === 'closed') await stream.close()
+    if (ending === 'closed') await stream.pipeFrom([name])
+    if (ending === 'abandoned') await raw.call('appendStream', { stream: stream.name, pipe: name })
   }
   // A read extends the TTL.
   return async () => {

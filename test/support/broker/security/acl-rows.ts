@@ -564,6 +564,7 @@ export const rows: readonly Row[] = [
     needs: stream('read'),
     fields: names => ({ topic: `/${names.topic}`, partition: 0, from: 0, credit: 1 }),
   },
+  { op: 'heartbeatStreams', needs: none, fields: () => ({ pipe: 'p' }) },
   { op: 'listStreams', needs: none, fields: nothing },
   { op: 'getJobs', needs: topic('read'), fields: jobs({ ids: ['a'] }) },
   { op: 'describeJobs', needs: topic('describe'), fields: jobs({}) },

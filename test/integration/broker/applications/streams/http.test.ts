@@ -2,10 +2,12 @@
 
 import { get } from 'node:http'
 import { DurableStream, IdempotentProducer, stream as readStream } from '@durable-streams/client'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../../../broker/index.ts'
 import { type Client, connect } from '../../../../../client/index.ts'
+import { packFrame } from '../../../../../wire/frames/frame.ts'
 import { streamLimits } from '../../../../../wire/streams.ts'
+import { RawClient } from '../../../../support/broker/gateway/raw-client.ts'
 import { httpUrl } from '../../../../support/metrics-page.ts'
 import { readAll } from './helpers.ts'
 
@@ -49,6 +51,20 @@ it('serves what the SDK writes to the official client, and the reverse', async (
   producer.append(text)
   await producer.close()
   expect((await readAll(client.stream('from/http'))).values.join('')).toBe(text)
+})
+
+it('takes strings from a WebSocket client, also those that are not UTF-8', async () => {
+  await send('PUT', 'strings', 'application/octet-stream')
+  const raw = await RawClient.connect(broker.url)
+  onTestFinished(() => raw.close())
+  await raw.call('appendStream', { stream: 'strings', values: ['€', Buffer.from('b')] })
+  const frame = Buffer.from(
+    packFrame({ op: 'appendStream', id: 99, stream: 'strings', values: ['?'], close: 'ended' }),
+  )
+  frame[frame.indexOf('?')] = 0xff
+  raw.sendBytes(frame)
+  const { values } = await readAll(client.stream('strings', { as: 'bytes' }))
+  expect(Buffer.concat(values)).toEqual(Buffer.from([...Buffer.from('€b'), 0xff]))
 })
 
 it('keeps the digits of JSON numbers', async () => {

@@ -1,0 +1,53 @@
+// Writers that pipe, for the tests of their failure detection.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Client } from '../../../../client/index.ts'
+import { rootDirectory } from '../../../repo/sources.ts'
+import { readAll } from '../../broker/applications/streams/helpers.ts'
+
+/** What a reader gets from the stream of a writer that has died. */
+export const abandoned = {
+  values: ['a'],
+  error: { code: 'STREAM_FAILED', details: { reason: 'the writer stopped responding' } },
+}
+
+/** Pipes `a` into a new stream, from another process. @returns a function that kills it */
+export async function startWriterProcess(url: string, name: string, reader: Client) {
+  const sdk = pathToFileURL(join(rootDirectory, 'dist/client/index.js'))
+  const program = `
+    const client = await (await import('${sdk.href}')).connect('${url}')
+    await client.stream('${name}').pipeFrom(async function* () {
+      await new Promise(resolve => setTimeout(resolve, 200))
+      yield 'a'
+      await new Promise(() => {})
+    })`
+  await reader.stream(name).create()
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
+    stdio: 'inherit',
+  })
+  await readAll(reader.stream(name), { limit: 1 })
+  return async (): Promise<void> => {
+    child.kill('SIGKILL')
+    await once(child, 'exit')
+  }
+}
+
+/** Pipes `a` into a new stream. The source is then silent until `finish` yields `b`, which returns any error. */
+export async function startSilentPipe(client: Client, name: string) {
+  const stream = client.stream(name)
+  await stream.create()
+  const { readable, writable } = new TransformStream<string, string>()
+  const outcome = stream.pipeFrom(readable).catch((error: unknown) => error)
+  const source = writable.getWriter()
+  await source.write('a')
+  await readAll(stream, { limit: 1 })
+  const finish = async (): Promise<unknown> => {
+    await source.write('b')
+    await source.close()
+    return outcome
+  }
+  return { stream, outcome, finish }
+}
