@@ -139,12 +139,15 @@ const appendOperation = (
     const isEmpty = values.length === 0 && close === undefined
     // Apply rejects an id that is outdated.
     const known = context.broker.managedTopic(name)
-    const isKnown = known !== undefined && known.id === topicId && !isEmpty
+    // An attachment is then proposed before the first values that follow it.
+    const isProposed = !isEmpty || (pipe !== undefined && writers.isEnabled)
+    const isKnown = known !== undefined && known.id === topicId && isProposed
     const topic = isKnown ? known : await currentStream(context, name, topicId)
     if (isEmpty) {
       if (isClosedStream(topic)) throw streamClosed(topic)
       expiry.touch(topic)
-      const attached = pipe !== undefined && (await writers.attach(caller, pipe, topic))
+      const attached = pipe !== undefined && writers.isEnabled
+      if (attached) await writers.attach(caller, pipe, topic)
       return { topicId: topic.id, state: 'open', ...(attached && { attached }) }
     }
     checkKeyBytes((key?.length ?? 0) * values.length, context.settings.frameBytesMax)

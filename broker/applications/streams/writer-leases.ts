@@ -41,13 +41,16 @@ export class WriterLeases {
     this.renewals = new Renewals(command => proposeLeaseCommand(context.broker, command))
   }
 
+  /** Whether the cluster's feature level allows {@link attach}. */
+  get isEnabled(): boolean {
+    return this.context.broker.levels.has(attachedWritersLevel)
+  }
+
   /**
    * Makes the stream fail if this writer stops sending heartbeats. It replaces an earlier writer.
-   * @returns false if the cluster's feature level is too low
    * @throws LIMIT_EXCEEDED if there are too many leases
    */
-  async attach(caller: Caller, writer: string, { id: topicId }: TopicState): Promise<boolean> {
-    if (!this.context.broker.levels.has(attachedWritersLevel)) return false
+  async attach(caller: Caller, writer: string, { id: topicId }: TopicState): Promise<void> {
     const command: StreamCommand = {
       type: 'attachStreamWriter',
       topicId,
@@ -56,7 +59,6 @@ export class WriterLeases {
       owner: ownerName(caller.principal) ?? null,
     }
     await proposeOrThrow(this.context, commandOf(streamState, command, { rows: 8 }))
-    return true
   }
 
   /** Notes that the writer is alive, and uses this connection. @returns the id of its lease */

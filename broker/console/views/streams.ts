@@ -28,7 +28,6 @@ export const streamsView: View = (context, path) => {
     [
       linkColumn('Stream', 'streams', s => s.stream),
       { title: 'State', value: s => s.state, cell: stateBadge },
-      textColumn('Content type', s => s.contentType),
       numberColumn('Values', s => s.endOffset),
       numberColumn('Size', s => s.bytes, bytes),
       textColumn('Created', s => dateTime(s.createdAt)),

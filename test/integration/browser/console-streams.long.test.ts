@@ -41,11 +41,7 @@ describe.skipIf(isSkipped)(`streams in the console (needs ${chromiumPath})`, () 
     await open('streams')
     await expect
       .poll(() => ui.rows('Streams'))
-      .toEqual([
-        expect.stringMatching(
-          /^replies\/ann\/1\|open\|text\/plain; charset=utf-8\|1\|.*\|after 24 h idle$/,
-        ),
-      ])
+      .toEqual([expect.stringMatching(/^replies\/ann\/1\|open\|1\|.*\|after 24 h idle$/)])
     expect(await seriousViolations(page)).toEqual([])
     await page.getByRole('link', { name: stream.name }).click()
     await expect.poll(content).toBe(markup)

@@ -20,7 +20,6 @@ export async function startWriterProcess(url: string, name: string, reader: Clie
   const program = `
     const client = await (await import('${sdk.href}')).connect('${url}')
     await client.stream('${name}').pipeFrom(async function* () {
-      await new Promise(resolve => setTimeout(resolve, 200))
       yield 'a'
       await new Promise(() => {})
     })`
