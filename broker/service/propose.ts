@@ -20,10 +20,10 @@ export function acceptedOrThrow(decision: ProposalResult): ProposalResult & { ok
 export function rejectionError(decision: Rejection, hint?: string): LogloomError {
   const { actual, partition, topic } = decision.details ?? {}
   // Apply gets -1 for a commit without a generation, and its messages must not change.
-  if (decision.code === 'STALE_GENERATION' && actual === -1 && partition !== undefined)
+  if (decision.code === 'STALE_GENERATION' && actual === -1 && typeof partition === 'number')
     return new LogloomError(
       decision.code,
-      `the commit for ${String(topic)}[${String(partition)}] has a memberId, but no generation`,
+      `the commit for ${String(topic)}[${partition}] has a memberId, but no generation`,
       { ...decision.details, decided: decision.decided },
       { hint: "send the generation that the partition has in the member's assignment" },
     )

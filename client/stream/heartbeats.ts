@@ -8,7 +8,7 @@ import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
-import type { Target } from './stream-writes.ts'
+import type { Target } from './target.ts'
 
 interface Pipe {
   readonly target: Target
@@ -36,7 +36,10 @@ export class Heartbeats {
     connection.onLink(() => this.#pipes.size > 0 && this.#announce())
   }
 
-  /** `onError` is called if the stream is closed or missing, or the broker unreachable. @returns a function that stops */
+  /**
+   * `onError` is called if the stream is closed or missing, or the broker is unreachable.
+   * @returns a function that removes the pipe
+   */
   add(target: Target, onError: (error: unknown) => void): () => void {
     const pipe: Pipe = { target, onError, state: 'detached' }
     if (this.#pipes.add(pipe).size === 1) this.#schedule()

@@ -10,13 +10,8 @@ import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
 import { Notifier } from '../base/notifier.ts'
 import { typeName } from '../base/values.ts'
-import {
-  heldBytes,
-  queuedBytesMax,
-  type StreamWrites,
-  type Target,
-  type Write,
-} from './stream-writes.ts'
+import { heldBytes, queuedBytesMax, type StreamWrites, type Write } from './stream-writes.ts'
+import type { Target } from './target.ts'
 
 /** A `ReadableStream` counts even where it is not async iterable. */
 export type Chunks<T> = AsyncIterable<T> | Iterable<T> | ReadableStream<T>

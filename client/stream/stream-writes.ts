@@ -14,13 +14,7 @@ import type { Connection } from '../connection/connection.ts'
 import { uintOf } from '../connection/validate-response.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { explainNoStreams } from './read-only-stream.ts'
-
-/** What a handle knows about its stream. */
-export interface Target {
-  readonly name: string
-  /** Set by the first response. From then on, a stream that is recreated under the name is not written to. */
-  topicId: number | undefined
-}
+import type { Target } from './target.ts'
 
 /** A value or a close. One callback is called, once. */
 export interface Write {

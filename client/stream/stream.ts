@@ -26,7 +26,8 @@ import type {
   StreamOptions,
   StreamReadOptions,
 } from './stream-options.ts'
-import type { StreamWrites, Target, Write } from './stream-writes.ts'
+import type { StreamWrites, Write } from './stream-writes.ts'
+import type { Target } from './target.ts'
 
 /** Options of {@link Stream.create}. */
 export interface CreateStreamOptions extends StreamCallOptions {

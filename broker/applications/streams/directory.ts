@@ -46,7 +46,8 @@ export const partitionOfStream = (topic: TopicState): PartitionState =>
 export function streamClosed(topic: TopicState): LogloomError {
   const details = { topic: topic.name, topicId: topic.id, end: partitionOfStream(topic).next }
   const reason = topic.config[streamKeys.reason]
-  const message = `stream ${streamNameOf(topic.name)} is closed${reason === undefined ? '' : `, because it has failed: ${reason}`}`
+  const cause = reason === undefined ? '' : `, because it has failed: ${reason}`
+  const message = `stream ${streamNameOf(topic.name)} is closed${cause}`
   const all = { ...details, ...(reason !== undefined && { reason }) }
   return withoutStack(() => new LogloomError('STREAM_CLOSED', message, all))
 }

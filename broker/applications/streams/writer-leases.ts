@@ -1,5 +1,5 @@
-// Detects the death of a writer that pipes into streams (protocol.md 18). All streams of one writer share a lease, which
-// the broker with its connection renews. The leases application times it, also across restarts and failovers.
+// Detects the death of a writer that pipes into streams (protocol.md 18). All streams of one writer share a lease,
+// which its broker renews. The leases application times it, also across restarts and failovers.
 //
 // Any input on the connection counts as a heartbeat, because on a slow link a real one waits behind large appends.
 

@@ -62,11 +62,7 @@ describe.skipIf(isSkipped)(`streams in the console (needs ${chromiumPath})`, () 
 
   it('shows JSON and bytes by value, and only the end of a long stream', async () => {
     const streams = [
-      [
-        client.stream<unknown>('kinds/json', { as: 'json' }),
-        [{ a: markup }, 2],
-        `{"a":"${markup}"}\n2\n`,
-      ],
+      [client.stream('kinds/json', { as: 'json' }), [{ a: markup }, 2], `{"a":"${markup}"}\n2\n`],
       [client.stream('kinds/bytes', { as: 'bytes' }), [Uint8Array.of(0, 255)], '00 ff\n'],
       [
         client.stream('kinds/long'),

@@ -26,7 +26,7 @@ export class ProducerRetries {
     while (this.waitingBytes > waitingBytesMax && mayWait(request)) await backOff(request.http, 0)
   }
 
-  /** Repeats `append`, which holds a body of `bytes`. @throws its last error, unless that is transient and time is left */
+  /** Repeats `append`, which holds a body of `bytes`. @throws its error, if that is final or no time is left */
   async run<T>(request: ProducerRequest, bytes: number, append: () => Promise<T>): Promise<T> {
     let heldBytes = 0
     try {

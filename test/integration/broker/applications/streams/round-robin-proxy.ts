@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 
 export interface RoundRobinProxy {
   readonly url: string
-  close(): void
+  readonly close: () => void
 }
 
 /** `urls` is called for each request, and returns the brokers that are in service. */
