@@ -62,6 +62,7 @@ export class Connection
   closed = false
   private readonly openedAt: number
   private closedAt = 0
+  private receivedAt: number | undefined
   private readonly context: ServiceContext
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly socket: ServerSocket
@@ -126,6 +127,11 @@ export class Connection
 
   get keepsReading(): boolean {
     return this.heartbeats?.keepsReading === true
+  }
+
+  /** See `Caller.activeAt`. */
+  get activeAt(): number | undefined {
+    return this.inbound.isPaused && !this.closed ? this.context.broker.clock.now() : this.receivedAt
   }
 
   get idle(): boolean {
@@ -402,6 +408,7 @@ export class Connection
     }
     if (this.heartbeats !== undefined || this.socket.partialBytes > 0) this.peer.onInput()
     this.heartbeats?.onInput(bytes)
+    this.receivedAt = this.context.broker.clock.now()
     if (this.isAuthenticated) this.inbound.checkPartialMessage()
     if (isSliceOver()) this.inbound.defer()
   }

@@ -6,20 +6,24 @@ import type { Application, ApplicationBroker, TopicChange } from '../../applicat
 import { checkContentType, contentTypeOf } from './content.ts'
 import { currentStream, streamEnd, unknownStream } from './directory.ts'
 import { expiryCheckMs, StreamExpiry } from './expiry.ts'
+import { ProducerOrder } from './http/producer-order.ts'
+import { ProducerRetries } from './http/producer-retries.ts'
 import { streamRoutes } from './http/routes.ts'
 import { streamOperations } from './operations.ts'
 import { streamsLevel } from './state/commands.ts'
 import { streamState } from './state/stream-machine.ts'
 import { streamKeys } from './state/stream-topics.ts'
+import { renewalCheckMs, WriterLeases } from './writer-leases.ts'
 
 export const streams: Application = {
   state: streamState,
   start: context => {
     const { broker, logger } = context
     const expiry = new StreamExpiry(broker, logger)
+    const writers = new WriterLeases(context)
     return {
-      operations: streamOperations(expiry),
-      routes: streamRoutes,
+      operations: streamOperations(expiry, writers),
+      routes: streamRoutes({ order: new ProducerOrder(), retries: new ProducerRetries() }),
       rules: { checkChange: command => checkRestoredStream(broker, command) },
       managedTopics: {
         find: (name, topicId) => currentStream(context, name, topicId),
@@ -33,6 +37,18 @@ export const streams: Application = {
           consequence: 'streams do not expire, or reads do not keep them from expiring',
           intervalMs: expiryCheckMs,
           run: signal => expiry.run(signal),
+        },
+        {
+          name: 'stream-writer-renewal',
+          consequence: 'streams fail although their writers are alive',
+          intervalMs: renewalCheckMs,
+          run: () => writers.renew(),
+        },
+        {
+          name: 'stream-writer-timeout',
+          consequence: 'the streams of dead writers stay open',
+          intervalMs: expiryCheckMs,
+          run: signal => expiry.failAbandoned(signal),
         },
       ],
       metrics: registry => {
