@@ -51,7 +51,7 @@ export class Pipe {
     let hasSourceEnded = false
     let stopHeartbeats: (() => void) | undefined
     try {
-      if (typeof source !== 'function' && !(source instanceof Promise)) chunks = iteratorOf(source)
+      if (typeof source !== 'function' && !isPromise(source)) chunks = iteratorOf(source)
       signal.throwIfAborted()
       stopHeartbeats = this.#writes.heartbeats.add(this.#target, error => {
         // After that, the response to the close decides.
@@ -118,6 +118,11 @@ export class Pipe {
     this.#writes.push({ target: this.#target, ...write, succeed, fail })
     this.#pendingBytes += bytes
   }
+}
+
+/** In the edge runtime, `fetch` returns a promise of another realm, for which `instanceof` is false. */
+function isPromise(value: unknown): value is Promise<unknown> {
+  return typeof (value as Partial<Promise<unknown>> | undefined)?.then === 'function'
 }
 
 function iteratorOf<T>(chunks: Chunks<T>): AsyncIterator<T> | Iterator<T> {

@@ -35,6 +35,7 @@ export const exercised = {
   own: ['é', long, 'é', long, 'bytes', '{"a":[1]}'],
   gzip: [long],
   kafka: ['value 0', 'value 0', 'value 0', 'value 0'],
+  filtered: ['bytes'],
   row: 'row',
   stream: 'stream',
   consumed: long,

@@ -22,9 +22,13 @@ export async function exercise({ url, token, name }) {
 }
 
 async function callClient(client, name) {
-  const read = async topic => {
+  const read = async (topic, filter) => {
     const values = []
-    for await (const { value } of client.read(topic, { from: 'beginning', until: 'end' }))
+    for await (const { value } of client.read(topic, {
+      ...filter,
+      from: 'beginning',
+      until: 'end',
+    }))
       values.push(value)
     return values
   }
@@ -49,8 +53,8 @@ async function callClient(client, name) {
 
   const stream = client.stream(name)
   await stream.create()
-  await stream.pipeFrom(new Response('stream').body)
-  const bytes = client.stream(name, { as: 'bytes' }).readable()
+  await stream.pipeFrom(new Response('stream').blob().then(blob => blob.stream()))
+  const bytes = stream.readable({ as: 'bytes' })
 
   const consumer = client.consumer({ groupId: name, topics: 'gzip', autoOffsetReset: 'earliest' })
   let consumed
@@ -62,6 +66,7 @@ async function callClient(client, name) {
     own: await read(name),
     gzip: await read('gzip'),
     kafka: await read('test-kafka'),
+    filtered: await read(name, { key: encode('k'), headers: { h: 'h' } }),
     row: (await table.get('key')).value,
     stream: await new Response(bytes).text(),
     consumed,
