@@ -27,7 +27,7 @@ import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
-import { streams } from './stream-gates.ts'
+import { streams, streamWriters } from './stream-gates.ts'
 import { confirmedTime } from './time-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
@@ -77,6 +77,7 @@ export async function checkRollingUpgrade(
             ungated(zookeeperSessions(cluster)),
             ungated(confirmedTime),
             filteredReads,
+            streamWriters,
           ],
         }[version]
         await upgrade(before, cluster, client, clients, gates)

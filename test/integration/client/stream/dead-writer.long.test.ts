@@ -63,7 +63,7 @@ it.concurrent('tells all readers after kill -9, and keeps the stream of a silent
 
 it.concurrent('gives up a writer whose packets are dropped, tells it why, and lets it pipe again', async () => {
   const proxy = await proxyTo(broker)
-  const writer = await clientOf(proxy.url, { brokerTimeoutMs: 60_000 })
+  const writer = await clientOf(proxy.url)
   const { outcome } = await startSilentPipe(writer, 'dropped')
   proxy.freeze()
   expect(await readAll(reader.stream('dropped'))).toMatchObject(abandoned)
@@ -106,9 +106,7 @@ it.concurrent('keeps the stream of a writer whose value takes longer to upload t
   cleanups.unshift(() => server.close())
   await once(server, 'listening')
   const { port } = server.address() as AddressInfo
-  const stream = (await clientOf(`ws://127.0.0.1:${port}`, { brokerTimeoutMs: 60_000 })).stream(
-    'slow',
-  )
+  const stream = (await clientOf(`ws://127.0.0.1:${port}`)).stream('slow')
   await stream.create()
   const value = 'x'.repeat(1.6 * streamWriterTimeoutMs * bytesPerMs)
   await stream.pipeFrom([value])
