@@ -228,7 +228,7 @@ describe('scenarios', () => {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
-    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, Redis, or kcat and jq.
+    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, Redis, NATS, or kcat and jq.
     const needInstallation = [
       'sdk',
       'workloads',
@@ -238,6 +238,7 @@ describe('scenarios', () => {
       'kafka',
       'kafka-loglet',
       'paper-move',
+      'scale-keyed-subscribers',
       'sql-scan',
       'storage',
       'storage-start',

@@ -2,6 +2,7 @@
 // synchronously. The test decides when state commits begin and end.
 
 import { jobState } from '../../../../broker/applications/jobs/state/machine.ts'
+import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
 import { streamState } from '../../../../broker/applications/streams/state/stream-machine.ts'
 import { readStoredHeader, wrapInPlace } from '../../../../broker/batches/stored-batch.ts'
 import type { Command, Decision } from '../../../../broker/state/commands.ts'
@@ -20,7 +21,7 @@ import { wrapperBytes } from '../../../../wire/kafka/kafka-batch.ts'
 
 export class ManualMachine {
   readonly store = new MemoryStore()
-  readonly machine = new StateMachine(this.store, [jobState, streamState])
+  readonly machine = new StateMachine(this.store, [jobState, leaseState, streamState])
   readonly entries: Uint8Array[] = []
   /** Entries below this position are trimmed. */
   trimPoint = 0
