@@ -75,6 +75,12 @@ const fixedParts: TestList = {
       'unit/broker/applications': 'leases/scale',
     }),
   },
+  sql: {
+    files: longFiles({
+      'integration/sql':
+        'clients/libraries differential/events differential/imports postgres/differential writes',
+    }),
+  },
   'sql-queries-1': sqlQueries(1, 2),
   'sql-queries-2': sqlQueries(3, 4),
   'sql-queries-3': sqlQueries(5, 6),
@@ -125,7 +131,7 @@ const fixedParts: TestList = {
         console-sql console-streams console-tables event-source kafka-codecs rejected-origin sign-in watch`,
       'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
         sql/query stream/dead-writer-cluster table/reconnect`,
-      'integration/grafana': 'dashboards',
+      'integration/grafana': 'dashboards values',
     }),
   },
   deployment: {

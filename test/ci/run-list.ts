@@ -17,8 +17,8 @@ export const runList: TestList = {
       'chaos/acceptance': 'applications',
       'chaos/reliability': 'supply-chain',
       'integration/backends': 'etcd-store kafka-loglet s3-store versions zookeeper-session',
-      'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults verifiable/proof
-        zookeeper/differential`,
+      'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
+        verifiable/proof zookeeper/differential`,
       'integration/broker/cli': 'admin/health sql/file-columns',
       'integration/broker/cluster': 'five-nodes members storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
@@ -33,10 +33,8 @@ export const runList: TestList = {
       'integration/deployment': 'turbopack',
       'integration/docs': 'python samples',
       'integration/examples': 'postgres-loglet',
-      'integration/grafana': 'values',
-      'integration/sql': `clients/libraries clients/node-postgres differential/events differential/imports
-        differential/round-trip postgres/differential postgres/translation read/schemas read/times read/types
-        write-model write-values writes`,
+      'integration/sql': `clients/node-postgres differential/round-trip postgres/translation read/schemas read/times
+        read/types write-model write-values`,
       'simulation/mutations': 'mutations',
       'unit/broker/applications': 'tables/table-model',
       'unit/broker/cluster': 'repair/repair',
