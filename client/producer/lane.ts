@@ -184,6 +184,11 @@ export class Lane {
       const entry = this.#queue.shift() as Entry
       this.#fail(entry, this.#timeoutError(entry))
     }
+    // The backoff was for the expired items. A new one would otherwise spend its timeout waiting for it.
+    if (this.idle && nowMs >= this.#retryAtMs) {
+      this.#cancelRetry?.()
+      this.#cancelRetry = undefined
+    }
     if (broken) this.pump()
     this.#flushFailures()
   }
