@@ -135,10 +135,7 @@ export class FilterCursor implements TailSubscriber {
 }
 
 /** The batch spans only its records, and has no producer, so it reveals nothing about the others. */
-function encode(
-  { source, isCompressed, records }: Matches,
-  format: ReadFormat,
-): BatchItem | Promise<BatchItem> {
+function encode({ source, records }: Matches, format: ReadFormat): BatchItem | Promise<BatchItem> {
   const first = records[0]?.offsetDelta ?? 0
   const offsetDeltas = records.map(({ offsetDelta }) => offsetDelta - first)
   const batch = encodeBatch(records, { now: 0, offsetDeltas })
@@ -152,7 +149,7 @@ function encode(
     batch,
   }
   // The `records` format limits a record's size only if it is compressed.
-  const keepsCompression = isCompressed && (!format.records || batch.length > plainBytesMax)
+  const keepsCompression = source.isCompressed && (!format.records || batch.length > plainBytesMax)
   const level = keepsCompression ? gzipLevel('gzip', batch.length) : undefined
   if (level === undefined) return item
   return compressBatch(batch, 'gzip', level).then(compressed => ({ ...item, batch: compressed }))

@@ -5,22 +5,21 @@
 
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
-import { partitionPoint } from '../../../../wire/binary-search.ts'
 import type { StateView } from '../../../core/api.ts'
 import type { PastResult } from '../../../engine/read/past-read.ts'
-import type { GapItem } from '../../../engine/read/reader.ts'
+import { detachFromCache, type GapItem } from '../../../engine/read/reader.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
 import type { ReportedGap } from '../items.ts'
-import type { DecodedBatch, DecodedBatches, HeldBatch } from './decoded-batches.ts'
+import { type DecodedBatch, DecodedBatches } from './decoded-batches.ts'
 import type { FieldHashes, HashCache } from './hash-cache.ts'
 import { absentHash, hashField, type RecordFilter } from './record-filter.ts'
 
 /** What the scans of a broker share. */
 export interface ScanSources {
-  readonly broker: Pick<StateView, 'read' | 'asOf'>
+  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom'>
   readonly batches: DecodedBatches
   readonly hashes: HashCache
-  /** The scans that are reading unscanned offsets, by page of the hash cache. They never reject. */
+  /** The reads in flight, by their batch or by their page of the hash cache. They never reject. */
   readonly scans: Map<string, Promise<void>>
 }
 
@@ -45,8 +44,7 @@ export interface ScanRange {
 /** Matching records of one stored batch. Their offset deltas are relative to that batch. */
 export interface Matches {
   readonly kind: 'matches'
-  readonly source: HeldBatch
-  readonly isCompressed: boolean
+  readonly source: DecodedBatch
   readonly records: BatchRecord[]
 }
 
@@ -97,27 +95,39 @@ class FilterScan implements ScanResult {
 
   async run(): Promise<ScanResult> {
     const { hashes, range, target } = this
+    const { state } = target
     const { scans } = this.sources
-    while (this.next < range.to && !this.isFull && this.reads < readsMax) {
-      if (this.next < target.state.start) {
-        this.addGap('trimmed', Math.min(target.state.start, range.to))
-        continue
-      }
-      if (hashes === undefined) {
-        await this.read(range.to)
-        continue
-      }
-      const { from, to, isScanned } = hashes.find(target.filter.hash, this.next, range.to)
-      this.next = from
-      if (from < to && isScanned) await this.read(to)
+    for (let steps = 0; this.next < range.to && !this.isFull && this.reads < readsMax; steps++) {
+      // The first step is all that a live record needs, and the caller's time slice covers it.
+      const wait = steps === 0 ? undefined : yieldIfNeeded()
+      if (wait !== undefined) await wait
+      if (this.next < state.start) this.addGap('trimmed', Math.min(state.start, range.to))
+      else if (hashes === undefined) await this.read(range.to)
       else {
-        const page = hashes.pageKey(from)
-        if (from < to) await (scans.get(page) ?? this.readForAll(page, to))
-        // Thousands of scans may have waited for the same read.
-        await yieldIfNeeded()
+        const { from, to, isScanned } = hashes.find(target.filter.hash, this.next, range.to)
+        this.next = from
+        if (from === to) continue
+        const key = isScanned ? this.nextBatchKey() : undefined
+        const cached = key === undefined ? undefined : this.sources.batches.get(key)
+        if (cached === undefined) {
+          const shared = key ?? hashes.pageKey(from)
+          await (scans.get(shared) ??
+            this.readForAll(shared, isScanned ? to : hashes.unscannedEnd(from, to)))
+          continue
+        }
+        if (range.isLive !== true) this.scannedBytes += cached.bytes
+        this.select(cached, to)
       }
     }
     return this
+  }
+
+  /** Undefined if no batch has the next offset. */
+  private nextBatchKey(): string | undefined {
+    const { state } = this.target
+    const [entry] = this.sources.broker.entriesFrom(state, this.next)
+    if (entry === undefined || entry.base > this.next || entry.length === 0) return undefined
+    return DecodedBatches.keyOf(state, entry.base, entry.count)
   }
 
   private get isFull(): boolean {
@@ -129,15 +139,15 @@ class FilterScan implements ScanResult {
     )
   }
 
-  /** Other scans of the page wait for its hashes, instead of reading the same batches. */
-  private async readForAll(page: string, to: number): Promise<void> {
+  /** Other scans with this key wait for its results, instead of reading the same batches. */
+  private async readForAll(key: string, to: number): Promise<void> {
     const { scans } = this.sources
     let onDone = (): void => {}
-    scans.set(page, new Promise(resolve => (onDone = resolve)))
+    scans.set(key, new Promise(resolve => (onDone = resolve)))
     try {
       await this.read(to)
     } finally {
-      scans.delete(page)
+      scans.delete(key)
       onDone()
     }
   }
@@ -150,22 +160,20 @@ class FilterScan implements ScanResult {
     // Reads grow while few records match, so that little is read in vain if many do.
     const bytes = Math.min(Math.max(maxBytes, this.scannedBytes), scanBytesMax - this.scannedBytes)
     this.reads++
-    const reading = broker.read(topicId, partition, this.next, bytes, to)
-    let read: PastResult = reading instanceof Promise ? await reading : reading
+    let read: PastResult = await detachFromCache(
+      broker.read(topicId, partition, this.next, bytes, to),
+    )
     if (past !== undefined)
       read = broker.asOf(topicId, partition, past.asOf, { ...read, end: past.end })
     this.compacted ||= read.compacted === true
-    for (const item of batches.hold(state, read.items)) {
+    for (const item of read.items) {
       if (item.kind === 'gap') this.skip(item)
       else {
-        const isShared = item.isCached && this.range.isLive === true
-        const wait =
-          isShared && this.reads === 1 && read.items.length === 1 ? undefined : yieldIfNeeded()
+        const wait = yieldIfNeeded()
         if (wait !== undefined) await wait
-        const decoding = item.decode()
-        const decoded = decoding instanceof Promise ? await decoding : decoding
-        if (!isShared) this.scannedBytes += decoded.bytes
-        this.select(item, decoded)
+        const decoded = await batches.decode(state, item)
+        this.scannedBytes += decoded.bytes
+        this.select(decoded, to)
       }
       if (this.isFull) return
     }
@@ -179,17 +187,16 @@ class FilterScan implements ScanResult {
     this.next = to
   }
 
-  private select(source: HeldBatch, { records, isCompressed }: DecodedBatch): void {
+  private select(source: DecodedBatch, limit: number): void {
     const { filter } = this.target
-    const base = source.offset
-    const to = Math.min(base + source.span, this.range.to)
+    const { offset: base, records } = source
+    const to = Math.min(base + source.span, limit)
     if (records === undefined) {
       this.addGap('corrupt', to)
       return
     }
-    const first = partitionPoint(records, ({ offsetDelta }) => base + offsetDelta < this.next)
-    for (let i = first; i < records.length; i++) {
-      const record = records[i] as BatchRecord
+    for (let i = records.indexOf(this.next - base); i < records.length; i++) {
+      const record = records.at(i)
       const offset = base + record.offsetDelta
       if (offset >= to) break
       if (offset > this.next) this.skipRemoved(offset)
@@ -199,7 +206,7 @@ class FilterScan implements ScanResult {
       if (hash !== filter.hash || !filter.matches(record)) continue
       const last = this.parts.at(-1)
       if (last?.kind === 'matches' && last.source === source) last.records.push(record)
-      else this.parts.push({ kind: 'matches', source, isCompressed, records: [record] })
+      else this.parts.push({ kind: 'matches', source, records: [record] })
       this.matchedBytes += sizeOf(record)
       if (this.matchedBytes >= this.range.maxBytes || this.parts.length >= partsMax) return
     }

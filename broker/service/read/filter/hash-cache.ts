@@ -57,15 +57,22 @@ export class FieldHashes {
     let first = from
     while (first < limit && !this.mayHave(first, hash)) first++
     if (first === limit) return { from: limit, to: limit, isScanned: true }
-    const isScanned = this.at(first) !== unknownHash
+    if (this.at(first) === unknownHash) return { from: first, to, isScanned: false }
     let last = first
-    for (let offset = first + 1; offset < to && offset - last <= joinedDistanceMax; offset++) {
-      if (isScanned && this.at(offset) === unknownHash) break
-      if (this.mayHave(offset, hash)) last = offset
-      // A read is limited by its size too, so the exact end of a long run does not matter.
-      if (last - first > pageOffsets) return { from: first, to, isScanned }
+    const end = Math.min(to, first + pageOffsets)
+    for (let offset = first + 1; offset < end && offset - last <= joinedDistanceMax; offset++) {
+      const known = this.at(offset)
+      if (known === unknownHash) break
+      if (known === hash) last = offset
     }
-    return { from: first, to: last + 1, isScanned }
+    return { from: first, to: last + 1, isScanned: true }
+  }
+
+  /** Where the unscanned offsets at `from` end. A long run counts as reaching `to`, since reads have a size limit. */
+  unscannedEnd(from: number, to: number): number {
+    for (let offset = from + 1; offset < Math.min(to, from + pageOffsets); offset++)
+      if (this.at(offset) !== unknownHash) return offset
+    return to
   }
 
   set(offset: number, hash: number): void {

@@ -6,8 +6,8 @@
 // partitions are added, because clients then wait until the old partitions reach their ends.
 
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
-import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import type { StateView } from '../../../core/api.ts'
+import { detachFromCache } from '../../../engine/read/reader.ts'
 import type { Timers } from '../../../load/timers.ts'
 import { addTo, removeFrom } from '../../../state/set-map.ts'
 import {
@@ -17,6 +17,7 @@ import {
 } from '../../../state/topics/topics.ts'
 import type { DecodedBatches } from './decoded-batches.ts'
 import type { HashCache } from './hash-cache.ts'
+import type { PackedRecords } from './packed-records.ts'
 import { type Field, hashField, keyField, type RecordFilter } from './record-filter.ts'
 
 export interface TailSubscriber {
@@ -135,14 +136,12 @@ export class TailDispatcher {
     const { batches, broker } = this.sources
     const { state } = this
     const reading = broker.read(state.topicId, state.partition, this.next, readBytesMax)
-    const read = reading instanceof Promise ? await reading : reading
-    for (const item of batches.hold(state, read.items)) {
+    for (const item of (await detachFromCache(reading)).items) {
       const to = item.kind === 'gap' ? item.next : item.offset + item.span
       if (item.kind === 'batch') {
         const wait = yieldIfNeeded()
         if (wait !== undefined) await wait
-        const decoding = item.decode()
-        const { records } = decoding instanceof Promise ? await decoding : decoding
+        const { records } = await batches.decode(state, item)
         if (records === undefined) this.notify(this.subscribers, this.next, to)
         else await this.notifyMatching(item.offset, records)
       } else if (item.gap === 'lost' || item.gap === 'trimmed')
@@ -154,11 +153,12 @@ export class TailDispatcher {
   }
 
   /** It also caches the hashes, so that a subscriber that falls behind reads only the batches with its matches. */
-  private async notifyMatching(base: number, records: readonly BatchRecord[]): Promise<void> {
+  private async notifyMatching(base: number, records: PackedRecords): Promise<void> {
     for (const { field, byHash } of this.fields.values()) {
       const ranges = new Map<Set<TailSubscriber>, [from: number, to: number]>()
       const hashes = this.sources.hashes.of(this.state, field)
-      for (const record of records) {
+      for (let i = 0; i < records.length; i++) {
+        const record = records.at(i)
         const [offset, hash] = [base + record.offsetDelta, hashField(field, record)]
         hashes.set(offset, hash)
         const subscribers = byHash.get(hash)

@@ -106,16 +106,15 @@ describe('many subscribers', () => {
 
   it('read only the batches with their key after they have fallen behind', async () => {
     const raw = await rawClient()
+    await produce(raw, ['ann'])
     const { open, woken } = filteredReads()
     const cursor = open('ann', 0)
+    for (let i = 0; i < 8; i++) await produce(raw, range(1000))
     await produce(raw, ['ann'])
-    // These evict the first batch from the cache of decoded ones.
-    for (let i = 0; i < 8; i++) await produce(raw, range(8000))
-    await produce(raw, ['ann'])
-    await until(() => woken.length === 2)
+    await until(() => woken.length === 1)
     expect(await drain(cursor)).toEqual({
-      offsets: [0, 64_001],
-      scannedBytes: rawBatch([{ key: 'ann', value: 'v' }]).length,
+      offsets: [0, 8001],
+      scannedBytes: 2 * rawBatch([{ key: 'ann', value: 'v' }]).length,
     })
   })
 
