@@ -6,6 +6,8 @@ import type { AcceptedDifference } from './results.ts'
 
 const queue = 'test/client/queue/queue.test.ts: a queue'
 const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
+const unknownOption =
+  'test/integration/client/producer/record-validation.test.ts: an unknown option'
 
 /** Level 23 has made these changes, and its programs rely on them. */
 const from091: readonly AcceptedDifference[] = [
@@ -77,13 +79,19 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.9.1': from091,
   '0.12.0': [
     {
-      reason: '`key` is an option of `read`, so `key: undefined` causes no warning.',
+      reason: '`key` is an option of `read`, so it causes no warning or error.',
       checks: [
         [
-          'test/integration/client/producer/record-validation.test.ts: an unknown option causes one warning per kind of call, with a suggestion',
+          `${unknownOption} causes one warning per kind of call, with a suggestion`,
           'to deeply equal',
         ],
+        [`${unknownOption} fails a read that would return other records: {"key":"a"}`, 'to throw'],
       ],
+    },
+    {
+      reason:
+        'A provider also accepts a `URL`, so code that reads its props back gets a wider type.',
+      checks: [['exports: logloom/react ProviderProps', 'it is not assignable']],
     },
   ],
 }

@@ -275,7 +275,7 @@ describe('an unknown option', () => {
   )
 
   it.each([
-    [{ key: 'a' }, 'table.get'],
+    [{ keys: ['a'] }, 'use key, keyPrefix or headers'],
     [{ count: 5 }, 'use limit'],
     [{ groupId: 'g' }, 'client.consumer'],
     [{ fromBeginning: true }, "from: 'beginning'"],
