@@ -110,7 +110,7 @@ export class JobProducer {
     return repeat(this.cluster, 100, async () => {
       const [job] = await this.add({ id, ...this.randomDelay() })
       check(job !== undefined, `the new or cancelled id ${id} was not added`)
-      await clock.latency(rng.pick([1, 200]))
+      await clock.latency(rng.pick([1, 200, 3000]))
       const isCancelled = await this.cancel(job)
       count(`cancelled ${isCancelled}`)
       if (isCancelled) return
