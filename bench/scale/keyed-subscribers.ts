@@ -53,7 +53,7 @@ export const keyedSubscribers = scenario<Params, readonly Row[]>({
     tiny: { rounds: 1, seconds: 0.2, perSecond: 200, subscribers: [2, 20], partitions: [2] },
     short: {
       rounds: 5,
-      seconds: 5,
+      seconds: 4,
       perSecond: 2000,
       subscribers: [100, 10_000],
       partitions: [1, 8],
@@ -67,7 +67,7 @@ export const keyedSubscribers = scenario<Params, readonly Row[]>({
     },
   },
   seconds: p =>
-    (p.partitions.length + 1) * p.subscribers.length * ((p.rounds + 1) * p.seconds + 10),
+    (p.partitions.length + 1) * p.subscribers.length * ((p.rounds + 1) * p.seconds + 8),
   run: async (p, context) => {
     const rows: Row[] = []
     // Idle connections cost CPU time for pings, so only one system runs at a time.
