@@ -63,7 +63,8 @@ it.concurrent('tells all readers after kill -9, and keeps the stream of a silent
 
 it.concurrent('gives up a writer whose packets are dropped, tells it why, and lets it pipe again', async () => {
   const proxy = await proxyTo(broker)
-  const writer = await clientOf(proxy.url)
+  // The proxy would forward a new connection.
+  const writer = await clientOf(proxy.url, { brokerTimeoutMs: 60_000 })
   const { outcome } = await startSilentPipe(writer, 'dropped')
   proxy.freeze()
   expect(await readAll(reader.stream('dropped'))).toMatchObject(abandoned)
