@@ -1,5 +1,6 @@
 // SDK readers: `read`, consumer groups, queues and dead letters.
 
+import { isDeepStrictEqual } from 'node:util'
 import { formatResumeToken } from '../../../../client/base/positions.ts'
 import type { ReadOptions } from '../../../../client/index.ts'
 import { Outcome, type SeenRecord } from '../outcome.ts'
@@ -61,8 +62,12 @@ async function readDeadLetters(
   const show = async (): Promise<void> => {
     const letters = broker.client.read(deadLetter, { as: 'bytes', from: 0 })
     signal.addEventListener('abort', () => void letters.close())
-    for await (const { headers, key, offset: index, value } of letters) {
-      const { offset, partition, timestamp } = failed[index] as SeenRecord
+    for await (const { headers, key, value } of letters) {
+      // The dead letters of different partitions can overtake each other.
+      const index = failed.findIndex(each =>
+        isDeepStrictEqual([each.key, each.value], [key, value]),
+      )
+      const { offset, partition, timestamp } = failed.splice(Math.max(0, index), 1)[0] as SeenRecord
       const own = headers.filter(([name]) => !name.startsWith('__dlq.'))
       seen.records.push({ partition, offset, timestamp, key, value, headers: own })
     }
