@@ -66,8 +66,7 @@ export const keyedSubscribers = scenario<Params, readonly Row[]>({
       partitions: [1, 8],
     },
   },
-  seconds: p =>
-    (p.partitions.length + 1) * p.subscribers.length * ((p.rounds + 1) * p.seconds + 8),
+  seconds: p => (p.partitions.length + 1) * p.subscribers.length * ((p.rounds + 1) * p.seconds + 8),
   run: async (p, context) => {
     const rows: Row[] = []
     // Idle connections cost CPU time for pings, so only one system runs at a time.
