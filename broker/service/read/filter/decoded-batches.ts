@@ -15,6 +15,8 @@ export interface DecodedBatch extends Pick<BatchItem, 'offset' | 'span' | 'lsn' 
   readonly records: PackedRecords | undefined
   /** The size of the batch, or of its decompressed records if that is larger. */
   readonly bytes: number
+  /** What a scan of it counts toward the reader's quota. */
+  readonly quotaBytes: number
   readonly isCompressed: boolean
 }
 
@@ -22,6 +24,10 @@ const cacheBytesMax = 64 << 20
 const entryOverheadBytes = 512
 /** A decompressed batch can take 64 MiB. */
 const decodingsMax = 2
+/** A writer's quota counts compressed bytes. Without this limit, a few of them would use up each reader's quota. */
+const chargedRatioMax = 16
+/** A header without a name or a value still has two lengths. */
+const headerBytesMin = 2
 
 export class DecodedBatches {
   /** The number of batches that were decoded since the start. */
@@ -63,7 +69,7 @@ export class DecodedBatches {
           from: 0,
           recordBytesMax: Number.MAX_SAFE_INTEGER,
           visit: (record, recordBytes) => {
-            bytes += recordBytes
+            bytes += recordBytes + headerBytesMin * record.headers.length
             packed.add(record, recordBytes)
             return true
           },
@@ -74,7 +80,8 @@ export class DecodedBatches {
       if (!(error instanceof LogloomError) || error.code !== 'BATCH_CORRUPT') throw error
     }
     bytes = Math.max(bytes, batch.length)
-    const decoded = { offset, span, lsn, timestamp, records, bytes, isCompressed }
+    const quotaBytes = Math.min(bytes, chargedRatioMax * batch.length)
+    const decoded = { offset, span, lsn, timestamp, records, bytes, quotaBytes, isCompressed }
     this.cache.set(key, decoded, (records?.memoryBytes ?? 0) + entryOverheadBytes)
     return decoded
   }

@@ -10,7 +10,7 @@ import type { PastResult } from '../../../engine/read/past-read.ts'
 import { detachFromCache, type GapItem } from '../../../engine/read/reader.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
 import type { ReportedGap } from '../items.ts'
-import { type DecodedBatch, DecodedBatches } from './decoded-batches.ts'
+import { type BatchItem, type DecodedBatch, DecodedBatches } from './decoded-batches.ts'
 import type { FieldHashes, HashCache } from './hash-cache.ts'
 import { absentHash, hashField, type RecordFilter } from './record-filter.ts'
 
@@ -82,6 +82,8 @@ class FilterScan implements ScanResult {
   private readonly range: ScanRange
   /** A point-in-time read sees other transactions, and must report compaction. */
   private readonly hashes: FieldHashes | undefined
+  /** Bounds the time of a step, which the quota's count does not. */
+  private decodedBytes = 0
   private matchedBytes = 0
   private reads = 0
 
@@ -115,7 +117,7 @@ class FilterScan implements ScanResult {
             this.readForAll(shared, isScanned ? to : hashes.unscannedEnd(from, to)))
           continue
         }
-        if (range.isLive !== true) this.scannedBytes += cached.bytes
+        if (range.isLive !== true) this.count(cached)
         this.select(cached, to)
       }
     }
@@ -134,7 +136,7 @@ class FilterScan implements ScanResult {
     const { maxBytes, scanBytesMax } = this.range
     return (
       this.matchedBytes >= maxBytes ||
-      this.scannedBytes >= scanBytesMax ||
+      this.decodedBytes >= scanBytesMax ||
       this.parts.length >= partsMax
     )
   }
@@ -158,7 +160,7 @@ class FilterScan implements ScanResult {
     const { topicId, partition } = state
     const { maxBytes, scanBytesMax } = this.range
     // Reads grow while few records match, so that little is read in vain if many do.
-    const bytes = Math.min(Math.max(maxBytes, this.scannedBytes), scanBytesMax - this.scannedBytes)
+    const bytes = Math.min(Math.max(maxBytes, this.decodedBytes), scanBytesMax - this.decodedBytes)
     this.reads++
     let read: PastResult = await detachFromCache(
       broker.read(topicId, partition, this.next, bytes, to),
@@ -168,15 +170,29 @@ class FilterScan implements ScanResult {
     this.compacted ||= read.compacted === true
     for (const item of read.items) {
       if (item.kind === 'gap') this.skip(item)
-      else {
+      else if (!this.skipOthers(item, to)) {
         const wait = yieldIfNeeded()
         if (wait !== undefined) await wait
         const decoded = await batches.decode(state, item)
-        this.scannedBytes += decoded.bytes
+        this.count(decoded)
         this.select(decoded, to)
       }
       if (this.isFull) return
     }
+  }
+
+  private count({ bytes, quotaBytes }: Pick<DecodedBatch, 'bytes' | 'quotaBytes'>): void {
+    this.decodedBytes += bytes
+    this.scannedBytes += quotaBytes
+  }
+
+  /** Skips a batch between two candidates without decoding it. @returns false if it may have a match */
+  private skipOthers({ batch, offset, span }: BatchItem, limit: number): boolean {
+    const to = Math.min(offset + span, limit)
+    if (this.hashes?.find(this.target.filter.hash, this.next, to).from !== to) return false
+    this.count({ bytes: batch.length, quotaBytes: batch.length })
+    this.next = to
+    return true
   }
 
   private skip({ gap, next, cause }: GapItem): void {
@@ -196,14 +212,14 @@ class FilterScan implements ScanResult {
       return
     }
     for (let i = records.indexOf(this.next - base); i < records.length; i++) {
-      const record = records.at(i)
-      const offset = base + record.offsetDelta
+      const offset = base + records.offsetDeltaAt(i)
       if (offset >= to) break
       if (offset > this.next) this.skipRemoved(offset)
       this.next = offset + 1
-      const hash = hashField(filter.field, record)
+      const hash = hashField(filter.field, records, i)
       this.hashes?.set(offset, hash)
-      if (hash !== filter.hash || !filter.matches(record)) continue
+      if (hash !== filter.hash || !filter.matches(records, i)) continue
+      const record = records.at(i)
       const last = this.parts.at(-1)
       if (last?.kind === 'matches' && last.source === source) last.records.push(record)
       else this.parts.push({ kind: 'matches', source, records: [record] })

@@ -10,6 +10,7 @@ import { partitionPoint } from '../../../../wire/binary-search.ts'
 
 const recordOverheadBytes = 24
 const headerOverheadBytes = 8
+const keyOffset = 12
 
 export class PackedRecords {
   private buffer: Buffer
@@ -60,11 +61,35 @@ export class PackedRecords {
     return partitionPoint(this.starts, start => this.buffer.readUInt32LE(start) < offsetDelta)
   }
 
+  offsetDeltaAt(index: number): number {
+    return this.buffer.readUInt32LE(this.starts[index] as number)
+  }
+
+  keyAt(index: number): Uint8Array | null {
+    this.position = (this.starts[index] as number) + keyOffset
+    return this.readField()
+  }
+
+  /** The last value of a header, as in Kafka's `lastHeader`. It allocates nothing for the other headers. */
+  headerAt(index: number, name: Buffer): Uint8Array | null {
+    const { buffer } = this
+    let at = this.fieldEnd(this.fieldEnd((this.starts[index] as number) + keyOffset))
+    let count = buffer.readUInt32LE(at)
+    let found = -1
+    for (at += 4; count > 0; count--) {
+      const valueAt = this.fieldEnd(at)
+      if (hasBytes(buffer, at + 4, valueAt, name)) found = valueAt
+      at = this.fieldEnd(valueAt)
+    }
+    this.position = found
+    return found < 0 ? null : this.readField()
+  }
+
   /** Its key, value and header values are views of the buffer. */
   at(index: number): BatchRecord {
     const { buffer } = this
     const start = this.starts[index] as number
-    this.position = start + 12
+    this.position = start + keyOffset
     const [key, value] = [this.readField(), this.readField()]
     const length = buffer.readUInt32LE(this.position)
     this.position += 4
@@ -84,6 +109,10 @@ export class PackedRecords {
     this.end += field.length
   }
 
+  private fieldEnd(at: number): number {
+    return at + 4 + Math.max(0, this.buffer.readInt32LE(at))
+  }
+
   private readField(): Uint8Array | null {
     const { buffer } = this
     const length = buffer.readInt32LE(this.position)
@@ -91,4 +120,11 @@ export class PackedRecords {
     this.position = start + Math.max(0, length)
     return length < 0 ? null : new Uint8Array(buffer.buffer, buffer.byteOffset + start, length)
   }
+}
+
+/** A call of `Buffer.compare` would cost more than comparing a short name. */
+function hasBytes(buffer: Buffer, start: number, end: number, bytes: Buffer): boolean {
+  if (end - start !== bytes.length) return false
+  for (let i = 0; i < bytes.length; i++) if (buffer[start + i] !== bytes[i]) return false
+  return true
 }

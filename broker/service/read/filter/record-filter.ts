@@ -6,6 +6,7 @@
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { murmur2 } from '../../../../wire/batches/partitioner.ts'
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
+import type { PackedRecords } from './packed-records.ts'
 
 /** All of them must hold. */
 export interface FilterConditions {
@@ -18,7 +19,7 @@ export interface FilterConditions {
 export interface Field {
   /** Equal for equal fields. */
   readonly name: string
-  readonly read: (record: BatchRecord) => Uint8Array | null | undefined
+  readonly read: (records: PackedRecords, index: number) => Uint8Array | null | undefined
 }
 
 interface Condition {
@@ -32,8 +33,8 @@ const filterHeadersMax = 16
 /** The hash of a field that a record lacks. No hash is 0. */
 export const absentHash = 1
 
-export function hashField(field: Field, record: BatchRecord): number {
-  const value = field.read(record)
+export function hashField(field: Field, records: PackedRecords, index: number): number {
+  const value = field.read(records, index)
   return value ? hash(value) : absentHash
 }
 
@@ -70,30 +71,30 @@ export class RecordFilter {
     this.hash = hash(value)
   }
 
-  matches(record: BatchRecord): boolean {
+  matches(records: PackedRecords, index: number): boolean {
     return this.conditions.every(({ field, value }) => {
-      const actual = field.read(record)
+      const actual = field.read(records, index)
       return actual?.length === value.length && value.equals(actual)
     })
   }
 }
 
-export const keyField: Field = { name: 'key', read: ({ key }) => key }
+export const keyField: Field = { name: 'key', read: (records, index) => records.keyAt(index) }
 
 const noBytes = Buffer.alloc(0)
 /** The selector of a filter without conditions. */
 const anyRecord: Condition = { field: { name: 'any', read: () => noBytes }, value: noBytes }
 
 function prefixField(length: number): Field {
-  return { name: `prefix:${length}`, read: ({ key }) => key?.subarray(0, length) }
+  return {
+    name: `prefix:${length}`,
+    read: (records, index) => records.keyAt(index)?.subarray(0, length),
+  }
 }
 
-/** A repeated header counts with its last value, as in Kafka's `lastHeader`. */
 function headerField(name: string): Field {
-  return {
-    name: `header:${name}`,
-    read: ({ headers }) => headers.findLast(([each]) => each === name)?.[1],
-  }
+  const bytes = Buffer.from(name)
+  return { name: `header:${name}`, read: (records, index) => records.headerAt(index, bytes) }
 }
 
 function hash(value: Uint8Array): number {

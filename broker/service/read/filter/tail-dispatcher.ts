@@ -158,8 +158,7 @@ export class TailDispatcher {
       const ranges = new Map<Set<TailSubscriber>, [from: number, to: number]>()
       const hashes = this.sources.hashes.of(this.state, field)
       for (let i = 0; i < records.length; i++) {
-        const record = records.at(i)
-        const [offset, hash] = [base + record.offsetDelta, hashField(field, record)]
+        const [offset, hash] = [base + records.offsetDeltaAt(i), hashField(field, records, i)]
         hashes.set(offset, hash)
         const subscribers = byHash.get(hash)
         if (subscribers !== undefined)

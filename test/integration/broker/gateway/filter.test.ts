@@ -1,10 +1,11 @@
 // What filtered reads cost, and how they treat retention, corrupt batches and bad input. filter-model.test.ts checks
 // their results.
 
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Timers } from '../../../../broker/load/timers.ts'
 import type { FilterCursor } from '../../../../broker/service/read/filter/filter-cursor.ts'
 import { FilteredReads } from '../../../../broker/service/read/filter/filtered-reads.ts'
+import { PackedRecords } from '../../../../broker/service/read/filter/packed-records.ts'
 import { RecordFilter } from '../../../../broker/service/read/filter/record-filter.ts'
 import { readFormat } from '../../../../broker/service/read/items.ts'
 import type { PartitionState, TopicState } from '../../../../broker/state/topics/topics.ts'
@@ -116,6 +117,43 @@ describe('many subscribers', () => {
       offsets: [0, 8001],
       scannedBytes: 2 * rawBatch([{ key: 'ann', value: 'v' }]).length,
     })
+  })
+
+  it("pay little for another user's highly compressed batch, and do not decode it again", async () => {
+    const raw = await rawClient()
+    const zeros = encodeBatch([{ key: 'bob', value: new Uint8Array(40 << 20) }], { now: 1 })
+    const batch = await compressBatch(zeros, 'gzip')
+    await produce(raw, ['ann', 'cat'])
+    // Together they exceed the cache of decoded batches.
+    for (let i = 0; i < 3; i++) await raw.call('produce', { topic: 't', partition: 0, batch })
+    await produce(raw, ['ann', 'cat'])
+    const { open, reads } = filteredReads()
+    const first = await drain(open('ann', 0))
+    const { decodings } = reads.batches
+    const second = await drain(open('cat', 0))
+    expect([first.offsets, second.offsets]).toEqual([
+      [0, 5],
+      [1, 6],
+    ])
+    expect(first.scannedBytes).toBeLessThan(3 * 17 * batch.length)
+    expect(second.scannedBytes).toBeLessThan(4 * batch.length)
+    expect(reads.batches.decodings - decodings).toBeLessThanOrEqual(2)
+  })
+
+  it('build no record that does not match, however many headers it has', async () => {
+    const [raw, sdk] = [await rawClient(), await client()]
+    const filters = [{ key: 'ann' }, { keyPrefix: 'a' }, { headers: { to: 'ann' } }]
+    const readers = filters.map(filter => sdk.read('t', { ...filter, limit: 1 }))
+    await Promise.all(readers.map(reader => reader.opened()))
+    const at = vi.spyOn(PackedRecords.prototype, 'at')
+    onTestFinished(() => at.mockRestore())
+    const headers = Array.from({ length: 10_000 }, () => ['', new Uint8Array()] as const)
+    const batch = encodeBatch([{ key: 'bob', value: 'v', headers }], { now: 1 })
+    await raw.call('produce', { topic: 't', partition: 0, batch })
+    await sdk.producer().send('t', { key: 'ann', value: 'v', headers: { to: 'ann' } })
+    const offsets: number[] = []
+    for (const reader of readers) for await (const { offset } of reader) offsets.push(offset)
+    expect([offsets, at.mock.calls.length]).toEqual([[1, 1, 1], 3])
   })
 
   it('learn their position after an interval without a match', async () => {
