@@ -5,11 +5,12 @@
 //   start            from                     end
 //     |--- older -----|------- records --------|
 //
-// Partitions are merged by timestamp, but each keeps its offset order, since producers' clocks may disagree.
+// Partitions are merged by timestamp, but each keeps its offset order, since producers' clocks may disagree. So that a
+// wrong timestamp hides no other record, it counts as at most the append time, and at least that of its predecessor.
 
 import type { LogloomError } from '../../wire/index.ts'
 import type { ReadGap } from '../reader/read-options.ts'
-import type { ReadRecord } from '../reader/read-record.ts'
+import { boundedTimestamp, type ReadRecord } from '../reader/read-record.ts'
 
 /** Offsets `[offset, next)` whose records are missing. `invalid` is a value that the codec rejected with `error`. */
 export interface RecordGap
@@ -104,15 +105,23 @@ export class RecordWindow<V> {
 
   /** Drops all but the newest `count` records. @returns those, oldest first, in a new array */
   trim(count: number = this.capacity): ReadRecord<V>[] {
-    const cursors = [...this.#partitions.values()].map(held => ({ held, at: held.records.length }))
+    const cursors = [...this.#partitions.values()].map(held => {
+      let time = 0
+      const times = held.records.map(record => (time = Math.max(time, boundedTimestamp(record))))
+      return { held, times, at: times.length }
+    })
     const kept: ReadRecord<V>[] = []
     while (kept.length < count) {
       let newest: ReadRecord<V> | undefined
+      let newestTime = 0
       let chosen: { at: number } | undefined
       for (const cursor of cursors) {
         const record = cursor.held.records[cursor.at - 1]
-        if (record === undefined || (newest && record.timestamp < newest.timestamp)) continue
+        const time = cursor.times[cursor.at - 1] as number
+        if (!record || (newest && (time - newestTime || record.timestamp - newest.timestamp) < 0))
+          continue
         newest = record
+        newestTime = time
         chosen = cursor
       }
       if (newest === undefined || chosen === undefined) break

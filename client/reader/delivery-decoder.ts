@@ -71,7 +71,7 @@ class DeliveryDecoder<V, K> {
   readonly #delivery: Delivery
   readonly #settings: DecodeSettings
   readonly #decoder: Decoder
-  readonly #source: RecordSource
+  #source: RecordSource
   readonly #clock: ClientClock
   readonly #limit: number
   #kafka: KafkaDecoder | undefined
@@ -137,8 +137,8 @@ class DeliveryDecoder<V, K> {
   }
 
   #decodeItem(item: Frame, base: number, following: number): Promise<void> | undefined {
+    const { topic, partition, snapshot } = this.#source
     if (item['gap'] !== undefined) {
-      const { topic, partition } = this.#source
       const offset = Math.max(base, this.#cursor)
       if (item['gap'] !== 'filtered')
         this.#skip({
@@ -149,6 +149,7 @@ class DeliveryDecoder<V, K> {
       this.#cursor = Math.max(this.#cursor, following)
       return undefined
     }
+    this.#source = { topic, partition, snapshot, appendTime: item['timestamp'] as number }
     const batch = item['batch'] as Uint8Array
     const found = isKafkaBatch(batch)
       ? (this.#kafka ??= new KafkaDecoder()).decode(plainBytes(batch))

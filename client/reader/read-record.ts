@@ -16,7 +16,12 @@ export interface PositionSnapshot {
 
 export interface RecordSource extends TopicPartition {
   readonly snapshot: PositionSnapshot
+  /** The log append time of the stored batch. */
+  readonly appendTime?: number
 }
+
+/** A record's timestamp, or the time at which it was written if that is earlier. It is not part of the API. */
+export let boundedTimestamp: (record: ReadRecord<unknown, unknown>) => number
 
 /** A token that resumes at `next` in the batch's own partition. */
 function resumeTokenAt({ positions, at }: PositionSnapshot, next: number): string {
@@ -35,7 +40,11 @@ export class ReadRecord<V, K = string> {
   readonly value: V | null
   /** The headers in the order in which they were written. Names can repeat. */
   readonly headers: readonly (readonly [string, Uint8Array])[]
-  readonly #snapshot: PositionSnapshot
+  readonly #source: RecordSource
+
+  static {
+    boundedTimestamp = record => Math.min(record.timestamp, record.#source.appendTime ?? Infinity)
+  }
 
   constructor(
     source: RecordSource,
@@ -52,12 +61,12 @@ export class ReadRecord<V, K = string> {
     this.key = key
     this.value = value
     this.headers = headers
-    this.#snapshot = source.snapshot
+    this.#source = source
   }
 
   /** Pass this as `from` to resume after this record. It covers all of the reader's partitions. */
   get resumeToken(): string {
-    return resumeTokenAt(this.#snapshot, this.offset + 1)
+    return resumeTokenAt(this.#source.snapshot, this.offset + 1)
   }
 
   /** The first value of the named header, as a string. Like a key, it stays bytes if it is not valid UTF-8. */

@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { topic } from '../../../../client/index.ts'
 import { LogloomProvider, type RecordsResult, useRecords } from '../../../../client/react/index.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
+import { until } from '../../../support/until.ts'
 import { mount, newName, options, probe, range, World } from './setup.ts'
 
 const world = new World()
@@ -224,6 +225,27 @@ describe('loadOlder', () => {
     mount(provide(hook.element()))
     const result = await loadOlder(hook)
     expect([values(result), result.gaps.length]).toEqual([[0, 4, 5], 3])
+  })
+
+  it.each([
+    ['in the future', Date.now() + 3_600_000, [0, 1, 2]],
+    ['of 1970', 0, [5]],
+  ])('lets no timestamp %s hide newer records', async (_, wrong, wrongValues) => {
+    const name = newName()
+    await world.client.admin().createTopic(name, { partitions: 2 })
+    const live = probe(() => useRecords(name, { as: 'json', last: 3 }))
+    mount(provide(live.element()))
+    await live.until(isLoaded)
+    const producer = world.client.producer()
+    for (const [value, partition] of [0, 0, 0, 1, 1, 1].entries()) {
+      const timestamp = wrongValues.includes(value) ? wrong : Date.now()
+      const ack = await producer.send(name, { value, timestamp }, { partition })
+      await until(() => Date.now() > ack.timestamp)
+    }
+    const reloaded = probe(() => useRecords(name, { as: 'json', last: 3, maxRecords: 4 }))
+    mount(provide(reloaded.element()))
+    expect(values(await reloaded.until(isLoaded))).toEqual([3, 4, 5])
+    await live.until(result => values(result).join() === '3,4,5')
   })
 
   it('merges partitions by timestamp, without leaving out a record', async () => {
