@@ -25,6 +25,12 @@ export interface KnownOptions<T = Record<string, unknown>> {
 /** Patterns of option names, each with the remedy. */
 export type Unsupported = readonly (readonly [names: RegExp, remedy: string])[]
 
+/** A group's members share all records, so they cannot filter them. */
+export const noFilters: Unsupported[number] = [
+  /^(keys?|(key)?prefix|filter|where|match|headers?)$/i,
+  'skip the other records in your code, or use client.read',
+]
+
 export const errorOrSkip = ['error', 'skip']
 
 /** The `retry` option of `run`, for queues. */

@@ -2,7 +2,7 @@
 
 import { invalidRequest } from '../../wire/errors.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
+import { errorOrSkip, type KnownOptions, noFilters } from '../base/check-options.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -87,13 +87,7 @@ export const consumerOptions: KnownOptions<ConsumerOptions> = {
     stalledAfterMs: true,
   },
   critical: ['groupId', 'topics'],
-  unsupported: [
-    [
-      /^(keys?|(key)?prefix|filter|where|match|headers?)$/i,
-      'skip the other records in your code, or use client.read',
-    ],
-    [/^(partitions?|until|asof)$/i, 'use client.read'],
-  ],
+  unsupported: [noFilters, [/^(partitions?|until|asof)$/i, 'use client.read']],
   aliases: { frombeginning: "autoOffsetReset: 'earliest'", from: 'autoOffsetReset' },
 }
 

@@ -3,7 +3,7 @@
 import type { Backoff } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { checkTopicName } from '../../wire/index.ts'
-import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
+import { errorOrSkip, type KnownOptions, noFilters } from '../base/check-options.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
@@ -106,6 +106,7 @@ export const queueOptions: KnownOptions<QueueOptions> = {
     onError: true,
   },
   critical: ['group', 'topics'],
+  unsupported: [noFilters],
   aliases: {
     frombeginning: "autoOffsetReset: 'earliest'",
     from: 'autoOffsetReset',

@@ -511,3 +511,10 @@ describe('a queue record', () => {
     expect(second.signal.reason).toMatchObject({ code: 'CONNECTION_CLOSED' })
   })
 })
+
+it('rejects a filter, instead of handling the records of all keys', async () => {
+  const one = await client()
+  expect(() => one.queue({ ...options(), key: 'ann' } as QueueOptions)).toThrow(
+    'queue has no option key: skip the other records in your code, or use client.read',
+  )
+})
