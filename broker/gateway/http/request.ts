@@ -22,6 +22,8 @@ import { invalid } from './http-error.ts'
 const throttleMsMax = 5000
 /** The reconnect delay sent to an EventSource. */
 const retryMs = 1000
+/** Less than on a WebSocket, because a client's concurrent requests share its link. */
+const progressBytes = 32 << 10
 
 /** A limit on the size of a body, with its name and the remedy for the error. */
 export interface BodyLimit {
@@ -130,7 +132,8 @@ export class HttpRequest {
   }
 
   /**
-   * Reads the whole body. A client that takes longer than `messageTimeoutMs` is disconnected, as on a WebSocket.
+   * Reads the whole body. A client is disconnected after `messageTimeoutMs` without progress. As on a WebSocket, bytes
+   * beyond `frameBytesMax` are no progress, because other requests wait for their memory.
    * @throws MESSAGE_TOO_LARGE, and the errors of {@link readChunk}
    */
   async body(limit?: BodyLimit): Promise<Buffer> {
@@ -143,7 +146,10 @@ export class HttpRequest {
     }
     const chunks: Uint8Array[] = []
     let size = 0
-    const cancel = this.context.timers.after(messageTimeoutMs, () => this.message.destroy())
+    const startTimer = (): (() => void) =>
+      this.context.timers.after(messageTimeoutMs, () => this.message.destroy())
+    let cancel = startTimer()
+    let sizeAtTimer = 0
     try {
       for (;;) {
         const chunk = await this.readChunk(messageTimeoutMs)
@@ -160,6 +166,10 @@ export class HttpRequest {
         chunks.push(chunk)
         budget.add('partial', chunk.length)
         size += chunk.length
+        if (Math.min(size, frameBytesMax) < sizeAtTimer + progressBytes) continue
+        cancel()
+        cancel = startTimer()
+        sizeAtTimer = size
       }
     } finally {
       cancel()
@@ -169,12 +179,12 @@ export class HttpRequest {
 
   /**
    * Writes to a streaming response and waits for backpressure to clear, except during shutdown. Node closes the
-   * connection if the client reads nothing for `slowConsumerMs`.
+   * connection if the client reads nothing for `slowConsumerMs` plus `graceMs`.
    */
-  async write(chunk: string | Uint8Array): Promise<void> {
+  async write(chunk: string | Uint8Array, graceMs = 0): Promise<void> {
     const { caller, message, response } = this
     if (response.write(chunk) || caller.isInterrupted) return
-    message.socket.setTimeout(this.context.settings.slowConsumerMs)
+    message.socket.setTimeout(this.context.settings.slowConsumerMs + graceMs)
     await new Promise<void>(resolve => {
       const done = (): void => {
         message.socket.setTimeout(0)

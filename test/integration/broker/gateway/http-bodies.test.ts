@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { jsonRecords } from '../../../../broker/cli/produce/json-records.ts'
 import { HttpRequest } from '../../../../broker/gateway/http/request.ts'
@@ -116,6 +117,22 @@ describe('NDJSON with atomic=false', () => {
     sent.write('{"value":1}\n{"value":2}\n{"val')
     expect(await outcomeOf(sent)).toMatch(/^200 \{"lines":2,.*\n.*messageTimeoutMs/)
   })
+})
+
+it('lets a body take longer than messageTimeoutMs only while it makes progress', async () => {
+  const strict = await storedBroker({ loglet: 'memory', settings: { messageTimeoutMs: 1000 } })
+  const [steady, stalled] = [begin(strict, records), begin(strict, records)]
+  const cut = once(stalled, 'error')
+  stalled.write(' '.repeat(100_000))
+  let isCut = false
+  void cut.then(() => (isCut = true))
+  // The steady body begins first, so it has outlasted the timeout once the other one is cut.
+  for (let extra = 0; extra < 5; extra += Number(isCut)) {
+    steady.write(' '.repeat(16 << 10))
+    if (!isCut) stalled.write(' ')
+    await sleep(50)
+  }
+  expect(await outcomeOf(steady.end('{"value":1}'))).toMatch(/^200 /)
 })
 
 it('completes in-flight requests on shutdown', async () => {
