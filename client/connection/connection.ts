@@ -67,6 +67,8 @@ export class Connection {
   readonly tracing: Tracing | undefined
   readonly status: StatusFeed
   readonly retries: RetryBudget
+  /** Set while the client has pipes, which fail unless it reconnects within seconds of a broker's restart. */
+  hasPipes = false
   readonly #options: ConnectionOptions
   readonly #stop = new AbortController()
   readonly #waiters = new Set<Waiter>()
@@ -337,7 +339,7 @@ export class Connection {
     const { clientId, clock, ca } = this.#options
     const { signal } = this.#stop
     const credential = this.#credential
-    const token = await credential.next(signal)
+    const token = await credential.next(signal, this.hasPipes)
     const link = await openLink(url, { clientId, clock, ca, token, signal, ...o })
     if (!credential.onAccepted(token, link.principal)) {
       const message = 'the token belongs to a different principal or subject than this client'

@@ -48,8 +48,8 @@ export class Credential {
   #latest = ''
   /** The principal and subject of the first authenticated connection. */
   #user: string | undefined
-  /** The first subject that the function returned, even if no broker was reachable then. */
-  #subject: unknown
+  /** That of the function's first token, even if no broker was reachable then. */
+  #subject: string | undefined
 
   /** @throws INVALID_REQUEST if `source` is neither a string nor a function */
   constructor(source: TokenSource | undefined, clock = systemClock, timeoutMs = 30_000) {
@@ -68,8 +68,8 @@ export class Credential {
     )
   }
 
-  /** Like {@link resolve}, with a `retryAfterMs` that grows while the function fails. */
-  async next(signal: AbortSignal): Promise<string | undefined> {
+  /** Like {@link resolve}, with a `retryAfterMs` that grows while the function fails, unless `isUrgent`. */
+  async next(signal: AbortSignal, isUrgent?: boolean): Promise<string | undefined> {
     try {
       const token = await this.resolve(signal)
       this.#failures = 0
@@ -81,6 +81,7 @@ export class Credential {
       if (slow < 0) throw error
       if (slow === 0)
         warn(`cannot connect because ${error.message}; retrying`, 'LOGLOOM_CONNECTION')
+      if (isUrgent) throw error
       const retryAfterMs = backoffMs(slowBackoff, slow)
       const { code, message, cause, hint } = error
       throw new LogloomError(code, message, { retryAfterMs }, { cause, hint })
@@ -108,7 +109,7 @@ export class Credential {
     if (!(hasWorked ? wellFormedToken : mayBeToken).test(token))
       throw failed(result === '' ? 'it returned an empty string' : 'the result is not a token')
     this.#latest = token
-    this.#subject ??= subjectOf(token)
+    if (wellFormedToken.test(token)) this.#subject ??= subjectOf(token)
     return token
   }
 
@@ -149,14 +150,15 @@ export class Credential {
   }
 }
 
-/** The subject of a scoped token, which the handshake's response does not name. */
-function subjectOf(token = ''): unknown {
-  const claims = /^llt_([\w-]+)\./.exec(token)?.[1]
+/** The subject of a scoped token or a JWT, which the handshake's response does not name. Empty if it has none. */
+function subjectOf(token = ''): string {
+  const payload = /^(?:llt_|[\w-]+\.)([\w-]+)\./.exec(token)?.[1]
   try {
-    return claims && JSON.parse(atob(claims.replace(/-/g, '+').replace(/_/g, '/'))).u
+    const claims = payload && JSON.parse(atob(payload.replace(/-/g, '+').replace(/_/g, '/')))
+    return String(claims?.[token.startsWith('llt_') ? 'u' : 'sub'] ?? '')
   } catch {
     // The broker rejects a malformed token, and says why.
-    return undefined
+    return ''
   }
 }
 

@@ -43,9 +43,11 @@ export class Heartbeats {
   add(target: Target, onError: (error: unknown) => void): () => void {
     const pipe: Pipe = { target, onError, state: 'detached' }
     if (this.#pipes.add(pipe).size === 1) this.#schedule()
+    this.#connection.hasPipes = true
     void this.#attach(pipe)
     return () => {
       this.#pipes.delete(pipe)
+      this.#connection.hasPipes = this.#pipes.size > 0
       if (this.#pipes.size === 0) this.#cancelTimer()
     }
   }

@@ -45,21 +45,27 @@ it.each([
   }),
 )
 
-it('closes if the user changes while the broker has never been reachable', () =>
-  simulatePage(1, async page => {
-    const grants = [
-      { resource: 'topic', pattern: 'literal', name: 't', operations: ['write'] },
-    ] as const
-    const mint = async (subject: string): Promise<string> =>
-      (await page.backend.admin().mintToken({ grants, subject })).token
-    await page.backend.admin().createTopic('t')
-    let token = await mint('ann')
-    page.process.stall(15_000)
-    const client = await connect(page.url, { ...page.options, token: () => token, lazy: true })
-    const sent = errorOf(client.producer().send('t', { value: 'pending' }))
-    token = await mint('bob')
-    expect(await sent).toMatchObject(changedUser)
-  }))
+it.each(['ann', 'no subject', 'a JWT'])(
+  'closes if the user changes from %s before the first connection',
+  first =>
+    simulatePage(1, async page => {
+      const grants = [
+        { resource: 'topic', pattern: 'literal', name: 't', operations: ['write'] },
+      ] as const
+      const mint = async (subject?: string): Promise<string> =>
+        (await page.backend.admin().mintToken({ grants, ...(subject && { subject }) })).token
+      await page.backend.admin().createTopic('t')
+      // No broker ever sees this token.
+      const jwt = `e30.${Buffer.from('{"sub":"ann"}').toString('base64url')}.signature`
+      let token = first === 'a JWT' ? jwt : await mint(first === 'ann' ? first : undefined)
+      page.process.stall(15_000)
+      const client = await connect(page.url, { ...page.options, token: () => token, lazy: true })
+      const sent = errorOf(client.producer().send('t', { value: 'pending' }))
+      await page.simulation.sleep(100)
+      token = first === 'a JWT' ? adminToken : await mint('bob')
+      expect(await sent).toMatchObject(changedUser)
+    }),
+)
 
 it.each(['another principal', 'the same principal without a subject'])('closes for %s', other =>
   simulatePage(1, async page => {
