@@ -3,7 +3,8 @@
 //
 // Guarantees: a closed stream never changes. An append with a writer takes effect at most once, and its retry is
 // reported as a duplicate even after the stream was closed. Nothing expires while a snapshot is running. A stream
-// that is attached to a lease fails after that lease has expired, and a lease ends with its last stream.
+// that is attached to a lease fails after that lease has expired or in a restore, and is not idle until then. A lease
+// ends with its last stream.
 
 import { isStreamTopic, streamLimits, streamNameOf } from '../../../../wire/streams.ts'
 import {
@@ -94,8 +95,17 @@ export class StreamMachine implements ApplicationMachine {
 
   /** Only restores reach these hooks. */
   readonly topicRules: TopicRules = {
-    created: ({ id, name }) => {
-      if (isStreamTopic(name)) this.rows.update(id, { deadline: atOnce, isRestored: true })
+    created: topic => {
+      if (!isStreamTopic(topic.name)) return
+      this.rows.update(topic.id, { deadline: atOnce, isRestored: true })
+      // Its pipe cannot continue, because the topic id has changed.
+      const isAbandoned = streamStateOf(topic) === 'open' && streamKeys.piped in topic.config
+      if (isAbandoned && this.host.level() >= attachedWritersLevel) {
+        this.host.managedTopics.configure(topic, {
+          [streamKeys.state]: abandoned.close,
+          [streamKeys.reason]: abandoned.reason,
+        })
+      }
     },
     deleted: ({ id, name }) => {
       if (!isStreamTopic(name)) return
@@ -226,6 +236,7 @@ export class StreamMachine implements ApplicationMachine {
     if (this.rows.get(topicId).lease === lease) return done
     this.detach(topicId)
     this.rows.update(topicId, { lease })
+    this.host.managedTopics.configure(topic, { [streamKeys.piped]: 'true' })
     return done
   }
 
@@ -299,9 +310,13 @@ export class StreamMachine implements ApplicationMachine {
     for (const topicId of this.rows.due(time, streamsPerCommandMax)) {
       const topic = this.host.topics.byId.get(topicId) as TopicState
       const isDeleted = streamStateOf(topic) === 'deleted'
+      const { isRestored, lease } = this.rows.get(topicId)
+      const deadline = deadlineOf(topic, time)
+      // On a slow link, the heartbeats that restart the TTL can wait behind other data.
+      const isPiping = Boolean(lease) && (deadline ?? Infinity) > time
       if (isHidden(topic)) this.rows.update(topicId, { deadline: time + restoringMs })
-      else if (!isDeleted && this.rows.get(topicId).isRestored)
-        this.rows.update(topicId, { deadline: deadlineOf(topic, time), isRestored: false })
+      else if (!isDeleted && (isRestored || isPiping))
+        this.rows.update(topicId, { deadline, isRestored: false })
       else {
         this.delete(topic, context)
         if (!isDeleted) expired++

@@ -23,6 +23,8 @@ export const streamKeys = {
   contentType: 'logloom.stream.content.type',
   ttlMs: 'logloom.stream.ttl.ms',
   expiresAt: 'logloom.stream.expires.at',
+  /** Set once a pipe has attached. Its lease is in the stream's row, which a snapshot lacks. */
+  piped: 'logloom.stream.piped',
   /** The last `Stream-Seq` of the Durable Streams protocol. */
   seq: 'logloom.stream.seq',
 } as const

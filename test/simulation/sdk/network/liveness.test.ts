@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest'
 import type { Client } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/index.ts'
+import { startSilentPipe } from '../../../integration/client/stream/dead-writer.ts'
 import { adminToken } from '../../service/service-node.ts'
 import { type Page, simulatePage } from './page.ts'
 import { all } from './readers.ts'
@@ -124,3 +125,30 @@ async function rawChannel({ process }: Page, options: object): Promise<RequestCh
   await channel.request('hello', hello)
   return channel
 }
+
+it('keeps a stream with a short TTL while the heartbeats of its pipe wait behind a download', () =>
+  simulatePage(1, async page => {
+    await page.backend.producer().send('t', { value: large })
+    const client = await open(page)
+    await page.backend.stream('s').create({ ttlMs: 5000 })
+    await client.stream('s').pipeFrom(async function* () {
+      yield 'a'
+      await all(client.read('t', { from: 'beginning', until: 'end' }))
+    })
+    expect(await page.backend.stream('s').describe()).toMatchObject({ state: 'ended' })
+    await page.simulation.sleep(7000)
+    expect(await page.backend.stream('s').describe()).toBeUndefined()
+  }))
+
+it.each([1, 2, 3])('keeps a pipe whose token function fails during a long outage, seed %i', seed =>
+  simulatePage(seed, async page => {
+    const { finish } = await startSilentPipe(await open(page), 's')
+    page.onToken = () => {
+      throw new Error('the backend cannot reach the broker')
+    }
+    await page.simulation.outage(90_000)
+    page.onToken = () => {}
+    await page.simulation.sleep(20_000)
+    expect(await finish()).toBeUndefined()
+  }),
+)

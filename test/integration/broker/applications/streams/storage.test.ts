@@ -15,6 +15,10 @@ import { connected } from '../../../../support/broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../../../support/broker/snapshot/fixture.ts'
 import { httpUrl, metric, scrape } from '../../../../support/metrics-page.ts'
 import { until } from '../../../../support/until.ts'
+import {
+  abandoned as abandonedResult,
+  startSilentPipe,
+} from '../../../client/stream/dead-writer.ts'
 import { closed, missing, readAll, stalledSource } from './helpers.ts'
 
 const fixture = useSnapshotFixture()
@@ -168,6 +172,19 @@ describe('a snapshot', () => {
     await restored('replaced').pipeFrom(['more'])
     expect(await readAll(restored('replaced'))).toEqual({ values: ['replaced', 'more'] })
     expect(await restored('short').describe()).toMatchObject({ ttlMs: 60_000, endOffset: 1 })
+  })
+
+  it('restores the stream of a pipe as failed, since that writer cannot continue', async () => {
+    const { client, running } = await start()
+    const { finish } = await startSilentPipe(client, 'piping')
+    await (await startSilentPipe(client, 'piped')).finish()
+    await connected(running.url, async connection => {
+      await createSnapshot(connection, fixture.snapshot)
+      expect(await finish()).toBeUndefined()
+      await restoreSnapshot(connection, fixture.snapshot, { prefix: 'old-' })
+    })
+    expect(await readAll(client.stream('old-piping'))).toMatchObject(abandonedResult)
+    expect(await readAll(client.stream('old-piped'))).toEqual({ values: ['a', 'b'] })
   })
 
   it('restores streams under a prefix, and not over existing ones', async () => {
