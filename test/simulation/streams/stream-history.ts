@@ -1,6 +1,7 @@
 // The life of each stream in log order, taken from the first state machine that applies each entry. Responses carry no
 // log positions, so this is what tells when a stream was closed or removed, and what a snapshot must contain.
 
+import { streamState } from '../../../broker/applications/streams/state/stream-machine.ts'
 import {
   type StoredStreamState,
   streamKeys,
@@ -17,6 +18,8 @@ export interface Version {
   /** `deleted` also stands for an expired stream. */
   readonly state: StoredStreamState
   readonly end: number
+  /** Whether the stream's row has a writer's lease. */
+  readonly hasPipe: boolean
   /** Bounds of the time at which the change counts as applied (deadlines.ts). */
   readonly earliest: number
   readonly latest: number
@@ -66,7 +69,8 @@ export class StreamHistory {
     })
   }
 
-  observe({ applied: position, logTime, topics }: StateMachine): void {
+  observe(machine: StateMachine): void {
+    const { applied: position, logTime, topics } = machine
     if (position <= this.position) return
     const latest = Math.min(logTime + clockLeadMsMax, Math.max(logTime, this.fastestClock()))
     const change = { position, earliest: this.logTime, latest }
@@ -74,7 +78,12 @@ export class StreamHistory {
     this.logTime = logTime
     for (const life of this.current) {
       if (topics.byId.has(life.topicId)) continue
-      life.versions.push({ ...change, state: 'deleted', end: lastVersion(life).end })
+      life.versions.push({
+        ...change,
+        state: 'deleted',
+        end: lastVersion(life).end,
+        hasPipe: false,
+      })
     }
     for (const topic of topics.byId.values()) {
       const [state, end] = [streamStateOf(topic), topic.partitions[0]?.next ?? 0]
@@ -87,7 +96,9 @@ export class StreamHistory {
       }
       this.lives.set(topic.id, life)
       const last = life.versions.at(-1)
-      if (last?.state !== state || last.end !== end) life.versions.push({ ...change, state, end })
+      const hasPipe = Boolean(machine.applications.machineOf(streamState).rows.get(topic.id).lease)
+      if (last?.state !== state || last.end !== end || last.hasPipe !== hasPipe)
+        life.versions.push({ ...change, state, end, hasPipe })
     }
   }
 }

@@ -193,13 +193,13 @@ class Streams implements Workload {
     const lastId = Math.max(0, ...history.lives.keys())
     await restoreSnapshot(cluster, archive, 'restored', '')
     const restored = [...history.lives.values()].filter(({ topicId }) => topicId > lastId)
-    for (const { stream, topicId, state, end, ttlMs } of history.at(archive.position)) {
+    for (const { stream, topicId, state, end, ttlMs, hasPipe } of history.at(archive.position)) {
       const copy = restored.find(each => each.stream === stream)
       check(copy !== undefined, `${streamTopic(stream)} was not restored`)
       checkFields(
         `restored stream ${stream}`,
         { ...copy, ...copy.versions[0] },
-        { state, end, ttlMs },
+        { state: state === 'open' && hasPipe ? 'failed' : state, end, ttlMs },
       )
       // The others must expire without ever being used.
       if (cluster.rng.chance(0.5)) await this.readToEnd(copy, topicId)
@@ -238,6 +238,12 @@ class Streams implements Workload {
   private async expectNothingLeft(): Promise<void> {
     const { cluster } = this
     await this.deleteAll()
+    // A stream that was deleted during a snapshot stays until the maintenance leader expires it.
+    await cluster.strict.until('the removal of deleted streams', healMs, () =>
+      cluster.nodes.every(
+        ({ broker }) => broker.machineOf(streamState).rows.due(0, 1).length === 0,
+      ),
+    )
     await cluster.converge()
     expectNoLeases(cluster)
     for (const { name, broker } of cluster.nodes) {

@@ -11,11 +11,6 @@ import type { Headers } from './protocol.ts'
 const responseBytesMax = 64 << 20
 /** The protocol's own client passes the elements of a response as arguments, and more overflow its stack. */
 const responseElementsMax = 100_000
-/**
- * That client does not resume a response that was cut. The socket shows no progress while a slow link empties the
- * kernel's send buffer: up to 4 MiB on Linux, which takes this long at 30 kB/s.
- */
-const sendBufferMs = 140_000
 
 /** Where the response that starts with `first` ends. It has no values. The size is estimated from the average value. */
 export function catchUpEnd(stream: TopicState, first: Page): Page {
@@ -44,7 +39,7 @@ export async function sendCatchUp(
     const content = contentOf(stream, page.values.slice(0, to - from))
     // The arrays of the pages are joined into one.
     if (isArray && page !== first) content.write(',')
-    await http.write(isArray && page.next < to ? content.subarray(0, -1) : content, sendBufferMs)
+    await http.write(isArray && page.next < to ? content.subarray(0, -1) : content)
     if (page.next >= to) break
   }
   http.response.end()
