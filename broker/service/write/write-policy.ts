@@ -3,12 +3,18 @@
 // Decoding would dominate the cost of a write, so a batch is decoded only if its header cannot show that the rules
 // hold. The header of an end user's batch is never trusted.
 
-import { type BatchHeader, checkBatch, findKeyless } from '../../../wire/batches/batch.ts'
+import {
+  type BatchHeader,
+  batchHeaderBytes,
+  checkBatch,
+  findKeyless,
+} from '../../../wire/batches/batch.ts'
 import { corrupt } from '../../../wire/batches/batch-body.ts'
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { declaredTimestamps, type StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
+import { checkSingleMember } from '../../batches/gzip-member.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { type AllowedKeys, requireWrite } from '../../security/record-key.ts'
@@ -147,7 +153,7 @@ export class WritePolicy {
    */
   async checkRecords(
     batch: Uint8Array,
-    { kafka }: StoredHeader,
+    { codec, kafka }: StoredHeader,
     onInvalid: OnInvalid,
   ): Promise<number> {
     // The fields of a large native batch would be copied, so they are read only for end users.
@@ -170,6 +176,9 @@ export class WritePolicy {
         return true
       },
     })
+    // A Kafka batch that a browser cannot decompress is converted for it.
+    if (this.endUserRules !== undefined && codec === 'gzip' && kafka === undefined)
+      await checkSingleMember(batch.subarray(batchHeaderBytes))
     return max
   }
 
