@@ -24,6 +24,10 @@ const throttleMsMax = 5000
 const retryMs = 1000
 /** Less than on a WebSocket, because a client's concurrent requests share its link. */
 const progressBytes = 32 << 10
+/** The default limit of a TCP send buffer on Linux. */
+const sendBufferBytesMax = 4 << 20
+/** What a link of 30 kB/s reads in the default `slowConsumerMs`. */
+const slowReadBytes = 300_000
 
 /** A limit on the size of a body, with its name and the remedy for the error. */
 export interface BodyLimit {
@@ -178,23 +182,35 @@ export class HttpRequest {
   }
 
   /**
-   * Writes to a streaming response and waits for backpressure to clear, except during shutdown. Node closes the
-   * connection if the client reads nothing for `slowConsumerMs` plus `graceMs`.
+   * Writes to a streaming response and waits for backpressure to clear, except during shutdown. A client that reads
+   * nothing for `slowConsumerMs` is disconnected. Its progress is invisible while it reads from the kernel's send
+   * buffer, so it gets time for that too, unless many clients are stalled.
    */
-  async write(chunk: string | Uint8Array, graceMs = 0): Promise<void> {
-    const { caller, message, response } = this
+  async write(chunk: string | Uint8Array): Promise<void> {
+    const { caller, context, response } = this
     if (response.write(chunk) || caller.isInterrupted) return
-    message.socket.setTimeout(this.context.settings.slowConsumerMs + graceMs)
+    const { socket } = this.message
+    const { budget } = context.load
+    const { slowConsumerMs } = context.settings
+    let unreadBytes = Math.min(socket.bytesWritten, sendBufferBytesMax)
+    const onTimeout = (): void => {
+      unreadBytes -= slowReadBytes
+      if (unreadBytes > 0 && budget.outputShare > 0.5) socket.setTimeout(slowConsumerMs)
+      else socket.destroy()
+    }
+    socket.setTimeout(slowConsumerMs)
+    budget.add('output', chunk.length)
     await new Promise<void>(resolve => {
       const done = (): void => {
-        message.socket.setTimeout(0)
-        response.off('drain', done)
+        socket.setTimeout(0)
+        response.off('drain', done).off('timeout', onTimeout)
         stop()
         resolve()
       }
       const stop = caller.onClosing(done)
-      response.once('drain', done)
+      response.once('drain', done).on('timeout', onTimeout)
     })
+    budget.add('output', -chunk.length)
   }
 
   /** From here on, the connection counts as authenticated, like a WebSocket after its handshake. */

@@ -22,7 +22,11 @@ export function catchUpEnd(stream: TopicState, first: Page): Page {
   return pageOf(stream, [], Math.min(next, first.next + Math.min(valuesMax, elementsMax)))
 }
 
-/** Sends the values of `first`, and the rest before `to`. @throws like {@link readPage}, after the headers are sent */
+/**
+ * Sends the values of `first`, and the rest before `to`. It empties each page, so that a slow client holds only the
+ * bytes that the memory budget counts.
+ * @throws like {@link readPage}, after the headers are sent
+ */
 export async function sendCatchUp(
   http: ApplicationRequest,
   stream: TopicState,
@@ -36,7 +40,7 @@ export async function sendCatchUp(
   for (let page = first; ; page = await readPage(http, stream, page.next)) {
     if (page.values.length === 0) continue
     const from = page.next - page.values.length
-    const content = contentOf(stream, page.values.slice(0, to - from))
+    const content = contentOf(stream, page.values.splice(0).slice(0, to - from))
     // The arrays of the pages are joined into one.
     if (isArray && page !== first) content.write(',')
     await http.write(isArray && page.next < to ? content.subarray(0, -1) : content)

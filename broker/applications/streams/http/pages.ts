@@ -15,7 +15,7 @@ import { gone } from './protocol.ts'
 import { textEnd } from './text-end.ts'
 
 export interface Page {
-  readonly values: readonly Uint8Array[]
+  readonly values: Uint8Array[]
   readonly next: number
   /** There is nothing after it yet. */
   readonly isUpToDate: boolean
@@ -60,7 +60,7 @@ export async function readPage(
   return pageOf(stream, values, reply['next'] as number)
 }
 
-export function pageOf(stream: TopicState, values: readonly Uint8Array[], next: number): Page {
+export function pageOf(stream: TopicState, values: Uint8Array[], next: number): Page {
   const isUpToDate = next === partitionOfStream(stream).next
   return { values, next, isUpToDate, isLast: isUpToDate && isClosedStream(stream) }
 }

@@ -65,7 +65,6 @@ class RowStream {
   private readonly asJson: boolean
   /** Whether the last event completed a state. */
   private isComplete = true
-  private countedBytes = 0
   private finish = (): void => {}
 
   constructor(http: HttpRequest, asJson: boolean) {
@@ -100,7 +99,6 @@ class RowStream {
     ]
     await finished
     for (const stop of stops) stop()
-    this.countBuffered(0)
   }
 
   send(push: Push): number {
@@ -110,11 +108,7 @@ class RowStream {
     const text = isProgress ? `id: ${push.position}\n\n` : eventOf(push, this.asJson)
     this.isComplete = push.position !== undefined
     this.scheduler.charge(text.length)
-    void this.http.write(text).then(() => {
-      this.countBuffered(0)
-      this.scheduler.pumpStalled()
-    })
-    this.countBuffered(this.http.response.writableLength)
+    void this.http.write(text).then(() => this.scheduler.pumpStalled())
     return text.length
   }
 
@@ -122,11 +116,6 @@ class RowStream {
     this.scheduler.end()
     this.http.response.write(`event: error\ndata: ${errorBody(error)}\n\n`)
     this.finish()
-  }
-
-  private countBuffered(bytes: number): void {
-    this.http.context.load.budget.add('output', bytes - this.countedBytes)
-    this.countedBytes = bytes
   }
 
   private checkCredential(): boolean {

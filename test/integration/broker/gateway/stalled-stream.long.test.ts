@@ -3,8 +3,13 @@
 import { get, type IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it, type MockInstance, vi } from 'vitest'
-import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
+import {
+  type RunningBroker,
+  type StartBrokerOptions,
+  startBroker,
+} from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { metric } from '../../../support/metrics-page.ts'
 import { until } from '../../../support/until.ts'
 
 const partitions = 32
@@ -16,7 +21,7 @@ let client: Client
 let written: MockInstance<ServerResponse['write']>
 const warned = vi.fn<(warning: Error) => void>()
 
-async function start(settings: { readonly slowConsumerMs?: number } = {}): Promise<void> {
+async function start(settings: StartBrokerOptions = {}): Promise<void> {
   broker = await startBroker({ loglet: 'memory', port: 0, ...settings })
   client = await connect(broker.url)
   await client.admin().createTopic('large', { partitions })
@@ -101,4 +106,32 @@ it('is closed when the client reads nothing for too long', async () => {
   const stream = await open('beginning')
   await until(() => responses().some(response => response.destroyed), 30_000)
   stream.destroy()
+})
+
+it('stays open while the client may be reading from the send buffer', async () => {
+  await client.close()
+  await broker.close()
+  await start({ slowConsumerMs: 1000 })
+  await produce()
+  const stream = await open('beginning')
+  await until(() => unsentBytes() > value.length)
+  await sleep(3000)
+  expect(await positionsIn(stream)).toHaveLength(partitions * perPartition)
+})
+
+it('counts toward the memory budget, and gets no extra time if many clients are stalled', async () => {
+  await client.close()
+  await broker.close()
+  await start({ slowConsumerMs: 4000, memoryBudgetBytes: 128 << 20 })
+  await produce()
+  const streams = await Promise.all(Array.from({ length: 40 }, () => open('beginning')))
+  const heldBytes = (): Promise<number> => metric(broker, 'logloom_held_bytes{kind="output"}')
+  await until(async () => (await heldBytes()) > 30 * value.length)
+  // With the extra time, it would take almost a minute.
+  await until(
+    () => responses().some(response => response.destroyed && response.req.url !== '/metrics'),
+    30_000,
+  )
+  for (const stream of streams) stream.destroy()
+  await until(async () => (await heldBytes()) === 0)
 })
