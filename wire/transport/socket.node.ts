@@ -87,11 +87,13 @@ function upgradeError(
 /** A proxy responds with 5xx while the broker behind it is down, which may be temporary. */
 function noBroker(url: string, status: number, text: string): LogloomError {
   const statusLine = `HTTP ${status} ${text}`.trim()
+  const lacksSlash = status === 301 && !url.endsWith('/')
+  const remedy = lacksSlash ? '; behind a path prefix, end the URL with a slash' : ''
   return status >= 500
     ? unreachable(url, statusLine)
     : new LogloomError(
         'CONNECTION_CLOSED',
-        `no Logloom broker at ${url}: a different server responded with ${statusLine}`,
+        `no Logloom broker at ${url}: a different server responded with ${statusLine}${remedy}`,
         { status },
         { hint: 'check host and port: by default a broker listens on 5640' },
       )

@@ -9,6 +9,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 const discardIntervalMs = 2000
 const discardIntervalBytesMin = 64 << 10
 const discardMsMax = 30_000
+const eventStreamType = 'text/event-stream'
 
 const statuses: Readonly<Record<string, number>> = {
   AUTHENTICATION_FAILED: 401,
@@ -67,13 +68,22 @@ export async function sendError(
   }
   const seconds = Math.ceil(Number(error.details['retryAfterMs'] ?? 1000) / 1000)
   const body = errorBody(error)
+  const isTemporary = status === 429 || status === 503
+  const { accept, 'last-event-id': id } = message.headers
+  // An EventSource stops for good if its reconnect gets an error status.
+  const isReconnect = message.method === 'GET' && accept === eventStreamType && id !== undefined
+  if (isReconnect && isTemporary && error.retriable) {
+    response.writeHead(200, { 'content-type': eventStreamType, 'cache-control': 'no-store' })
+    const event = `retry: ${1000 * Math.max(1, seconds)}\nid: ${String(id)}\nevent: error\ndata: ${body}\n\n`
+    return endEarly(clock, message, response, event)
+  }
   response.writeHead(status, {
     'content-type': 'application/json',
     'content-length': Buffer.byteLength(body),
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
     ...(status === 401 ? { 'www-authenticate': 'Bearer' } : {}),
-    ...(status === 429 || status === 503 ? { 'retry-after': String(Math.max(1, seconds)) } : {}),
+    ...(isTemporary ? { 'retry-after': String(Math.max(1, seconds)) } : {}),
     ...(message.complete ? {} : { connection: 'close' }),
   })
   await endEarly(clock, message, response, body)

@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { jsonRecords } from '../../../../broker/cli/produce/json-records.ts'
 import { HttpRequest } from '../../../../broker/gateway/http/request.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
 import { storedBroker } from '../../../support/broker/data-copies.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../../client/memory-broker.ts'
@@ -187,3 +188,25 @@ it('allows credentials only for explicitly listed origins', async () => {
       expect(await allows(other, method)).toBeUndefined()
   }
 })
+
+it.each([
+  ['LOG_UNAVAILABLE', 503, true],
+  ['THROTTLED', 429, true],
+  ['UNKNOWN_TOPIC', 404, false],
+] as const)(
+  'tells a reconnecting EventSource whether to retry after %s',
+  async (code, status, isRetried) => {
+    const spy = vi.spyOn(HttpRequest.prototype, 'run')
+    onTestFinished(() => spy.mockRestore())
+    spy.mockRejectedValue(new LogloomError(code, 'why', { retryAfterMs: 2500 }))
+    const get = (headers: object): Promise<string> =>
+      outcomeOf(begin(broker(), records, { method: 'GET', headers }).end())
+    const accept = 'text/event-stream'
+    const first = await get({ accept })
+    const body = first.slice(4)
+    expect([Number.parseInt(first, 10), body]).toEqual([status, expect.stringContaining(code)])
+    expect(await get({ accept, 'last-event-id': '0:7' })).toBe(
+      isRetried ? `200 retry: 3000\nid: 0:7\nevent: error\ndata: ${body}\n\n` : first,
+    )
+  },
+)

@@ -9,6 +9,7 @@ import {
 } from 'node:http2'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { lacksNginx, type Nginx, prefix, startNginx } from '../../../support/nginx.ts'
@@ -226,6 +227,26 @@ describe.skipIf(lacksNginx)('a broker behind nginx (needs nginx)', () => {
     await client.table('live').put('k', 'fresh')
     await client.stream('live').append('fresh')
     await expect.poll(() => bodies.filter(body => !body.includes('fresh'))).toEqual([])
+  })
+
+  it('tells only a reconnecting EventSource to retry while the broker is down', async () => {
+    const down = await startNginx(await freePort())
+    onTestFinished(() => down.close())
+    const url = `http://127.0.0.1:${down.plainPort}${prefix}/tables/t/rows?prefix=a.html`
+    const reconnect = await fetch(url, { headers: { 'last-event-id': '7' } })
+    expect([
+      reconnect.status,
+      reconnect.headers.get('content-type'),
+      await reconnect.text(),
+    ]).toEqual([200, 'text/event-stream', 'retry: 1000\n'])
+    for (const method of ['GET', 'POST']) expect((await fetch(url, { method })).status).toBe(502)
+  })
+
+  it('names the final slash that a URL lacks', async () => {
+    const url = `ws://127.0.0.1:${nginx.plainPort}${prefix}`
+    await expect(connect(url, { connectTimeoutMs: 1000 })).rejects.toThrow(
+      'end the URL with a slash',
+    )
   })
 
   it('writes streaming input as it arrives, and acknowledges all of it', async () => {
