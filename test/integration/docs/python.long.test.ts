@@ -83,6 +83,10 @@ it.skipIf(isSkipped)('delivers each record once (needs LOGLOOM_TEST_DOCS)', () =
         await broker.kill(signal)
         broker = await startBrokerProcess(options)
       })
+    const tooLarge = { key: 'large', value: 'x'.repeat(5_000_000) }
+    await during(() =>
+      client.producer({ compressionType: 'gzip' }).send('orders', tooLarge, { partition: 0 }),
+    )
     await until(async () => (await describeGroup()).partitions.every(({ lag }) => lag === 0))
     first.child.kill('SIGINT')
     expect(await first.exited).toBe(0)
@@ -96,13 +100,20 @@ it.skipIf(isSkipped)('delivers each record once (needs LOGLOOM_TEST_DOCS)', () =
       from: 'beginning',
       until: 'end',
     }))
-      stored.push(`${partition} ${offset} ${String(value)}`)
+      if (value !== tooLarge.value) stored.push(`${partition} ${offset} ${String(value)}`)
     const byKey = (lines: readonly string[]): string[] =>
       lines.toSorted((a, b) => Number.parseInt(a.slice(3), 10) - Number.parseInt(b.slice(3), 10))
     expect(byKey(stored.map(line => line.replace(/^\d+ \d+ /, '')))).toEqual(byKey(sent))
     expect(consumed().sort()).toEqual(stored.toSorted())
     for (const member of members) expect(member.lines().length).toBeGreaterThan(0)
     await expect.poll(subscriber.lines).toEqual(stored.filter(line => line.startsWith('0 ')))
+    expect(subscriber.output.stderr).toContain('skipping: the record at offset')
+    const oversized = python('produce.py')
+    oversized.child.stdin.end('x'.repeat(20_000_000))
+    expect([await oversized.exited, oversized.output.stderr]).toEqual([
+      1,
+      expect.stringMatching(/1009/),
+    ])
     await broker.kill('SIGKILL')
   }),
 )
