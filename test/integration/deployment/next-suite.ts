@@ -108,6 +108,10 @@ export function testNextApp(
         if (text === 'Hello') await stream.pipeFrom([', é'])
       }
       expect(text, serverErrors).toBe('Hello, é')
+      const failed = client.stream(`replies/ann/failed-${runtime}`)
+      await failed.create()
+      await failed.fail('why')
+      expect((await get('ann', `failed-${runtime}`)).status).toBe(500)
       expect((await get('bob', runtime)).status).toBe(404)
       expect((await get('bob', `..%2Fann%2F${runtime}`)).status).toBe(400)
     })
