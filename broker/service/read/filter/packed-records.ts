@@ -62,7 +62,7 @@ export class PackedRecords {
   }
 
   offsetDeltaAt(index: number): number {
-    return this.buffer.readUInt32LE(this.starts[index] as number)
+    return this.buffer.readUInt32LE(this.starts[index])
   }
 
   keyAt(index: number): Uint8Array | null {

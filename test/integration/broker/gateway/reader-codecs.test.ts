@@ -36,7 +36,7 @@ it.each(supportedCodecs)('serves %s to a reader without zstd, and to Kafka', asy
 it.each(supportedCodecs)('serves %s to a queue without zstd', async codec => {
   const sdk = await client()
   await sdk.producer({ compressionType: codec }).send('t', { value: 'x'.repeat(5000) })
-  const { request } = RequestChannel.prototype
+  const request = Reflect.get(RequestChannel.prototype, 'request')
   const received: string[] = []
   // The SDK shares its list of codecs with the broker of this process, so the request is changed instead.
   const spy = vi.spyOn(RequestChannel.prototype, 'request')
