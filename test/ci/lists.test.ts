@@ -87,5 +87,6 @@ it.each([
 
 it('retries no test', () => {
   const files = [...tests, 'vitest.config.ts', 'vitest.quick.config.ts', 'vitest.all.config.ts']
-  expect(files.filter(file => /\bretry: \d/.test(codeOf(file)))).toEqual([])
+  // A property of an object: server-sent events have a field of that name too.
+  expect(files.filter(file => /[{,]\s*retry: \d/.test(codeOf(file)))).toEqual([])
 })

@@ -2,10 +2,11 @@
 
 import { expect, it } from 'vitest'
 import { connect } from '../../../../client/index.ts'
+import { startSilentPipe } from '../../../support/client/silent-pipe.ts'
 import { withCluster } from '../../../support/cluster.ts'
 import { until } from '../../../support/until.ts'
 import { readAll } from '../../broker/applications/streams/helpers.ts'
-import { abandoned, startSilentPipe, startWriterProcess } from './dead-writer.ts'
+import { abandoned, startWriterProcess } from './dead-writer.ts'
 
 it('tells a dead writer from one that fails over, whichever node crashes or hangs', () =>
   withCluster(async (cluster, reader) => {

@@ -11,11 +11,12 @@ import { type Client, type ClientOptions, connect } from '../../../../client/ind
 import { streamLimits } from '../../../../wire/streams.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { startBrokerProcess, withDirectory } from '../../../support/broker-process.ts'
+import { startSilentPipe } from '../../../support/client/silent-pipe.ts'
 import { httpUrl, metric } from '../../../support/metrics-page.ts'
 import { until } from '../../../support/until.ts'
 import { readAll } from '../../broker/applications/streams/helpers.ts'
 import { BreakableProxy } from '../breakable-proxy.ts'
-import { abandoned, startSilentPipe, startWriterProcess } from './dead-writer.ts'
+import { abandoned, startWriterProcess } from './dead-writer.ts'
 
 const { streamWriterTimeoutMs } = streamLimits
 const cleanups: (() => unknown)[] = []

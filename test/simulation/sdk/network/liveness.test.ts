@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest'
 import type { Client } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/index.ts'
-import { startSilentPipe } from '../../../integration/client/stream/dead-writer.ts'
+import { startSilentPipe } from '../../../support/client/silent-pipe.ts'
 import { adminToken } from '../../service/service-node.ts'
 import { type Page, simulatePage } from './page.ts'
 import { all } from './readers.ts'

@@ -13,12 +13,10 @@ import type { Client, CreateStreamOptions } from '../../../../../client/index.ts
 import { run } from '../../../../support/broker/cli/cli-process.ts'
 import { connected } from '../../../../support/broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../../../../support/broker/snapshot/fixture.ts'
+import { startSilentPipe } from '../../../../support/client/silent-pipe.ts'
 import { httpUrl, metric, scrape } from '../../../../support/metrics-page.ts'
 import { until } from '../../../../support/until.ts'
-import {
-  abandoned as abandonedResult,
-  startSilentPipe,
-} from '../../../client/stream/dead-writer.ts'
+import { abandoned as abandonedResult } from '../../../client/stream/dead-writer.ts'
 import { closed, missing, readAll, stalledSource } from './helpers.ts'
 
 const fixture = useSnapshotFixture()
