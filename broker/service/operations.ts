@@ -31,8 +31,7 @@ import {
   topic,
 } from './permissions.ts'
 import { decodeRecords } from './read/decode-records.ts'
-import { fetch } from './read/fetch.ts'
-import { fetchFiltered } from './read/filter/fetch-filtered.ts'
+import { fetchMatching } from './read/filter/fetch-filtered.ts'
 import { searchRecords } from './read/search/search-records.ts'
 import type { Requests } from './requests.ts'
 import type { HandlerResponse } from './responses.ts'
@@ -100,12 +99,7 @@ export const operations: Operations = {
   },
   // The handler checks the transactional id: see producer-owner.ts.
   initProducer: admin(anyPrincipal, topicAdmin.initProducer),
-  fetch: {
-    api: 'fetch',
-    rule: mayFetch,
-    handle: (context, request, caller, call) =>
-      (request.filter === undefined ? fetch : fetchFiltered)(context, request, caller, call),
-  },
+  fetch: { api: 'fetch', rule: mayFetch, handle: fetchMatching },
   decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
   searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
   createTopic: admin(

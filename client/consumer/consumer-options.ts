@@ -7,7 +7,7 @@ import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-p
 import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
-import { type OnInvalid, type OnLost, type ReadGap } from '../reader/read-options.ts'
+import type { OnInvalid, OnLost, ReadGap } from '../reader/read-options.ts'
 import { checkDeadLetterTopic } from './dead-letter.ts'
 
 /** The longest session timeout that brokers accept, in ms. */

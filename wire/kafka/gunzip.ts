@@ -25,6 +25,13 @@ const codeLengthOrder = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 
 export const gunzip: Decompressor = (bytes, bytesMax) =>
   runSliced(readMembers(new BitReader(bytes), new OutputBuffer(4 * bytes.length, bytesMax)))
 
+/** The size of the first member's header. @throws BATCH_CORRUPT */
+export function gzipHeaderBytes(bytes: Uint8Array): number {
+  const input = new BitReader(bytes)
+  skipHeader(input)
+  return input.bytesRead
+}
+
 function* readMembers(input: BitReader, output: OutputBuffer): Generator<void, Uint8Array> {
   do {
     const start = output.length
@@ -142,6 +149,11 @@ class BitReader {
     this.bytes = bytes
   }
 
+  /** The position must be aligned. */
+  get bytesRead(): number {
+    return this.bitOffset / 8
+  }
+
   get isAtEnd(): boolean {
     return this.bitOffset === 8 * this.bytes.length
   }
@@ -170,7 +182,7 @@ class BitReader {
 
   /** Returns a view of the next bytes. The position must be aligned. */
   take(length: number): Uint8Array {
-    const start = this.bitOffset / 8
+    const start = this.bytesRead
     this.skip(8 * length)
     return this.bytes.subarray(start, start + length)
   }

@@ -7,8 +7,8 @@ import type { Account } from '../../load/account.ts'
 import { LargeRequestPermit } from '../../load/large-request-permit.ts'
 import type { Handler, ServiceContext } from '../../service/context.ts'
 import { type GeneralOperation, type Operation, operations } from '../../service/operations.ts'
-import { type FetchOptions, fetch } from '../../service/read/fetch.ts'
-import { fetchFiltered } from '../../service/read/filter/fetch-filtered.ts'
+import type { FetchOptions } from '../../service/read/fetch.ts'
+import { fetchMatching } from '../../service/read/filter/fetch-filtered.ts'
 import {
   type IncomingRequest,
   type Outcome,
@@ -74,8 +74,7 @@ export class HttpRequest {
   }
 
   fetch(request: Requests['fetch'], options: FetchOptions): Promise<Frame> {
-    const read = request.filter === undefined ? fetch : fetchFiltered
-    return this.call('fetch', request, { handle: (...args) => read(...args, options) })
+    return this.call('fetch', request, { handle: (...args) => fetchMatching(...args, options) })
   }
 
   /** Like {@link call}, for an application's operation, with the fields of its WebSocket frame. */

@@ -1,6 +1,5 @@
 // `fetch` with a filter (protocol.md 6.8). A response may have no items although its `next` has advanced.
 
-import { assert } from '../../../../wire/assert.ts'
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../../wire/responses/responses.ts'
 import { withinQuota } from '../../../load/read-quota.ts'
@@ -15,24 +14,32 @@ import {
   appendOrTimeout,
   existingTopic,
   type FetchOptions,
+  fetch,
   maxBytesDefault,
   maxWaitMsDefault,
   startOffset,
 } from '../fetch.ts'
 import { countRecords, formatItems, type RecordBudget, readFormat } from '../items.ts'
 import type { FilterCursor } from './filter-cursor.ts'
+import type { RecordFilter } from './record-filter.ts'
+
+/** Like {@link fetch}, and applies the request's filter if it has one. */
+export const fetchMatching: typeof fetch = (context, request, ...rest) =>
+  request.filter === undefined
+    ? fetch(context, request, ...rest)
+    : fetchFiltered(context, request, request.filter, ...rest)
 
 /** Waits up to `maxWaitMs` for a match, unless the scan has reached its size limit. */
-export async function fetchFiltered(
+async function fetchFiltered(
   context: ServiceContext,
   request: FetchRequest,
+  filter: RecordFilter,
   caller: Caller,
   call: Call,
   { budget }: FetchOptions = {},
 ): Promise<ServiceResponse<'fetch'>> {
   const { broker, settings } = context
-  const { filter, from } = request
-  assert(filter !== undefined, 'a filtered fetch has a filter')
+  const { from } = request
   if (typeof from === 'object' && 'last' in from)
     throw invalidRequest('fetch cannot find the last records of a filter: use subscribe', {
       field: 'from',
