@@ -4,7 +4,17 @@ import { it } from 'vitest'
 import { checkRollingUpgrade } from './rolling-upgrade.ts'
 import { checkOldBrokerRejectsTokens, checkSubjectUpgrade } from './subject-gates.ts'
 
-it.each(['0.2.0', '0.6.0', '0.7.0', '0.8.1', '0.9.1', 'level 21', '0.10.0', '0.11.1'] as const)(
+it.each([
+  '0.2.0',
+  '0.6.0',
+  '0.7.0',
+  '0.8.1',
+  '0.9.1',
+  'level 21',
+  '0.10.0',
+  '0.11.1',
+  '0.12.0',
+] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   checkRollingUpgrade,
 )

@@ -43,13 +43,16 @@ export async function checkRollingUpgrade(
     | 'level 21'
     | '0.10.0'
     | '0.11.1'
+    | '0.12.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        zookeeper: ['0.9.1', 'level 21', '0.10.0', '0.11.1', lastRelease].includes(version)
+        zookeeper: ['0.9.1', 'level 21', '0.10.0', '0.11.1', '0.12.0', lastRelease].includes(
+          version,
+        )
           ? true
           : 'upgraded',
       })
@@ -73,12 +76,8 @@ export async function checkRollingUpgrade(
           'level 21': [jobs, streams],
           '0.10.0': [ungated(zookeeperSessions(cluster)), confirmedTime, jobControls],
           '0.11.1': [jobControls],
-          [lastRelease]: [
-            ungated(zookeeperSessions(cluster)),
-            ungated(confirmedTime),
-            filteredReads,
-            streamWriters,
-          ],
+          '0.12.0': [filteredReads, streamWriters],
+          [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime)],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -77,21 +77,4 @@ const from091: readonly AcceptedDifference[] = [
 
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
-  '0.12.0': [
-    {
-      reason: '`key` is an option of `read`, so it causes no warning or error.',
-      checks: [
-        [
-          `${unknownOption} causes one warning per kind of call, with a suggestion`,
-          'to deeply equal',
-        ],
-        [`${unknownOption} fails a read that would return other records: {"key":"a"}`, 'to throw'],
-      ],
-    },
-    {
-      reason:
-        'A provider also accepts a `URL`, so code that reads its props back gets a wider type.',
-      checks: [['exports: logloom/react ProviderProps', 'it is not assignable']],
-    },
-  ],
 }
