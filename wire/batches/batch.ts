@@ -27,7 +27,7 @@ export { type BatchProducer, batchHeaderBytes } from './batch-builder.ts'
 export type { RecordWalk } from './body-scan.ts'
 
 export const batchMagic = 0xb1
-const version = 1
+export const batchVersion = 1
 const flagSparse = 1
 const flagKeyed = 2
 const codecs = ['none', 'gzip', 'zstd'] as const
@@ -144,7 +144,7 @@ export function readBatchHeader(batch: Uint8Array): BatchHeader {
   if (batch.length < batchHeaderBytes)
     corrupt(`the batch has ${batch.length} bytes, less than its header (${batchHeaderBytes})`)
   if (batch[0] !== batchMagic) corrupt(`magic is 0x${batch[0]?.toString(16)}, not 0xb1`)
-  if (batch[1] !== version) corrupt(`batch version ${batch[1]} is not ${version}`)
+  if (batch[1] !== batchVersion) corrupt(`batch version ${batch[1]} is not ${batchVersion}`)
   const codec = codecs[batch[8] as number]
   if (codec === undefined)
     throw new LogloomError('UNSUPPORTED_CODEC', `unknown codec ${batch[8]}`, {

@@ -3,6 +3,7 @@
 
 import type { LsnSlice } from '../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { JointCrc } from '../../batches/joint-crc.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
@@ -13,7 +14,8 @@ import {
   selectWindow,
   type WindowOptions,
 } from './batch-window.ts'
-import type { Extent, PlannedRead } from './planned-read.ts'
+import { column, type Extent, type PlannedBatches } from './planned-batches.ts'
+import type { PlannedRead } from './planned-read.ts'
 import {
   type PlanOptions,
   type PlanSources,
@@ -53,9 +55,9 @@ export class PlannedReads {
 
   /** Starts reading the uncached batches. Returns a promise for each chunk, which never rejects. */
   load(plan: ReadPlan): readonly Promise<void>[] {
-    return chunksOf(plan.extents, this.options.log.chain).map(chunk =>
-      this.loadChunk(plan, chunk).catch((error: Error) => {
-        for (const extent of chunk) if (extent.content === 'pending') extent.content = error
+    return chunksOf(plan.batches.extents, this.options.log.chain).map(chunk =>
+      this.loadChunk(plan.batches, chunk).catch((error: Error) => {
+        for (const extent of chunk) plan.batches.settle(extent, error)
       }),
     )
   }
@@ -68,71 +70,94 @@ export class PlannedReads {
   bytesOf(read: PlannedRead, i: number): Uint8Array | 'gap' | undefined {
     const bytes = read.isCached(i)
       ? this.options.cache.slice(
-          read.entries.lsnOf(i),
-          read.entries.startOf(i),
-          read.entries.lengthOf(i),
+          read.lsnOf(i),
+          read.startOf(i),
+          read.lengthOf(i),
         )
       : read.contentOf(i)
     if (bytes instanceof Uint8Array)
-      return isAborted(bytes, read.entries.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
+      return isAborted(bytes, read.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
     if (bytes instanceof Error) throw bytes
     return bytes === 'gap' ? bytes : undefined
   }
 
-  private async loadChunk(plan: ReadPlan, chunk: readonly Extent[]): Promise<void> {
+  private async loadChunk(batches: PlannedBatches, chunk: readonly Extent[]): Promise<void> {
     const { log } = this.options
     const slices = chunk as readonly Location[] as readonly LsnSlice[]
     const results = await readWithRefresh(log, () => log.readSlices(slices))
+    const contents = results.map(result => (result instanceof Uint8Array ? result : noBytes))
+    const areSmallIntact = verifySmall(batches, chunk, contents)
+    const cachesAfter = this.options.cachesAfter?.()
     const recoveries: Promise<void>[] = []
     chunk.forEach((extent, i) => {
-      const result = results[i]
-      const bytes = result instanceof Uint8Array ? result : noBytes
-      const missing = missingBatches(plan, extent, bytes)
-      if (missing.length > 0) recoveries.push(this.recover(extent, bytes, missing))
+      const bytes = contents[i] as Uint8Array
+      const isVerified = areSmallIntact && extent.isSmall
+      const missing = isVerified ? noneMissing : missingBatches(batches, extent, bytes)
+      if (missing.length > 0)
+        recoveries.push(this.recover(extent, missing).then(() => batches.settle(extent, bytes)))
       else {
-        extent.content = bytes
-        this.cacheRecent(plan, extent, bytes)
+        batches.settle(extent, bytes)
+        if (cachesAfter !== undefined) this.cacheRecent(batches, extent, bytes, cachesAfter)
       }
     })
     await Promise.all(recoveries)
   }
 
-  private cacheRecent({ uncached }: ReadPlan, extent: Extent, bytes: Uint8Array): void {
-    const after = this.options.cachesAfter?.()
-    if (after === undefined) return
+  private cacheRecent(
+    batches: PlannedBatches,
+    extent: Extent,
+    bytes: Uint8Array,
+    after: number,
+  ): void {
     for (let n = extent.from; n < extent.to; n++) {
-      const entry = (uncached.reads[n] as PlannedRead).entries.entryOf(
-        uncached.indexes[n] as number,
-      )
-      if (entry.timestamp <= after) return
+    const row = batches.inLogOrder[n] as number
+      if (batches.field(row, column.timestamp) <= after) return
+      const entry = batches.entryOf(row)
       const at = entry.start - extent.start
       this.options.cache.putBatch(entry, bytes.subarray(at, at + entry.length))
     }
   }
 
-  private async recover(extent: Extent, bytes: Uint8Array, missing: Missing): Promise<void> {
+  private async recover(extent: Extent, missing: Missing): Promise<void> {
     const found = missing.map(async ([state, entry]) => {
       const batch = await this.options.recover(state, entry)
       return [entry.start, batch ?? 'gap'] as const
     })
     extent.recovered = new Map<number, Uint8Array | 'gap'>(await Promise.all(found))
-    extent.content = bytes
   }
 }
 
 type Missing = readonly (readonly [PartitionState, IndexEntry])[]
 
 const noBytes = new Uint8Array()
+const noneMissing: Missing = []
+
+/** Whether the extents with small batches are all intact. */
+function verifySmall(
+  batches: PlannedBatches,
+  extents: readonly Extent[],
+  contents: readonly Uint8Array[],
+): boolean {
+  const crc = new JointCrc()
+  extents.forEach((extent, i) => {
+    if (!extent.isSmall) return
+    crc.addRange(contents[i] as Uint8Array)
+    for (let n = extent.from; n < extent.to; n++) {
+      const row = batches.inLogOrder[n] as number
+      crc.addBatch(batches.field(row, column.start) - extent.start, batches.field(row, column.length))
+    }
+  })
+  return crc.verify()
+}
 
 /** The extent's batches that are not intact in `bytes`. */
-function missingBatches({ uncached }: ReadPlan, extent: Extent, bytes: Uint8Array): Missing {
+function missingBatches(batches: PlannedBatches, extent: Extent, bytes: Uint8Array): Missing {
   const missing: [PartitionState, IndexEntry][] = []
   for (let n = extent.from; n < extent.to; n++) {
-    const read = uncached.reads[n] as PlannedRead
-    const i = uncached.indexes[n] as number
-    const at = read.entries.startOf(i) - extent.start
-    if (!isIntact(bytes, at, at + read.entries.lengthOf(i)))
-      missing.push([read.state, read.entries.entryOf(i)])
+    const row = batches.inLogOrder[n] as number
+    const at = batches.field(row, column.start) - extent.start
+    if (!isIntact(bytes, at, at + batches.field(row, column.length)))
+      missing.push([batches.partitionOf(row), batches.entryOf(row)])
   }
   return missing
 }

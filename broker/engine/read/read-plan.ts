@@ -1,18 +1,22 @@
 // Chooses the batches for one read of many partitions, within a byte limit.
 //
-//   log    a b c a c b a b c │ a b c …       uncached batches are taken in log order up to a cut, so that a replay
-//          ─── this read ────┘               of many partitions reads the log once, sequentially
+//   log    a b c a c b a b c │ a b c …       uncached batches are taken up to a cut in the log, so that a replay of many
+//          ─── this read ────┘               partitions sweeps the log once, sequentially
+//
+// There is no merge. Each partition gives all its batches below the cut, and the cut advances in a few rounds, by what
+// the remaining bytes are expected to cover. A round that does not fit is undone, and retried with an earlier cut.
 //
 // Cached batches cost no I/O, so they are taken first, in the order of the partitions. The first few partitions also
 // get one batch wherever it is in the log. A caller that moves served partitions to the end therefore starves none.
 
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { IndexCursor } from '../../state/index/index-cursor.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
-import { endOf, lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
-import type { TransactionHistory } from '../../state/transactions/history.ts'
-import { byLocation } from './batch-reads.ts'
-import { type Extent, PlannedRead } from './planned-read.ts'
+import { type IndexEntry, lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
+import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
+import { column, PlannedBatches, smallBatchBytesMax } from './planned-batches.ts'
+import { PlannedRead } from './planned-read.ts'
 import type { TailCache } from './tail-cache.ts'
 
 export interface WantedRead {
@@ -29,15 +33,14 @@ export interface PlanOptions {
   readonly uncommitted: boolean
   /** Stop each partition at its first uncached batch. */
   readonly isCachedOnly: boolean
+  /** The index positions at which the caller's earlier plans ended. The plan updates it. */
+  readonly cursors?: Map<PartitionState, IndexCursor> | undefined
 }
 
 export interface ReadPlan {
   /** In the order of the wanted reads. */
   readonly reads: readonly PlannedRead[]
-  /** What to read from the log, in log order. */
-  readonly extents: readonly Extent[]
-  /** The uncached batches: the read that each belongs to, and its index there. */
-  readonly uncached: { readonly reads: readonly PlannedRead[]; readonly indexes: readonly number[] }
+  readonly batches: PlannedBatches
 }
 
 export interface PlanSources {
@@ -48,61 +51,31 @@ export interface PlanSources {
 
 /** Bounds the time and memory of a plan. */
 const planBatchesMax = 16_384
-/** An extent covers the framing between two batches, but not another batch. */
-const extentGapBytesMax = 64
-const extentBytesMax = 256 << 10
 /** How many partitions get a batch out of log order. Each may cost a scattered read. */
 const leadingPartitions = 16
-const pageEntriesMax = 512
-const batchesPerStep = 256
+/** A round covers at most this many times the positions before it, because the log may get denser. */
+const roundGrowthMax = 8
+/** A round aims at this share of what is left. */
+const roundShare = 0.9
+/** Aborted transactions are looked up for about this many batches at a time. */
+const abortLookupBatches = 512
+/** In batches. Finding a partition's first batch counts as several. */
+const workPerStep = 512
+const seekWork = 16
 
 /** Unlike other steps, these allow the state to change in between. The caller MUST recheck the start offsets. */
 export function* planReads(
   sources: PlanSources,
   wanted: readonly WantedRead[],
-  { isCachedOnly, maxBytes, uncommitted }: PlanOptions,
+  options: PlanOptions,
 ): Steps<ReadPlan> {
-  // Somewhat more than an equal share, so that most partitions need one index lookup.
-  const share = 1.25 / wanted.length
-  const page = { entries: planBatchesMax * share, bytes: maxBytes * share }
-  const scans = wanted.map(read => new IndexScan(sources, read, uncommitted, page))
-  const plan = new PlanBuilder(maxBytes)
-
-  const heap: IndexScan[] = []
-  for (let i = 0; i < scans.length && !plan.isFull; i++) {
-    const scan = scans[i] as IndexScan
-    for (scan.advance(); scan.head !== 'none' && plan.fitsPartition(scan) && plan.fits(scan); ) {
-      if (scan.head === 'uncached') {
-        if (isCachedOnly) break
-        if (plan.count > 0 && (i >= leadingPartitions || scan.read.size > 0)) {
-          heap.push(scan)
-          break
-        }
-      }
-      plan.take(scan)
-      if (plan.count % batchesPerStep === 0) yield
-    }
+  const plan = new PlanBuilder(sources, wanted, options)
+  while (plan.takeCached()) yield
+  while (plan.nextRound()) {
+    while (plan.takeUpToCut()) yield
     yield
   }
-
-  // A sorted array is a valid min-heap.
-  heap.sort(byHead)
-  while (mergeSome(heap, plan)) yield
-  const { extents, uncached } = plan
-  return { reads: scans.map(({ read }) => read), extents: extents.sort(byLocation), uncached }
-}
-
-/** Takes batches in log order. @returns whether there may be more */
-function mergeSome(heap: IndexScan[], plan: PlanBuilder): boolean {
-  for (let i = 0; i < batchesPerStep; i++) {
-    const scan = heap[0]
-    if (scan === undefined || !plan.fits(scan)) return false
-    plan.take(scan)
-    const hasMore = scan.head !== 'none' && plan.fitsPartition(scan)
-    const top = hasMore ? scan : (heap.pop() as IndexScan)
-    if (heap.length > 0) replaceTop(heap, top)
-  }
-  return true
+  return plan.finish()
 }
 
 /** A batch's size without the header that Kafka clients do not get. */
@@ -116,155 +89,229 @@ export function visibleEnd(state: PartitionState, uncommitted: boolean): number 
 }
 
 class PlanBuilder {
-  readonly extents: Extent[] = []
-  readonly uncached = { reads: [] as PlannedRead[], indexes: [] as number[] }
-  count = 0
+  private readonly options: PlanOptions
+  private readonly batches: PlannedBatches
+  private readonly scans: readonly IndexScan[]
+  /** For each scan, the position of its next batch; infinite if it takes no part in the rounds. */
+  private readonly heads: Float64Array
   private bytesLeft: number
+  private isFull = false
+  /** The scan at which the current pass continues. */
+  private at = 0
+  /** The current round takes the batches below `cut`, which is `positions` after the first of them. */
+  private round = { cut: 0, positions: 0, firstRow: 0 }
+  /** The batches below this position do not fit. */
+  private overshoot = Number.POSITIVE_INFINITY
+  /** The positions that the rounds have covered, and how full the plan was before them. */
+  private covered = 0
+  private usedBefore = 0
 
-  constructor(maxBytes: number) {
+  constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
+    const { cursors, maxBytes, uncommitted } = options
+    this.options = options
+    this.batches = new PlannedBatches(wanted.map(({ state }) => state))
+    this.scans = wanted.map(read => {
+      const cursor = cursors?.get(read.state)?.borrow() ?? new IndexCursor()
+      return new IndexScan(sources, this.batches, read, uncommitted, cursor)
+    })
+    this.heads = new Float64Array(wanted.length).fill(Number.POSITIVE_INFINITY)
     this.bytesLeft = maxBytes
   }
 
-  get isFull(): boolean {
-    return this.count > 0 && (this.bytesLeft <= 0 || this.count >= planBatchesMax)
-  }
-
-  fits({ length }: IndexScan): boolean {
-    return this.count === 0 || (sizeOf(length) <= this.bytesLeft && this.count < planBatchesMax)
-  }
-
-  fitsPartition({ bytesLeft, length }: IndexScan): boolean {
-    return this.count === 0 || sizeOf(length) <= bytesLeft
-  }
-
-  /** Takes the scan's head. */
-  take(scan: IndexScan): void {
-    this.count++
-    this.bytesLeft -= sizeOf(scan.length)
-    scan.take(scan.head === 'uncached' ? this.extend(scan) : (scan.head as 'cached' | 'gap'))
-  }
-
-  /** Adds the scan's head to the last extent, or to a new one. */
-  private extend({ length, lsn, read, start }: IndexScan): Extent {
-    const { extents, uncached } = this
-    const to = uncached.reads.push(read)
-    uncached.indexes.push(read.size)
-    const last = extents.at(-1)
-    if (last?.lsn === lsn) {
-      const gap = start - last.start - last.length
-      if (gap >= 0 && gap <= extentGapBytesMax && last.length + length <= extentBytesMax) {
-        last.length += gap + length
-        last.to = to
-        return last
+  /** Takes cached batches, and the first one of the leading partitions. @returns whether to call this again */
+  takeCached(): boolean {
+    const { batches, scans } = this
+    for (let work = 0; this.at < scans.length && !this.isFull; this.at++, work += seekWork) {
+      if (work >= workPerStep) return true
+      const scan = scans[this.at] as IndexScan
+      if (scan.head === 'unknown') scan.advance()
+      while (this.hasMore(scan) && this.fits(scan)) {
+        if (scan.head === 'uncached') {
+          if (this.options.isCachedOnly) break
+          if (batches.size > 0 && (this.at >= leadingPartitions || scan.read.size > 0)) {
+            this.heads[this.at] = scan.entry.lsn
+            break
+          }
+        }
+        if (work++ >= workPerStep) return true
+        this.take(scan)
       }
+      this.isFull = batches.size > 0 && (this.bytesLeft <= 0 || batches.size >= planBatchesMax)
     }
-    const from = to - 1
-    const extent: Extent = {
-      lsn,
-      start,
-      length,
-      from,
-      to,
-      content: 'pending',
-      recovered: undefined,
+    this.usedBefore = this.used
+    return false
+  }
+
+  /** Advances the cut. @returns false if the plan is complete */
+  nextRound(): boolean {
+    let first = Number.POSITIVE_INFINITY
+    for (const head of this.heads) if (head < first) first = head
+    if (this.isFull || first === Number.POSITIVE_INFINITY) return false
+    const { covered, used, usedBefore } = this
+    const growth = Math.min(roundGrowthMax, (roundShare * (1 - used)) / (used - usedBefore))
+    const positionsMax = first < this.overshoot ? (this.overshoot - first) / 2 : covered
+    const positions = Math.max(1, Math.floor(Math.min(covered * growth || 1, positionsMax)))
+    this.covered += positions
+    this.round = { cut: first + positions, positions, firstRow: this.batches.size }
+    this.at = 0
+    return true
+  }
+
+  /** Takes the batches below the cut. @returns whether to call this again */
+  takeUpToCut(): boolean {
+    const { heads, scans } = this
+    const { cut, positions } = this.round
+    for (let work = 0; this.at < scans.length; this.at++) {
+      if ((heads[this.at] as number) >= cut) continue
+      const scan = scans[this.at] as IndexScan
+      let hasMore = true
+      while (hasMore && scan.entry.lsn < cut) {
+        if (!this.fits(scan)) {
+          if (positions > 1) this.undoRound()
+          else this.isFull = true
+          return false
+        }
+        if (work++ >= workPerStep) return true
+        this.take(scan)
+        hasMore = this.hasMore(scan)
+      }
+      heads[this.at] = hasMore ? scan.entry.lsn : Number.POSITIVE_INFINITY
     }
-    extents.push(extent)
-    return extent
+    return false
+  }
+
+  finish(): ReadPlan {
+    const { batches, options, scans } = this
+    batches.finish()
+    let first = 0
+    const reads = scans.map(({ cursor, read }) => {
+      read.first = first
+      first += read.size
+      cursor.isBorrowed = false
+      if (cursor.hasRow) options.cursors?.set(read.state, cursor)
+      else options.cursors?.delete(read.state)
+      return read
+    })
+    return { reads, batches }
+  }
+
+  /** Otherwise the last partitions would fall behind the others, and later plans would read the log several times. */
+  private undoRound(): void {
+    const { batches, round } = this
+    const undone = new Set<number>()
+    while (batches.size > round.firstRow) {
+      const row = batches.size - 1
+      const index = batches.field(row, column.read)
+      const scan = this.scans[index] as IndexScan
+      const length = batches.field(row, column.length)
+      scan.read.size--
+      scan.read.bytes -= length
+      scan.read.records -= batches.field(row, column.count)
+      scan.read.next = batches.field(row, column.previousEnd)
+      scan.bytesLeft += sizeOf(length)
+      this.bytesLeft += sizeOf(length)
+      batches.removeLast()
+      undone.add(index)
+    }
+    for (const index of undone) {
+      const scan = this.scans[index] as IndexScan
+      scan.rewind()
+      this.heads[index] = this.hasMore(scan) ? scan.entry.lsn : Number.POSITIVE_INFINITY
+    }
+    this.covered -= round.positions
+    this.overshoot = round.cut
+  }
+
+  private hasMore(scan: IndexScan): boolean {
+    return scan.head !== 'none' && this.fitsPartition(scan)
+  }
+
+  /** The share of the tighter limit that is used up. */
+  private get used(): number {
+    return Math.max(1 - this.bytesLeft / this.options.maxBytes, this.batches.size / planBatchesMax)
+  }
+
+  private fits({ entry }: IndexScan): boolean {
+    const { size } = this.batches
+    return size === 0 || (sizeOf(entry.length) <= this.bytesLeft && size < planBatchesMax)
+  }
+
+  private fitsPartition({ bytesLeft, entry }: IndexScan): boolean {
+    return this.batches.size === 0 || sizeOf(entry.length) <= bytesLeft
+  }
+
+  /** Takes the head of the current scan. */
+  private take(scan: IndexScan): void {
+    const { aborted, entry, read } = scan
+    const head = scan.head as 'cached' | 'uncached' | 'gap'
+    const row = this.batches.add(this.at, read.next, entry, head)
+    if (aborted.length > 0) this.batches.aborts.set(row, aborted)
+    if (head !== 'uncached' || aborted.length > 0 || entry.length > smallBatchBytesMax)
+      read.isPlain = false
+    read.next = entry.base + entry.span
+    read.size++
+    read.bytes += entry.length
+    read.records += entry.count
+    this.bytesLeft -= sizeOf(entry.length)
+    scan.bytesLeft -= sizeOf(entry.length)
+    scan.advance()
   }
 }
 
-/** Walks a partition's index in pages, so that no iterator stays open while the state changes. */
+const noAborts: readonly AbortedRange[] = []
+
+/** Walks a partition's index. */
 class IndexScan {
   readonly read: PlannedRead
+  readonly cursor: IndexCursor
   bytesLeft: number
-  /** The batch to take next, and its location. */
-  head: 'cached' | 'uncached' | 'gap' | 'none' = 'none'
-  lsn = 0
-  start = 0
-  length = 0
+  /** The batch to take next. If there is one, `entry` and `aborted` describe it. */
+  head: 'cached' | 'uncached' | 'gap' | 'none' | 'unknown' = 'unknown'
+  entry!: IndexEntry
+  aborted = noAborts
+  /** `aborted` is complete for the batches below this offset. */
+  private abortedTo = 0
+  private readonly mayHaveAborts: boolean
   private readonly sources: PlanSources
-  private readonly uncommitted: boolean
   private readonly end: number
-  private pageEntries: number
-  private pageBytes: number
-  private isLastPage = false
 
   constructor(
     sources: PlanSources,
+    batches: PlannedBatches,
     { from, maxBytes, state }: WantedRead,
     uncommitted: boolean,
-    firstPage: { readonly entries: number; readonly bytes: number },
+    cursor: IndexCursor,
   ) {
     this.sources = sources
-    this.read = new PlannedRead(state, from)
-    this.uncommitted = uncommitted
+    this.read = new PlannedRead(batches, state, from)
+    this.cursor = cursor
     this.end = visibleEnd(state, uncommitted)
+    this.mayHaveAborts = !uncommitted && state.transactions !== undefined
     this.bytesLeft = maxBytes
-    this.pageEntries = firstPage.entries
-    this.pageBytes = firstPage.bytes
   }
 
-  take(source: Extent | 'cached' | 'gap'): void {
-    this.read.take(source)
-    this.bytesLeft -= sizeOf(this.length)
+  /** Call this after moving `read.next` back. */
+  rewind(): void {
+    this.abortedTo = 0
     this.advance()
   }
 
   advance(): void {
-    const { read } = this
-    const i = read.size
-    if (i === read.entries.size && !this.isLastPage) this.loadPage()
-    if (i === read.entries.size) {
+    const { end, read, sources } = this
+    const entry =
+      read.next < end ? this.cursor.seek(sources.topics, read.state, read.next) : undefined
+    if (entry === undefined || entry.base >= end) {
       this.head = 'none'
       // The partition may end with a hole.
-      read.next = Math.max(read.next, this.end)
+      read.next = Math.max(read.next, end)
       return
     }
-    this.lsn = read.entries.lsnOf(i)
-    this.start = read.entries.startOf(i)
-    this.length = read.entries.lengthOf(i)
-    if (this.length === 0) this.head = 'gap'
-    else this.head = this.sources.cache.has(this.lsn, this.start) ? 'cached' : 'uncached'
-  }
-
-  private loadPage(): void {
-    const { end, read, sources } = this
-    const { next, size, state } = read
-    let entriesLeft = Math.min(this.pageEntries, pageEntriesMax)
-    let bytesLeft = Math.min(this.pageBytes, this.bytesLeft)
-    let to = end
-    sources.topics.scanEntries(state, next, entry => {
-      if (entry.base >= end) return false
-      read.entries.push(entry)
-      bytesLeft -= sizeOf(entry.length)
-      if (--entriesLeft > 0 && bytesLeft >= 0) return true
-      to = endOf(entry)
-      return false
-    })
-    this.isLastPage = to >= end
-    this.pageEntries *= 2
-    this.pageBytes *= 2
+    this.entry = entry
+    if (entry.length === 0) this.head = 'gap'
+    else this.head = sources.cache.has(entry.lsn, entry.start) ? 'cached' : 'uncached'
+    if (!this.mayHaveAborts || entry.base < this.abortedTo) return
     // Look them up now: the cleaner forgets an abort once it has removed the batches.
-    if (!this.uncommitted) read.setAborted(size, sources.history.abortedIn(state, next, to))
+    this.abortedTo = Math.min(end, entry.base + entry.span * abortLookupBatches)
+    this.aborted = sources.history.abortedIn(read.state, entry.base, this.abortedTo)
   }
-}
-
-function byHead(a: IndexScan, b: IndexScan): number {
-  return a.lsn - b.lsn || a.start - b.start
-}
-
-/** Replaces the smallest element of a min-heap. */
-function replaceTop(heap: IndexScan[], scan: IndexScan): void {
-  let at = 0
-  for (let child = 1; child < heap.length; child = 2 * at + 1) {
-    if (
-      child + 1 < heap.length &&
-      byHead(heap[child + 1] as IndexScan, heap[child] as IndexScan) < 0
-    )
-      child++
-    if (byHead(scan, heap[child] as IndexScan) <= 0) break
-    heap[at] = heap[child] as IndexScan
-    at = child
-  }
-  heap[at] = scan
 }

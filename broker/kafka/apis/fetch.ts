@@ -2,7 +2,7 @@
 // If the log is slow, the response has what was read within the wait time, and the next fetch gets the rest.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { fetch as api } from '../../../wire/kafka/messages/records.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
@@ -13,6 +13,7 @@ import { lastStableOffset, type PartitionState } from '../../state/topics/topics
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { kafkaCodeOf } from '../errors.ts'
 import type { FetchLimits } from '../fetch/fetch-reader.ts'
+import { gather } from '../fetch/gather.ts'
 import { type PartitionRecords, ResponseRecords } from '../fetch/response-records.ts'
 import {
   type FetchPartition,
@@ -95,12 +96,16 @@ class Fetch {
       if (reservation !== undefined) await large.withoutPermit(reservation)
       const { hasErrors, readable, reads } = await this.read()
       const response = new ResponseRecords(context, limits.maxBytes)
+      const gathered = reads.some(isPlain) ? await runSliced(gather(reads)) : undefined
       const found: PartitionRecords[] = []
       let isUrgent = hasErrors
       for (let i = 0; i < readable.length; i++) {
         const partition = readable[i] as ReadablePartition
         const end = visibleEnd(partition.state, limits.uncommitted)
-        const records = await response.add(partition, reads[i] as PlannedRead)
+        const read = reads[i] as PlannedRead
+        const records =
+          response.addGathered(partition, read, gathered?.get(read)) ??
+          (await response.add(partition, read))
         found.push(records)
         partition.error = records.error
         // If a limit ended the read, waiting for `minBytes` would add nothing.
@@ -219,6 +224,10 @@ class Fetch {
 /** True if the read depends on the log: it is being loaded, or it was not planned because another is. */
 function isUnread({ from, isLoading, next }: PlannedRead): boolean {
   return next === from || isLoading
+}
+
+function isPlain(read: PlannedRead): boolean {
+  return read.size > 0 && read.isPlain
 }
 
 function hasLoadedBatch(read: PlannedRead): boolean {

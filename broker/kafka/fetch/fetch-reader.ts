@@ -11,6 +11,7 @@ import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
 import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
 import type { ServiceContext } from '../../service/context.ts'
+import { cursorBytes, type IndexCursor } from '../../state/index/index-cursor.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 
 export interface FetchLimits {
@@ -37,6 +38,8 @@ export class FetchReader {
   private readonly context: ServiceContext
   /** Reads with batches from the log, loaded or not, that have not been sent. */
   private held = new Map<PartitionState, PlannedRead>()
+  /** Kept between fetches only while the reservation lasts. */
+  private readonly cursors = new Map<PartitionState, IndexCursor>()
   private uncommitted = false
   private reservation: ReadAheadReservation | undefined
   private chunksInFlight = 0
@@ -75,8 +78,8 @@ export class FetchReader {
     })
     this.isSequential = continued > 0 && continued === this.expected.size
     const isCachedOnly = this.isLoading || this.held.size > 0
-    const { extents, reads } = await this.plan(wanted, limits, isCachedOnly)
-    this.mustWait ||= this.wasDropped && extents.length > 0
+    const { batches, reads } = await this.plan(wanted, limits, isCachedOnly)
+    this.mustWait ||= this.wasDropped && batches.extents.length > 0
     this.wasDropped &&= isCachedOnly
     let planned = 0
     return kept.map(read => read ?? (reads[planned++] as PlannedRead))
@@ -89,7 +92,7 @@ export class FetchReader {
     limits: FetchLimits,
   ): void {
     this.mustWait = false
-    if (this.held.size === 0 && this.expected.size === 0) return
+    if (this.held.size === 0 && this.expected.size === 0) return this.cursors.clear()
     const { held } = this
     this.drop()
     this.expected = new Map()
@@ -140,14 +143,15 @@ export class FetchReader {
   ): Promise<ReadPlan> {
     const { broker, load } = this.context
     const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
-    const plan = await runSliced(broker.plannedReads.plan(wanted, { ...limits, isCachedOnly }))
-    if (plan.extents.length === 0) return plan
+    const options = { ...limits, isCachedOnly, cursors: this.cursors }
+    const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+    if (plan.batches.extents.length === 0) return plan
     plan.reads.forEach((read, i) => {
       if (read.isLoading) this.held.set((wanted[i] as WantedRead).state, read)
     })
     const chunks = [...broker.plannedReads.load(plan)]
     // The fetch has reserved `maxBytes`, but its first batch may be larger.
-    const excess = (plan.extents[0]?.length ?? 0) - limits.maxBytes
+    const excess = (plan.batches.extents[0]?.length ?? 0) - limits.maxBytes
     if (excess > 0) {
       load.budget.add('ahead', excess)
       void Promise.all(chunks).then(() => load.budget.add('ahead', -excess))
@@ -174,14 +178,16 @@ export class FetchReader {
   }
 
   /** Replaces the reservation. Drops the held reads now if there is no memory, or else when it expires. */
-  private reserve(bytes: number): boolean {
+  private reserve(batchBytes: number): boolean {
     this.reservation?.release()
+    const bytes = batchBytes + this.cursors.size * cursorBytes
     const drop = (): void => {
+      this.cursors.clear()
       this.wasDropped ||= this.isStalled && this.held.size > 0
       this.drop()
     }
     const expire = (): void => {
-      if (this.isLoading) this.reserve(bytes)
+      if (this.isLoading) this.reserve(batchBytes)
       else drop()
     }
     const isWanted = bytes > 0 && !this.isEnded

@@ -13,6 +13,7 @@ import type { WantedRead } from '../../engine/read/read-plan.ts'
 import { batchItem } from '../../engine/read/reader.ts'
 import type { ServiceContext } from '../../service/context.ts'
 import type { Progress } from './fetch-reader.ts'
+import { setBaseOffset } from './gather.ts'
 
 /** The records of one partition. */
 export interface PartitionRecords extends Progress {
@@ -46,6 +47,22 @@ export class ResponseRecords {
     this.maxBytes = maxBytes
   }
 
+  /** Adds a whole read, whose records are from {@link gather}. Undefined if that is not possible. */
+  addGathered(
+    { from, maxBytes, state }: WantedRead,
+    read: PlannedRead,
+    gathered: Uint8Array | undefined,
+  ): PartitionRecords | undefined {
+    const bytes = gathered?.length ?? 0
+    const { next, records, size: count } = read
+    if (gathered === undefined || bytes > Math.min(maxBytes, this.maxBytes - this.bytes))
+      return undefined
+    const isLive = from >= state.start && this.context.broker.topicById(state.topicId) !== undefined
+    if (!isLive || read.endOf(count - 1) < next) return undefined
+    this.bytes += bytes
+    return { chunks: [gathered], bytes, records, count, next, isWaiting: false, error: undefined }
+  }
+
   /** Adds the batches of a partition, up to the first one that is not loaded yet or does not fit. */
   async add({ from, maxBytes, state }: WantedRead, read: PlannedRead): Promise<PartitionRecords> {
     const { broker, converter } = this.context
@@ -66,14 +83,14 @@ export class ResponseRecords {
         isWaiting = batch === undefined
         if (batch === undefined) break
         if (batch !== 'gap') {
-          const base = read.entries.baseOf(count)
+          const base = read.baseOf(count)
           const isAdded = isKafkaBatch(batch)
             ? this.write(batch, wrapperBytes, base, limit, !read.isCached(count))
             : this.write(
                 await converter.asKafka(
                   state.topicId,
                   state.partition,
-                  batchItem(read.entries.entryOf(count), batch),
+                  batchItem(read.entryOf(count), batch),
                 ),
                 0,
                 base,
@@ -81,10 +98,10 @@ export class ResponseRecords {
                 true,
               )
           if (!isAdded) break
-          records += read.entries.countOf(count)
-          next = read.entries.endOf(count)
+          records += read.countOf(count)
+          next = read.endOf(count)
         }
-        gapEnd = read.entries.endOf(count)
+        gapEnd = read.endOf(count)
       }
     } catch (cause) {
       // The next fetch starts at this batch, and then gets the error.
@@ -124,10 +141,7 @@ export class ResponseRecords {
     if (this.used + copied > this.buffer.length) this.nextBuffer(copied)
     const { used, view } = this
     this.buffer.set(source.subarray(skip, skip + copied), used)
-    view.setInt32(used + at.baseOffset, Math.floor(offset / 2 ** 32))
-    view.setUint32(used + at.baseOffset + 4, offset >>> 0)
-    // The log is never truncated, so there is only one leader epoch.
-    view.setInt32(used + at.leaderEpoch, 0)
+    setBaseOffset(view, used, offset)
     this.used += copied
     if (copied < length) {
       this.endChunk()

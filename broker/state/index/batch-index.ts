@@ -15,13 +15,15 @@ import { copyEntry, IndexRowReader } from './index-block.ts'
 import { IndexEntries } from './index-entries.ts'
 
 /** Gets an entry that is valid only during the call. @returns whether to continue */
-export type EntryVisitor = (entry: IndexEntry) => boolean
+type EntryVisitor = (entry: IndexEntry) => boolean
 
 /** Entries that an iteration takes at a time. The first page is small, because many callers need only a few. */
 const firstPageEntries = 4
 const pageEntries = 256
 
 export class BatchIndex {
+  /** The number of finished commits. */
+  commits = 0
   private readonly store: StateStore
   /** The block of the last lookup, because the next one tends to be close. */
   private cached: { readonly partition: PartitionState; readonly entries: IndexEntries } | undefined
@@ -33,6 +35,7 @@ export class BatchIndex {
   /** Must be called after a commit that changes entries. */
   invalidate(): void {
     this.cached = undefined
+    this.commits++
   }
 
   /** The entry that starts at `base`, if it still exists. */
@@ -73,7 +76,7 @@ export class BatchIndex {
   }
 
   /** Like {@link entriesFrom}, but without an object per entry. The partition must not change meanwhile. */
-  scan(partition: PartitionState, from: number, visit: EntryVisitor): void {
+  private scan(partition: PartitionState, from: number, visit: EntryVisitor): void {
     const { changed, next, recent, start } = partition
     const recentFrom = recent.first ?? next
     let offset = Math.max(from, start)
@@ -93,8 +96,16 @@ export class BatchIndex {
     }
   }
 
+  /** A reader at the row that starts at `base`, if there is one. This is several times faster than {@link seek}. */
+  rowAt({ topicId, partition }: PartitionState, base: number): IndexRowReader | undefined {
+    const value = this.store.get(batchKey(topicId, partition, base))
+    const reader = value && new IndexRowReader(base, value)
+    reader?.next()
+    return reader
+  }
+
   /** A reader at the first stored entry that ends after `offset`. */
-  private seek(partition: PartitionState, offset: number): IndexRowReader | undefined {
+  seek(partition: PartitionState, offset: number): IndexRowReader | undefined {
     const { topicId, partition: number, next } = partition
     const found = seekIn(rowsUpTo(this.store, partition, offset, 1)[0], offset)
     if (found !== undefined) return found

@@ -1,56 +1,92 @@
-// A reader's position in a partition's index. The store returns a page of rows, but one push to a subscriber needs only
-// a few, so the cursor caches the rest. It drops them when the partition is trimmed, compacted or relocated.
+// A reader's position in a partition's index. It keeps its place in a stored row, so that a sequential reader looks up
+// and decodes each row once. It holds at most one row, and no iterator of the store, so the state may change at any time.
 
 import type { TopicRegistry } from '../topics/topic-registry.ts'
-import type { IndexEntry, PartitionState } from '../topics/topics.ts'
+import { endOf, type IndexEntry, type PartitionState } from '../topics/topics.ts'
+import { current } from './batch-index.ts'
+import { copyEntry, type IndexRowReader } from './index-block.ts'
 
-const cachedEntriesMax = 64
+/** The memory of a cursor with a row. */
+export const cursorBytes = 1536
 
 export class IndexCursor {
+  /** Set while a plan uses the cursor. */
+  isBorrowed = false
   private partition: PartitionState | undefined
-  private changes = -1
-  private entries: readonly IndexEntry[] = []
-  private at = 0
-  /** The cached entries are complete from this offset up to the last one. */
+  private reader: IndexRowReader | undefined
+  /** No entry between this offset and the reader's is live. */
   private since = 0
+  private changes = 0
+  /** Set if the row was read while entries were replaced. The next commit makes it stale, by dropping the replacements. */
+  private commits: number | undefined
 
-  /** Moves to the first entry that ends after `offset`, if it is cached. */
-  private seek(offset: number): boolean {
-    if (offset < this.since) return false
-    for (; this.at < this.entries.length; this.at++) {
-      const { base, span } = this.entries[this.at] as IndexEntry
-      if (base + span <= offset) continue
-      // Earlier entries are no longer available.
-      this.since = offset
-      return true
-    }
-    return false
+  /** False if the cursor holds nothing that is worth keeping. */
+  get hasRow(): boolean {
+    return this.reader !== undefined
   }
 
-  private load(topics: TopicRegistry, partition: PartitionState, offset: number): boolean {
-    const entries: IndexEntry[] = []
-    for (const entry of topics.entriesFrom(partition, offset)) {
-      entries.push(entry)
-      if (entries.length === cachedEntriesMax) break
-    }
-    this.entries = entries
-    this.at = 0
+  /** This cursor, unless it is in use. */
+  borrow(): IndexCursor | undefined {
+    if (this.isBorrowed) return undefined
+    this.isBorrowed = true
+    return this
+  }
+
+  /** The first entry that ends after `offset`. It is valid until the next call. */
+  seek(topics: TopicRegistry, partition: PartitionState, offset: number): IndexEntry | undefined {
+    const { changed, recent } = partition
+    if (offset < this.since || !this.isCurrent(topics, partition)) this.reader = undefined
     this.since = offset
-    return entries.length > 0
+    const recentFrom = recent.first ?? partition.next
+    let at = Math.max(offset, partition.start)
+    while (at < recentFrom) {
+      const reader = this.readerAt(topics, partition, at)
+      // The offsets up to `recent` are a hole.
+      if (reader === undefined || reader.base >= recentFrom) break
+      const entry = current(changed, reader)
+      if (entry !== undefined) return entry
+      at = endOf(reader)
+    }
+    this.reader = undefined
+    for (let i = recent.endingAfter(at); i < recent.size; i++) {
+      const entry = current(changed, recent.entryOf(i))
+      if (entry !== undefined) return entry
+    }
+    return undefined
   }
 
   /** Like {@link TopicRegistry.entriesFrom}. */
   *from(topics: TopicRegistry, partition: PartitionState, offset: number): Generator<IndexEntry> {
-    if (this.partition !== partition || this.changes !== partition.changes) this.entries = []
+    for (let next = offset; ; ) {
+      const entry = this.seek(topics, partition, next)
+      if (entry === undefined) return
+      next = endOf(entry)
+      yield entry === this.reader ? copyEntry(entry) : entry
+    }
+  }
+
+  private isCurrent({ index }: TopicRegistry, partition: PartitionState): boolean {
+    const isSame = this.partition === partition && this.changes === partition.changes
+    return isSame && (this.commits === undefined || this.commits === index.commits)
+  }
+
+  /** A reader at the first stored entry that ends after `offset`. */
+  private readerAt(
+    { index }: TopicRegistry,
+    partition: PartitionState,
+    offset: number,
+  ): IndexRowReader | undefined {
+    const { reader } = this
+    if (reader !== undefined) {
+      do if (reader.base + reader.span > offset) return reader
+      while (reader.next())
+    }
     this.partition = partition
     this.changes = partition.changes
-    for (let next = offset; ; ) {
-      if (!this.seek(next) && !this.load(topics, partition, next)) return
-      for (let i = this.at; i < this.entries.length; i++) {
-        const entry = this.entries[i] as IndexEntry
-        next = entry.base + entry.span
-        yield entry
-      }
-    }
+    this.commits = partition.changed.size > 0 ? index.commits : undefined
+    const mayStartRow = reader !== undefined || offset === 0
+    this.reader =
+      (mayStartRow ? index.rowAt(partition, offset) : undefined) ?? index.seek(partition, offset)
+    return this.reader
   }
 }

@@ -2,7 +2,7 @@
 // index is mostly in the store (batch-index.ts).
 
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
-import { BatchIndex, dropRecent, type EntryVisitor } from '../index/batch-index.ts'
+import { BatchIndex, dropRecent } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
 import { isIndexMigrated } from '../index/index-migration.ts'
@@ -52,7 +52,7 @@ export class TopicRegistry {
   indexChanges = 0
   readonly timeCorrections = new TimeCorrections()
   readonly locations: BatchLocations
-  private readonly index: BatchIndex
+  readonly index: BatchIndex
   private readonly dirtyTopics = new Set<number>()
   /** Excludes new, unchanged partitions, which the topic's row implies. */
   private readonly dirtyPartitions = new Set<PartitionState>()
@@ -347,11 +347,6 @@ export class TopicRegistry {
   /** Index entries in offset order, from the one that covers `from`. */
   entriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
     return this.index.entriesFrom(partition, from)
-  }
-
-  /** See {@link BatchIndex.scan}. */
-  scanEntries(partition: PartitionState, from: number, visit: EntryVisitor): void {
-    this.index.scan(partition, from, visit)
   }
 
   /** Like {@link entriesFrom}, but stops at the last stable offset. */

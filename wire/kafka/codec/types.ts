@@ -14,6 +14,8 @@ export interface Type<T, In = T> {
   /** Incremental variants, for values that may be large. */
   readSteps?(reader: KafkaReader): Generator<void, T>
   writeSteps?(writer: KafkaWriter, value: In): Generator<void, void>
+  /** With `writeSteps`: true if the value needs no steps, because its arrays are empty. That saves the generators. */
+  isShort?(value: In): boolean
 }
 
 /** A field that some versions lack. */
@@ -136,10 +138,11 @@ export function nullableArrayOf<T, In>(
       }
       return items
     },
+    isShort: items => items === null || items.length === 0,
     *writeSteps(writer, items) {
       writer.arrayLength(items?.length ?? -1)
       for (const each of items ?? []) {
-        if (item.writeSteps === undefined) item.write(writer, each)
+        if (item.writeSteps === undefined || item.isShort?.(each) === true) item.write(writer, each)
         else yield* item.writeSteps(writer, each)
         if (writer.shouldYield()) yield
       }
@@ -255,9 +258,17 @@ export function struct<F extends Fields>(fields: F): Type<StructValue<F>, Struct
       if (writer.flexible) writeTags(writer, tags, input)
     },
   }
-  if (plain.every(({ type: of }) => of.readSteps === undefined)) return type
+  const stepped = plain.filter(({ type: of }) => of.readSteps !== undefined)
+  if (stepped.length === 0) return type
   return {
     ...type,
+    isShort: value => {
+      for (const { name, type: of, optional } of stepped) {
+        const field = (value as Readonly<Record<string, unknown>>)[name]
+        if (of.isShort?.(field === undefined ? optional?.fallback : field) !== true) return false
+      }
+      return true
+    },
     *readSteps(reader) {
       const value = { ...blank }
       for (const { name, type: of, optional } of plain) {

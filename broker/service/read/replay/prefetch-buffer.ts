@@ -2,7 +2,7 @@
 // its index cursor and as its cache. It is valid until the partition is trimmed, compacted or relocated.
 
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
-import type { IndexEntries } from '../../../state/index/index-entries.ts'
+import { IndexEntries } from '../../../state/index/index-entries.ts'
 import type { TopicRegistry } from '../../../state/topics/topic-registry.ts'
 import type { IndexEntry, PartitionState } from '../../../state/topics/topics.ts'
 
@@ -52,14 +52,16 @@ export class PrefetchBuffer {
 
   /** Appends the next batches. They are copied, because a view would retain the whole log read that it is part of. */
   add(read: PlannedRead): void {
-    const { entries, size } = read
+    const { size } = read
     if (size === 0) return
+    const entries = new IndexEntries()
     const block = Buffer.allocUnsafeSlow(read.loadedBytes)
     const starts: number[] = []
     let used = 0
     for (let i = 0; i < size; i++) {
       const content = read.contentOf(i)
-      const length = entries.lengthOf(i)
+      const length = read.lengthOf(i)
+      entries.push(read.entryOf(i))
       const isRead = content instanceof Uint8Array && content.length === length
       starts.push(isRead ? used : -1)
       this.bytes += length

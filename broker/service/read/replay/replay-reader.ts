@@ -35,6 +35,7 @@ export interface ScanPart extends WantedRead {
 }
 
 export class ReplayReader implements PartitionReader {
+  readonly state: PartitionState
   readonly topicId: number
   /** Set by each use and cleared by the replay, which evicts unused readers. */
   isUsed = false
@@ -43,7 +44,6 @@ export class ReplayReader implements PartitionReader {
   /** True if the last scan ended before this reader's position. */
   isPastScan = false
   private readonly scanner: Scanner
-  private readonly state: PartitionState
   private readonly direct: PartitionReader
   /** Allocated only while the reader is behind. */
   private buffer: PrefetchBuffer | undefined

@@ -14,6 +14,7 @@ import { runSoon } from '../../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
+import type { IndexCursor } from '../../../state/index/index-cursor.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
 import type { ServiceContext } from '../../context.ts'
 import { SequentialReader } from '../sequential-reader.ts'
@@ -56,6 +57,8 @@ export class Replay implements Scanner {
   private readonly waiters = new Map<ReplayReader, Waiter>()
   /** The readers whose part of the current scan is in flight. */
   private readonly loading = new Map<ReplayReader, Loading>()
+  /** The index positions of the readers that are behind. */
+  private readonly cursors = new Map<PartitionState, IndexCursor>()
   private phase: 'idle' | 'planning' | 'loading' = 'idle'
   private bufferedBytes = 0
   /** The next scan starts when no more than this is buffered. */
@@ -106,6 +109,7 @@ export class Replay implements Scanner {
 
   remove(reader: ReplayReader): void {
     this.readers.delete(reader)
+    this.cursors.delete(reader.state)
     this.wake(reader)
   }
 
@@ -141,11 +145,12 @@ export class Replay implements Scanner {
     readAhead.add(2 * maxBytes)
     try {
       const wanted = parts.map(({ part }) => part)
-      const options = { maxBytes, uncommitted: false, isCachedOnly: false }
+      const options = { maxBytes, uncommitted: false, isCachedOnly: false, cursors: this.cursors }
       const plan = await runSliced(broker.plannedReads.plan(wanted, options))
       this.phase = 'loading'
       parts.forEach(({ reader, part }, i) => {
         const read = plan.reads[i] as PlannedRead
+        if (!this.readers.has(reader)) this.cursors.delete(part.state)
         // The plan gives some partitions one batch wherever it is.
         reader.isPastScan = read.size <= 1
         if (read.size > 0) this.loading.set(reader, { part, read })

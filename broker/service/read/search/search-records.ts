@@ -192,8 +192,8 @@ async function batchOf(
   entry: IndexEntry,
   from: number,
 ): Promise<BatchSource> {
-  const i = read.entries.floor(entry.base)
-  if (i >= 0 && i < read.size && read.entries.baseOf(i) === entry.base) {
+  const i = read.indexOf(entry.base)
+  if (i >= 0) {
     const bytes = broker.plannedReads.bytesOf(read, i)
     if (bytes instanceof Uint8Array) return read.isCached(i) ? new Uint8Array(bytes) : bytes
     if (bytes === 'gap' && read.contentOf(i) !== 'gap') return 'aborted'

@@ -54,7 +54,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
       for (let offsets: number[] = []; seen.length < batches.length; ) {
         const { reads, extents } = plan(offsets, maxBytes, partitionBytes)
         const planned = reads.map(read =>
-          Array.from({ length: read.size }, (_, i) => read.entries.entryOf(i)),
+          Array.from({ length: read.size }, (_, i) => read.entryOf(i)),
         )
         const all = planned.flat()
         const sizes = planned

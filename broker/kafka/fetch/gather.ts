@@ -1,0 +1,124 @@
+// Copies the small batches of a replay into the buffer of its response. It sweeps the loaded extents in log order, and
+// puts each batch at its place among those of its partition:
+//
+//   extents   a₀ b₀ c₀ a₁ │ c₁ b₁ a₂ │ …          response   a₀ a₁ a₂ … b₀ b₁ … c₀ c₁ …
+//
+// Copying between two buffers takes a view for each batch, and that garbage costs more than the copy. So each extent is
+// first copied to the end of the response's buffer, and its batches move within that buffer.
+
+import { viewOf } from '../../../wire/bytes/view.ts'
+import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { column, type Extent, type PlannedBatches } from '../../engine/read/planned-batches.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
+import type { Steps } from '../../state/steps.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
+
+const rowsPerStep = 2048
+
+/**
+ * @returns the records as Kafka clients get them, for the reads whose batches are all small, loaded and in Kafka's
+ * format, and not near an aborted transaction
+ */
+export function* gather(reads: readonly PlannedRead[]): Steps<Map<PlannedRead, Uint8Array>> {
+  const byPlan = new Map<PlannedBatches, PlannedRead[]>()
+  for (const read of reads) {
+    if (read.size === 0 || !read.isPlain || read.isLoading || !startsWithKafkaBatch(read)) continue
+    if (byPlan.get(read.batches)?.push(read) === undefined) byPlan.set(read.batches, [read])
+  }
+  const records = new Map<PlannedRead, Uint8Array>()
+  for (const [batches, ofPlan] of byPlan) yield* gatherPlan(batches, ofPlan, records)
+  return records
+}
+
+/** Sets the fields of a Kafka batch that its CRC does not cover. */
+export function setBaseOffset(view: DataView, batchAt: number, offset: number): void {
+  view.setInt32(batchAt + at.baseOffset, Math.floor(offset / 2 ** 32))
+  view.setUint32(batchAt + at.baseOffset + 4, offset >>> 0)
+  // The log is never truncated, so there is only one leader epoch.
+  view.setInt32(batchAt + at.leaderEpoch, 0)
+}
+
+function* gatherPlan(
+  batches: PlannedBatches,
+  reads: readonly PlannedRead[],
+  records: Map<PlannedRead, Uint8Array>,
+): Steps {
+  const targets = new Int32Array(batches.size).fill(-1)
+  const total = assignTargets(reads, targets)
+  const output = new Output(batches, targets, total)
+  while (output.copySome()) yield
+  let start = 0
+  for (const read of reads) {
+    const end = start + read.bytes - read.size * wrapperBytes
+    if (!output.failed.has(read.state)) records.set(read, output.bytes.subarray(start, end))
+    start = end
+  }
+}
+
+/** @returns the size of all reads' records */
+function assignTargets(reads: readonly PlannedRead[], targets: Int32Array): number {
+  let total = 0
+  for (const read of reads) {
+    for (let i = 0; i < read.size; i++) {
+      targets[read.rowOf(i)] = total
+      total += read.lengthOf(i) - wrapperBytes
+    }
+  }
+  return total
+}
+
+class Output {
+  readonly bytes: Uint8Array
+  /** The partitions with a batch that could not be copied. */
+  readonly failed = new Set<PartitionState>()
+  private readonly view: DataView
+  private readonly batches: PlannedBatches
+  /** By row, where a batch goes; -1 if nowhere. */
+  private readonly targets: Int32Array
+  private readonly extentAt: number
+  private readonly extents: readonly Extent[]
+  private copied = 0
+
+  constructor(batches: PlannedBatches, targets: Int32Array, recordBytes: number) {
+    this.batches = batches
+    this.targets = targets
+    this.extentAt = recordBytes
+    this.extents = batches.extents.filter(({ isSmall }) => isSmall)
+    const extentBytes = this.extents.reduce((max, { length }) => Math.max(max, length), 0)
+    const { buffer } = Buffer.allocUnsafeSlow(recordBytes + extentBytes)
+    this.bytes = new Uint8Array(buffer)
+    this.view = viewOf(this.bytes)
+  }
+
+  /** @returns whether extents are left */
+  copySome(): boolean {
+    const { extents } = this
+    for (let rows = 0; rows < rowsPerStep && this.copied < extents.length; ) {
+      const extent = extents[this.copied++] as Extent
+      this.copyExtent(extent)
+      rows += extent.to - extent.from
+    }
+    return this.copied < extents.length
+  }
+
+  private copyExtent({ content, from, recovered, start, to }: Extent): void {
+    const { batches, bytes, extentAt, targets, view } = this
+    const isIntact = content instanceof Uint8Array && recovered === undefined
+    if (isIntact) bytes.set(content, extentAt)
+    for (let n = from; n < to; n++) {
+      const row = batches.inLogOrder[n] as number
+      const target = targets[row] as number
+      if (target < 0) continue
+      const source = extentAt + batches.field(row, column.start) - start
+      if (isIntact && isKafkaBatch(bytes, source)) {
+        bytes.copyWithin(target, source + wrapperBytes, source + batches.field(row, column.length))
+        setBaseOffset(view, target, batches.field(row, column.base))
+      } else this.failed.add(batches.partitionOf(row))
+    }
+  }
+}
+
+function startsWithKafkaBatch(read: PlannedRead): boolean {
+  const { content, start } = read.sourceOf(0) as Extent
+  return content instanceof Uint8Array && isKafkaBatch(content, read.startOf(0) - start)
+}
