@@ -31,6 +31,7 @@ import {
   topic,
 } from './permissions.ts'
 import { decodeRecords } from './read/decode-records.ts'
+import { fetchMany } from './read/fetch-many.ts'
 import { fetchMatching } from './read/filter/fetch-filtered.ts'
 import { searchRecords } from './read/search/search-records.ts'
 import type { Requests } from './requests.ts'
@@ -100,6 +101,7 @@ export const operations: Operations = {
   // The handler checks the transactional id: see producer-owner.ts.
   initProducer: admin(anyPrincipal, topicAdmin.initProducer),
   fetch: { api: 'fetch', rule: mayFetch, handle: fetchMatching },
+  fetchMany: { api: 'fetch', rule: mayFetch, handle: fetchMany, isListing: true },
   decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
   searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
   createTopic: admin(

@@ -4,6 +4,7 @@
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
 import type { DecodeOutput, EncodedRecord, SchemaId } from '../../wire/schemas.ts'
+import type { SweptRange } from '../../wire/sweep.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
 import type { ClientQuota } from '../security/client-quota.ts'
@@ -107,6 +108,12 @@ interface Poll extends FormatOptions {
 
 export interface FetchRequest extends ReadRequest, Poll {
   readonly minBytes?: number | undefined
+}
+
+export interface FetchManyRequest extends TopicRef {
+  readonly asOf: number
+  readonly partitions: readonly Readonly<SweptRange>[]
+  readonly maxBytes?: number | undefined
 }
 
 export interface CreateTopicRequest extends TopicRef, Idempotent {
@@ -227,6 +234,7 @@ export interface Requests {
   readonly publish: PublishRequest
   readonly initProducer: InitProducerRequest
   readonly fetch: FetchRequest
+  readonly fetchMany: FetchManyRequest
   readonly searchRecords: SearchRequest
   readonly decodeRecords: TopicRef & {
     readonly records: readonly EncodedRecord[]

@@ -14,6 +14,7 @@ import {
   corrupt,
   magicBytes,
   partialSuffix,
+  spoolSuffix,
   trailer,
   trailerBytes,
 } from './format.ts'
@@ -55,6 +56,16 @@ export class ArchiveWriter {
   async chunk(type: ChunkType, payload: readonly Uint8Array[]): Promise<void> {
     this.put([chunkHeader(type, this.number++, payload), ...payload])
     await this.flush(writeBufferBytes)
+  }
+
+  /** A directory for temporary data. It is removed with the partial file if that is abandoned. */
+  get spoolPath(): string {
+    return this.partial + spoolSuffix
+  }
+
+  /** Shows that the file is not abandoned, while nothing is written. */
+  touch(): Promise<void> {
+    return this.file.utimes(new Date(), new Date())
   }
 
   /** Adds the footer, syncs and renames. @returns the file size, and the SHA-256 of everything before the footer */

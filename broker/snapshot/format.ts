@@ -38,6 +38,8 @@ export const chunkBytesMax = 64 << 20
 export const archiveSuffix = '.snapshot'
 /** Suffix of a file that is still being written. */
 export const partialSuffix = '.partial'
+/** Follows the name of a partial file in that of its temporary directory. */
+export const spoolSuffix = '.spool'
 
 export const chunkTypes = {
   head: 1,

@@ -6,6 +6,7 @@ import { codeOf, sourceFiles } from './sources.ts'
 it('calls broker.read only to fetch and to subscribe', () => {
   const callers = sourceFiles('broker').filter(file => /\bbroker\s*\.read\(/.test(codeOf(file)))
   expect(callers.sort()).toEqual([
+    'broker/service/read/fetch-many.ts',
     'broker/service/read/fetch.ts',
     'broker/service/read/filter/filter-scan.ts',
     'broker/service/read/filter/tail-dispatcher.ts',

@@ -67,7 +67,7 @@ export function requesterFor(
   // Concurrent reads of many partitions would each take seconds of the quota at once.
   const reads = new SerialQueue()
   return (op, fields, signal) =>
-    op === 'fetch' && account.readQuota !== undefined
+    op.startsWith('fetch') && account.readQuota !== undefined
       ? reads.run(() => request(op, fields, signal))
       : request(op, fields, signal)
 }

@@ -5,13 +5,12 @@
 // fail over to another one.
 
 import { randomBytes } from 'node:crypto'
-import { access, constants, readdir, stat, unlink } from 'node:fs/promises'
+import { access, constants, readdir, rm, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { hasCode, invalidRequest, LogloomError } from '../../../wire/errors.ts'
-import { array, bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
-import { tableConfigKey } from '../../../wire/tables.ts'
 import { ArchiveWriter } from '../../snapshot/archive-writer.ts'
 import {
   type ApplicationTotals,
@@ -20,10 +19,15 @@ import {
   emptyTotals,
   type Totals,
 } from '../../snapshot/check-archive.ts'
-import { archiveSuffix, type ChunkType, chunkTypes, partialSuffix } from '../../snapshot/format.ts'
-import { PartitionChunks } from '../../snapshot/partition-chunks.ts'
+import {
+  archiveSuffix,
+  type ChunkType,
+  chunkTypes,
+  partialSuffix,
+  spoolSuffix,
+} from '../../snapshot/format.ts'
 import { parseTopics, type TopicRow } from '../../snapshot/rows.ts'
-import { hasUnreadableBatches } from '../../state/topics/lost-ranges.ts'
+import { BatchCopier, requestTimeoutMs } from './batch-copier.ts'
 
 export interface CreateOptions {
   /** Includes the hashes of API keys, ACLs and quotas; default true. */
@@ -53,13 +57,8 @@ const holdMsDefault = 60_000
 const renewalsPerHold = 4
 /** Maximum attempts if the broker that holds the state image fails. */
 const attemptsMax = 3
-const fetchBytes = 4 << 20
-const firstFetchBytes = 1 << 20
-/** Number of partitions to prefetch. */
-const prefetchMax = 8
 /** A partial file that has not been modified for this long counts as abandoned. */
 const abandonedMs = 600_000
-const requestTimeoutMs = 120_000
 
 /**
  * Writes a snapshot to the file `path`, or to a new file in it if `path` is a directory.
@@ -100,9 +99,10 @@ async function attemptSnapshot(
   let writer: ArchiveWriter | undefined
   try {
     writer = await ArchiveWriter.create(target, randomBytes(6).toString('hex'))
-    const copier = new SnapshotCopier(connection, writer, head, hold)
-    const pages = await copier.readPages(uint(opened, 'pages'))
-    await copier.readBatches(pages, o)
+    const copier = new StateCopier(connection, writer, head)
+    const topics = await copier.readPages(uint(opened, 'pages'))
+    const source = { connection, asOf: head.position, checkHold: () => hold.check() }
+    await new BatchCopier(source, writer, copier.totals, o).copy(topics)
     // If the hold can still be renewed, nothing was deleted.
     await hold.renew()
     const { bytes, sha256 } = await writer.finish({ ...copier.totals })
@@ -203,35 +203,17 @@ class RetentionHold {
   }
 }
 
-interface PartitionRange {
-  readonly createdAt: number
-  readonly index: number
-  readonly topic: string
-  readonly partition: number
-  readonly start: number
-  readonly end: number
-  /** A table that lacks a batch would be restored with outdated or deleted rows. */
-  readonly needsAllBatches: boolean
-}
-
-class SnapshotCopier {
+class StateCopier {
   readonly totals = emptyTotals()
   applications: ApplicationTotals = {}
   private readonly connection: Connection
   private readonly writer: ArchiveWriter
   private readonly head: ArchiveHead
-  private readonly hold: RetentionHold
 
-  constructor(
-    connection: Connection,
-    writer: ArchiveWriter,
-    head: ArchiveHead,
-    hold: RetentionHold,
-  ) {
+  constructor(connection: Connection, writer: ArchiveWriter, head: ArchiveHead) {
     this.connection = connection
     this.writer = writer
     this.head = head
-    this.hold = hold
   }
 
   /** Writes all state except the batches. @returns the topics */
@@ -261,113 +243,6 @@ class SnapshotCopier {
     this.applications = check.applications
     return topics
   }
-
-  async readBatches(
-    topics: readonly TopicRow[],
-    { force = false, onProgress = () => {} }: CreateOptions,
-  ): Promise<void> {
-    const partitionRanges = topics.flatMap(({ config, createdAt, ranges, topic }, index) => {
-      const needsAllBatches = !force && tableConfigKey in config
-      return ranges.flatMap(([start, end], partition): PartitionRange[] =>
-        start < end ? [{ createdAt, index, topic, partition, start, end, needsAllBatches }] : [],
-      )
-    })
-    const total = partitionRanges.reduce((sum, { start, end }) => sum + end - start, 0)
-    let completed = 0
-    const prefetched = new Map<PartitionRange, Promise<Frame>>()
-    let requested = 0
-    try {
-      for (const [i, range] of partitionRanges.entries()) {
-        for (; requested < partitionRanges.length && requested < i + prefetchMax; requested++) {
-          const next = partitionRanges[requested] as PartitionRange
-          const response = this.fetch(next, next.start, firstFetchBytes)
-          response.catch(() => {})
-          prefetched.set(next, response)
-        }
-        await this.readPartition(range, prefetched.get(range) as Promise<Frame>, read =>
-          onProgress(completed + read, total),
-        )
-        prefetched.delete(range)
-        completed += range.end - range.start
-      }
-    } finally {
-      await Promise.allSettled(prefetched.values())
-    }
-  }
-
-  private async readPartition(
-    range: PartitionRange,
-    first: Promise<Frame>,
-    onProgress: (read: number) => void,
-  ): Promise<void> {
-    const { createdAt, index, partition, start, end } = range
-    const chunks = new PartitionChunks(index, partition, createdAt, this.totals)
-    let response: Promise<Frame> = first
-    const lostBefore = this.totals.lostOffsets
-    let endOfLoss = start
-    for (let next = start; next < end; ) {
-      const frame = await response
-      this.hold.check()
-      const items = array(frame, 'items') as Frame[]
-      const before = next
-      next = uint(frame, 'next')
-      if (next <= before) throw this.expired(range, `nothing is left at offset ${before}`)
-      if (next < end) {
-        response = this.fetch(range, next, fetchBytes)
-        // The next iteration awaits this; until then, avoid an unhandled rejection.
-        response.catch(() => {})
-      }
-      for (const item of items) {
-        const { gap } = item
-        if (gap === undefined)
-          chunks.addBatch(uint(item, 'offset'), uint(item, 'timestamp'), bin(item, 'batch'))
-        else if (gap === 'trimmed')
-          throw this.expired(range, `offsets up to ${uint(item, 'next')} were deleted`)
-        else if (gap === 'lost') {
-          const isPowerCut = item['cause'] === 'power-cut'
-          chunks.addLost(uint(item, 'offset'), uint(item, 'next'), isPowerCut)
-          if (!isPowerCut) endOfLoss = uint(item, 'next')
-        }
-      }
-      if (next >= end) chunks.endAt(end)
-      for (const pieces of chunks.take(next >= end)) await this.writer.chunk('batches', pieces)
-      onProgress(next - start)
-    }
-    if (range.needsAllBatches && hasUnreadableBatches(this.totals.lostOffsets - lostBefore))
-      throw new LogloomError(
-        'LOG_LOST',
-        `records of table ${range.topic} are unreadable, so the snapshot would lack rows`,
-        { topic: range.topic },
-        {
-          hint:
-            `repair the storage, or run \`logloom topic trim ${range.topic} --before ${endOfLoss}\`, ` +
-            'which deletes older changes and keeps all rows',
-        },
-      )
-  }
-
-  private async fetch(range: PartitionRange, from: number, maxBytes: number): Promise<Frame> {
-    const { topic, partition } = range
-    try {
-      const { position: asOf } = this.head
-      // Fetch batches as stored: conversion drops Kafka-only fields and may exceed the restore's size limit.
-      const fields = { topic, partition, from, maxBytes, maxWaitMs: 0, asOf, stored: true }
-      return await this.connection.call('fetch', fields, { timeoutMs: requestTimeoutMs })
-    } catch (error) {
-      const { code } = error as { readonly code?: unknown }
-      if (code === 'UNKNOWN_TOPIC') throw this.expired(range, 'the topic was deleted')
-      if (code === 'OFFSET_TRIMMED') throw this.expired(range, 'its beginning was deleted')
-      throw error
-    }
-  }
-
-  private expired({ topic, partition }: PartitionRange, reason: string): LogloomError {
-    return new LogloomError(
-      'SNAPSHOT_EXPIRED',
-      `${topic}[${partition}]: ${reason} during the snapshot`,
-      { topic, partition },
-    )
-  }
 }
 
 /** Marks the loss of the broker that held the state image, the only error worth retrying. */
@@ -384,7 +259,9 @@ async function removeAbandoned(directory: string): Promise<void> {
     if (!pattern.test(basename(name)) || !name.endsWith(partialSuffix)) continue
     const path = join(directory, name)
     const found = await stat(path).catch(() => undefined)
-    if (found?.isFile() === true && Date.now() - found.mtimeMs > abandonedMs)
-      await unlink(path).catch(() => {})
+    if (found?.isFile() !== true || Date.now() - found.mtimeMs <= abandonedMs) continue
+    await rm(path + spoolSuffix, { recursive: true, force: true })
+      .then(() => unlink(path))
+      .catch(() => {})
   }
 }

@@ -19,7 +19,8 @@ const fetchTimeoutMs = 90_000
 /** Retries reads across reconnects. Sends a write once: only the session knows whether it can be resent. */
 export function requesterOf(connection: Connection, currentWrites: () => Writes): Requester {
   return async (op, fields, signal) => {
-    if (op === 'fetch') return connection.call(op, fields, { signal, timeoutMs: fetchTimeoutMs })
+    if (op.startsWith('fetch'))
+      return connection.call(op, fields, { signal, timeoutMs: fetchTimeoutMs })
     if (!writeOperation.test(op)) return connection.call(op, fields, { signal })
     const writes = currentWrites()
     const options = { signal: writes.abandon, timeoutMs: connection.requestTimeoutMs }

@@ -74,7 +74,12 @@ export class PlannedBatches {
   }
 
   /** Adds the next batch of a read. @returns its row */
-  add(read: number, previousEnd: number, entry: IndexEntry, source: keyof typeof sourceCodes): number {
+  add(
+    read: number,
+    previousEnd: number,
+    entry: IndexEntry,
+    source: keyof typeof sourceCodes,
+  ): number {
     if (this.size === this.capacity) this.grow()
     const { capacity, fields } = this
     const row = this.size++
@@ -188,7 +193,16 @@ export class PlannedBatches {
 
 function newExtent(lsn: number, start: number, length: number, from: number): Extent {
   const isSmall = length <= smallBatchBytesMax
-  return { lsn, start, length, from, to: from + 1, isSmall, content: 'pending', recovered: undefined }
+  return {
+    lsn,
+    start,
+    length,
+    from,
+    to: from + 1,
+    isSmall,
+    content: 'pending',
+    recovered: undefined,
+  }
 }
 
 function canJoin(extent: Extent, start: number, length: number): boolean {

@@ -69,11 +69,7 @@ export class PlannedReads {
    */
   bytesOf(read: PlannedRead, i: number): Uint8Array | 'gap' | undefined {
     const bytes = read.isCached(i)
-      ? this.options.cache.slice(
-          read.lsnOf(i),
-          read.startOf(i),
-          read.lengthOf(i),
-        )
+      ? this.options.cache.slice(read.lsnOf(i), read.startOf(i), read.lengthOf(i))
       : read.contentOf(i)
     if (bytes instanceof Uint8Array)
       return isAborted(bytes, read.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
@@ -110,7 +106,7 @@ export class PlannedReads {
     after: number,
   ): void {
     for (let n = extent.from; n < extent.to; n++) {
-    const row = batches.inLogOrder[n] as number
+      const row = batches.inLogOrder[n] as number
       if (batches.field(row, column.timestamp) <= after) return
       const entry = batches.entryOf(row)
       const at = entry.start - extent.start
@@ -144,7 +140,10 @@ function verifySmall(
     crc.addRange(contents[i] as Uint8Array)
     for (let n = extent.from; n < extent.to; n++) {
       const row = batches.inLogOrder[n] as number
-      crc.addBatch(batches.field(row, column.start) - extent.start, batches.field(row, column.length))
+      crc.addBatch(
+        batches.field(row, column.start) - extent.start,
+        batches.field(row, column.length),
+      )
     }
   })
   return crc.verify()

@@ -13,7 +13,11 @@ import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { IndexCursor } from '../../state/index/index-cursor.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
-import { type IndexEntry, lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
+import {
+  type IndexEntry,
+  lastStableOffset,
+  type PartitionState,
+} from '../../state/topics/topics.ts'
 import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
 import { column, PlannedBatches, smallBatchBytesMax } from './planned-batches.ts'
 import { PlannedRead } from './planned-read.ts'
@@ -23,6 +27,8 @@ export interface WantedRead {
   readonly state: PartitionState
   /** An offset within the partition's bounds. */
   readonly from: number
+  /** Overrides the partition's end, but does not split a batch. */
+  readonly until?: number
   readonly maxBytes: number
 }
 
@@ -278,14 +284,14 @@ class IndexScan {
   constructor(
     sources: PlanSources,
     batches: PlannedBatches,
-    { from, maxBytes, state }: WantedRead,
+    { from, maxBytes, state, until }: WantedRead,
     uncommitted: boolean,
     cursor: IndexCursor,
   ) {
     this.sources = sources
     this.read = new PlannedRead(batches, state, from)
     this.cursor = cursor
-    this.end = visibleEnd(state, uncommitted)
+    this.end = until ?? visibleEnd(state, uncommitted)
     this.mayHaveAborts = !uncommitted && state.transactions !== undefined
     this.bytesLeft = maxBytes
   }

@@ -17,6 +17,7 @@ export const parsers: Parsers = {
   produce: records.produce,
   publish: records.publish,
   fetch: records.fetch,
+  fetchMany: records.fetchMany,
   searchRecords: records.searchRecords,
   decodeRecords: records.decodeRecords,
   listOffsets: records.listOffsets,

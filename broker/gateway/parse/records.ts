@@ -20,6 +20,7 @@ import {
   schemaIdHeaders,
 } from '../../../wire/schemas.ts'
 import { searchLimits } from '../../../wire/search.ts'
+import { partitionsPerFetchMax } from '../../../wire/sweep.ts'
 import type {
   FetchRequest,
   ListOffsetsRequest,
@@ -134,6 +135,21 @@ export function fetch(frame: Frame): FetchRequest {
     maxWaitMs: optUint(frame, 'maxWaitMs'),
     ...read(frame),
   }
+}
+
+export function fetchMany(frame: Frame): Requests['fetchMany'] {
+  const topic = str(frame, 'topic')
+  const partitions = rows(frame, 'partitions', row => ({
+    partition: uint(row, 'partition'),
+    from: uint(row, 'from'),
+    to: uint(row, 'to'),
+  }))
+  if (partitions.length > partitionsPerFetchMax) {
+    const limit = `the limit is ${partitionsPerFetchMax} (partitionsPerFetchMax)`
+    const message = `partitions has ${partitions.length} entries, ${limit}: send several requests`
+    throw invalid(frame, message, 'partitions')
+  }
+  return { topic, asOf: uint(frame, 'asOf'), partitions, maxBytes: optUint(frame, 'maxBytes') }
 }
 
 export function decodeRecords(frame: Frame): Requests['decodeRecords'] {

@@ -42,17 +42,7 @@ export async function fetch(
 ): Promise<ServiceResponse<'fetch'>> {
   const { broker, settings } = context
   const asOf = await asOfPosition(context, request.asOf)
-  // A snapshot also reads internal topics, with the permission of their source, and managed ones, even if deleted.
-  const internal = asOf === undefined ? undefined : broker.internalTopic(request.topic)
-  const pastManaged = asOf === undefined ? undefined : broker.managedTopics.at(request.topic, asOf)
-  const manager = asOf === undefined ? undefined : managerOf(context, request.topic)
-  if (manager !== undefined && pastManaged === undefined) throw manager.notFoundError(request.topic)
-  if (pastManaged !== undefined) caller.access?.requireCluster('alter')
-  const source =
-    managed ??
-    pastManaged ??
-    (await existingTopic(context, internal ? sourceTopicName(internal.name) : request.topic))
-  const topic = internal ?? source
+  const { topic, source, check } = await findFetched(context, request.topic, asOf, caller, managed)
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
   const format = forTopic(context, topic, readFormat(request, caller.kafkaCodecs))
@@ -71,11 +61,7 @@ export async function fetch(
     const firstBytes = broker.batchBytesAt(topic.id, partition, from)
     const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
     if (reservation !== undefined) await reservation
-    caller.access?.require('topic', source.name, 'read')
-    if (pastManaged === undefined && broker.topicById(source.id) === undefined)
-      throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
-        topic: topic.name,
-      })
+    check()
     const partitions = topic.partitions.length
     const trimmed = past === undefined ? undefined : trimmedSince(topic, partition, from, past)
     if (past !== undefined && trimmed !== undefined) {
@@ -122,6 +108,44 @@ export async function fetch(
     await appendOrTimeout(context, caller, [[topic.id, partition]], deadline - now)
     call.parkedMs += context.broker.clock.now() - now
   }
+}
+
+export interface FetchedTopic {
+  readonly topic: TopicState
+  /** The topic whose permissions and metrics apply. */
+  readonly source: TopicState
+  /** Call this after a wait. @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC */
+  readonly check: () => void
+}
+
+/** @throws UNKNOWN_TOPIC, AUTHORIZATION_FAILED */
+export async function findFetched(
+  context: ServiceContext,
+  name: string,
+  asOf: number | undefined,
+  caller: Caller,
+  managed?: TopicState,
+): Promise<FetchedTopic> {
+  const { broker } = context
+  // A snapshot also reads internal topics, with the permission of their source, and managed ones, even if deleted.
+  const internal = asOf === undefined ? undefined : broker.internalTopic(name)
+  const pastManaged = asOf === undefined ? undefined : broker.managedTopics.at(name, asOf)
+  const manager = asOf === undefined ? undefined : managerOf(context, name)
+  if (manager !== undefined && pastManaged === undefined) throw manager.notFoundError(name)
+  if (pastManaged !== undefined) caller.access?.requireCluster('alter')
+  const source =
+    managed ??
+    pastManaged ??
+    (await existingTopic(context, internal ? sourceTopicName(internal.name) : name))
+  const topic = internal ?? source
+  const check = (): void => {
+    caller.access?.require('topic', source.name, 'read')
+    if (pastManaged === undefined && broker.topicById(source.id) === undefined)
+      throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
+        topic: topic.name,
+      })
+  }
+  return { topic, source, check }
 }
 
 /** Resolves the start offset. If it depends on the end of the partition, the broker catches up with the log first. */

@@ -91,7 +91,11 @@ export function formatItems(
   format: ReadFormat,
   budget?: RecordBudget,
 ): FormattedItems | Promise<FormattedItems> {
-  if (format.records) return recordItems(result, from, format, budget)
+  return format.records ? recordItems(result, from, format, budget) : batchItems(result, format)
+}
+
+/** The items in the `batches` format. @throws UNSUPPORTED_CODEC */
+export function batchItems(result: ReportedRead, format: ReadFormat): FormattedItems {
   const items: Frame[] = []
   for (const item of result.items) {
     if (item.kind === 'gap') {

@@ -215,6 +215,15 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
       refused: 'INVALID_CONFIG',
     },
   ],
+  fetchMany: [
+    {
+      fields: async world => ({
+        topic: 'wide',
+        asOf: (await (await world.client()).call('snapshot'))['position'],
+        partitions: wideRows(world, { from: 0, to: 1 }).slice(0, 1990),
+      }),
+    },
+  ],
   searchRecords: [
     { what: 'newest', fields: () => ({ topic: 'wide', order: 'newest' }) },
     { what: 'text', fields: async world => ({ topic: (await deep(world)).topic, text: 'absent' }) },

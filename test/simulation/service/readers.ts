@@ -1,6 +1,6 @@
 // Readers of a RecordModel's topics: fetch, point-in-time reads, subscriptions and search.
 
-import type { Frame } from '../../../wire/frames/frame.ts'
+import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
 import { nameOf, type RecordModel, recordsOf, withoutMetadata } from './record-model.ts'
 import type { Item, Response, TopicPartition } from './responses.ts'
@@ -48,6 +48,36 @@ export function pointInTimeReader(cluster: ServiceCluster, model: RecordModel): 
       const offset = records.find(record => record.timestamp >= timestamp)?.offset ?? end
       checkFields(`the offset at time ${timestamp}`, offsets, [{ offset }])
     })
+  })
+}
+
+/** Reads all partitions of a topic up to a position, with each request on any broker. */
+export function sweeper(cluster: ServiceCluster, model: RecordModel): Promise<void> {
+  const { rng } = cluster
+  const client = new ServiceClient(cluster)
+  return repeat(cluster, 400, async () => {
+    const { topic } = rng.pick(model.partitions)
+    const { position: asOf } = await client.read('snapshot')
+    const { offsets } = await client.read('listOffsets', { topic, asOf, at: 'end' })
+    const ranges = offsets.map(({ offset: to, partition }) => ({
+      partition,
+      from: rng.int(to),
+      to,
+    }))
+    for (let left = ranges; left.length > 0; left = left.filter(({ from, to }) => from < to)) {
+      const fields = { topic, asOf, partitions: left, maxBytes: rng.pick([500, 2000, 50_000]) }
+      const { results } = await client.read('fetchMany', fields)
+      check(results.length > 0, 'a fetchMany made no progress')
+      for (const { next, page, partition } of results) {
+        const range = ranges[partition] as (typeof ranges)[number]
+        const source = model.partitions.find(
+          each => each.topic === topic && each.partition === partition,
+        ) as TopicPartition
+        check(next <= range.to, `a fetchMany passed the end ${range.to} of ${nameOf(source)}`)
+        model.checkRead('fetchMany', source, range.from, next, unpackFrame(page)['items'] as Item[])
+        range.from = next
+      }
+    }
   })
 }
 

@@ -4,7 +4,7 @@ import type { LogloomError } from '../../../wire/errors.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { checkEqual } from './checks.ts'
 import { logOperator, verifyLog } from './log-operator.ts'
-import { fetcher, pointInTimeReader, readToEnd, searcher, subscriber } from './readers.ts'
+import { fetcher, pointInTimeReader, readToEnd, searcher, subscriber, sweeper } from './readers.ts'
 import { RecordModel, recordsOf } from './record-model.ts'
 import { repeat, ServiceClient, writeErrors } from './service-client.ts'
 import { type ServiceCluster, simulateServices } from './service-cluster.ts'
@@ -19,7 +19,7 @@ export function recordsScenario(seed: number): Promise<RunResult> {
         { topic: 'wide', partitions: 5 },
         { topic: 'narrow', partitions: 1 },
       ])
-      const readers = [fetcher, pointInTimeReader, subscriber, searcher]
+      const readers = [fetcher, pointInTimeReader, subscriber, searcher, sweeper]
       return {
         setUp: () => model.createTopics(),
         clients: [

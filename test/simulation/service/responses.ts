@@ -31,6 +31,7 @@ type SignedCheckpoint = { checkpoint: string; key: string; end: number }
 interface Refined {
   produceMany: { offsets: number[]; results: { from: number; lsn: number; error?: WireError }[] }
   fetch: { items: Item[]; next: number; end: number }
+  fetchMany: { results: { partition: number; next: number; page: Uint8Array }[] }
   subscribe: { sub: number; offset: number }
   subscribeMany: { sub: number }
   searchRecords: {

@@ -152,6 +152,7 @@ describe('random bytes', () => {
     'describeTopic',
     'listOffsets',
     'searchRecords',
+    'fetchMany',
     'trimLog',
     'switchLog',
     'ping',

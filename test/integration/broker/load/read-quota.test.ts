@@ -43,12 +43,15 @@ function throttlesOf(client: Client): readonly number[] {
 
 it.each([
   ['fetch', { topic: 'rows', partition: 0, from: 0 }],
+  ['fetchMany', { topic: 'rows', partitions: [{ partition: 0, from: 0, to: 1e6 }] }],
   ['searchRecords', { topic: 'rows', text: 'absent' }],
   ['lookup', { table: 'rows' }],
 ])('limits a %s', async (op, request) => {
   const { client, raw } = await setUp(5000)
   for (const key of keys) await client.table('rows').put(key, value)
-  const { throttleMs = 0 } = await raw.call(op, request)
+  const { position } = await raw.call('snapshot')
+  const asOf = op === 'fetchMany' ? { asOf: position } : {}
+  const { throttleMs = 0 } = await raw.call(op, { ...request, ...asOf })
   expect(throttleMs).toBeLessThan(2000)
 })
 

@@ -69,6 +69,8 @@ it('operations that apply no filter are denied, even if the request has one', as
   const group: ScopeGrant = { ...reading, resource: 'group', name: 'g' }
   const ann = await dial(await mint('ann', [{ ...ownKey, name: '*' }, group]))
   const fields = { topic: 't', table: 't', topics: ['t'], group: 'g', filter: { key: 'ann' } }
+  const sweep = { ...fields, asOf: 0, partitions: [] }
+  expect(await ann.errorOf('fetchMany', sweep)).toMatchObject(denied)
   for (const op of ['searchRecords', 'openShareGroup', 'openSnapshot'])
     expect(await ann.errorOf(op, { ...fields, text: 'bob' }), op).toMatchObject(denied)
   expect(await ann.errorOf('sql', { text: 'FROM t' })).toMatchObject(denied)

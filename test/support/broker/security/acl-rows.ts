@@ -230,6 +230,11 @@ export const rows: readonly Row[] = [
     fields: n => ({ topic: n.topic, partition: 0, before: 0 }),
   },
   { op: 'describeTopic', needs: topic('describe'), fields: n => ({ topic: n.topic }) },
+  {
+    op: 'fetchMany',
+    needs: topic('read'),
+    fields: n => ({ topic: n.topic, asOf: 0, partitions: [] }),
+  },
   { op: 'searchRecords', needs: topic('read'), fields: n => ({ topic: n.topic, text: 'v' }) },
   { op: 'listOffsets', needs: topic('describe'), fields: n => ({ topic: n.topic, at: 'end' }) },
   {

@@ -52,7 +52,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
       const plan = logOf(batches, cachedFrom)
       const seen: number[] = []
       for (let offsets: number[] = []; seen.length < batches.length; ) {
-        const { reads, extents } = plan(offsets, maxBytes, partitionBytes)
+        const { reads, batches: taken } = plan(offsets, maxBytes, partitionBytes)
         const planned = reads.map(read =>
           Array.from({ length: read.size }, (_, i) => read.entryOf(i)),
         )
@@ -64,7 +64,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
         expect(all.length === 1 || sizes.reduce((a, b) => a + b) <= maxBytes).toBe(true)
         expect(sizes.slice(1).filter(size => size > partitionBytes)).toEqual([])
         const lsns = all.map(({ lsn }) => lsn).sort((a, b) => a - b)
-        expect(extents.map(({ lsn }) => lsn)).toEqual(lsns.filter(lsn => lsn < cachedFrom))
+        expect(taken.extents.map(({ lsn }) => lsn)).toEqual(lsns.filter(lsn => lsn < cachedFrom))
         seen.push(...lsns)
         offsets = reads.map(({ next }) => next)
       }
@@ -76,6 +76,24 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
 
 it('a plan has a bounded number of batches, which are the oldest', () => {
   const batches = Array.from({ length: 20_000 }, (_, i) => [i % partitionCount, 70] as const)
-  const { extents } = logOf(batches, Infinity)([], 4 << 20, 1 << 20)
+  const { extents } = logOf(batches, Infinity)([], 4 << 20, 1 << 20).batches
   expect([extents.length, extents.at(-1)?.lsn]).toEqual([16_384, 16_383])
+})
+
+it('plans end at one cut for all partitions, also where the log gets denser', () => {
+  const large = fc.integer({ min: 70, max: 4000 })
+  const property = fc.property(fc.array(large, { minLength: 4, maxLength: 4 }), lengths => {
+    const batches = lengths.flatMap(length =>
+      Array.from({ length: 500 }, (_, i) => [(7 * i) % partitionCount, length] as const),
+    )
+    const plan = logOf(batches, Infinity)
+    const seen: number[] = []
+    for (let offsets: number[] = []; seen.length < batches.length; ) {
+      const { reads, batches: taken } = plan(offsets, 400_000, 400_000)
+      seen.push(...taken.extents.map(({ lsn }) => lsn))
+      offsets = reads.map(({ next }) => next)
+    }
+    expect(seen).toEqual(batches.map((_, lsn) => lsn))
+  })
+  fc.assert(property, { seed: 75, numRuns: 20 })
 })

@@ -4,6 +4,7 @@
 import { expect, test } from 'vitest'
 import { LiveBatches } from '../../../../broker/engine/read/live-batches.ts'
 import { isBlock } from '../../../../broker/state/index/index-block.ts'
+import { IndexCursor } from '../../../../broker/state/index/index-cursor.ts'
 import { isIndexMigrated, migrateIndex } from '../../../../broker/state/index/index-migration.ts'
 import { compareLocations, isWindow } from '../../../../broker/state/index/location-window.ts'
 import type { StateMachine } from '../../../../broker/state/state-machine.ts'
@@ -29,10 +30,16 @@ class World {
   readonly expected: IndexEntry[][]
   isCompact: boolean
   private readonly random: FuzzRandom
+  private readonly cursorRandom = new FuzzRandom(1)
   private lsn = 1
   private start = 0
   /** Positions of entries that are held back. */
   private readonly held: number[] = []
+  /** Each check advances them a little, so that they keep their rows across changes and commits. */
+  private readonly cursors = Array.from({ length: 60 }, () => ({
+    at: 0,
+    cursor: new IndexCursor(),
+  }))
 
   constructor(random: FuzzRandom, partitions: number, isCompact: boolean) {
     this.random = random
@@ -126,6 +133,24 @@ class World {
         ])
       }
     })
+    for (const [i, reader] of this.cursors.entries())
+      this.checkCursor(i % this.expected.length, reader)
+  }
+
+  private checkCursor(partition: number, reader: { at: number; cursor: IndexCursor }): void {
+    const state = this.state(partition)
+    const random = this.cursorRandom
+    if (reader.at >= state.next || random.oneIn(8)) reader.at = random.below(state.next)
+    const rest = (this.expected[partition] as IndexEntry[]).filter(
+      entry => endOf(entry) > reader.at,
+    )
+    const expected = rest.slice(0, 1 + random.size(40))
+    const found: IndexEntry[] = []
+    for (const entry of reader.cursor.from(this.topics, state, reader.at)) {
+      reader.at = endOf(entry)
+      if (found.push(entry) === expected.length) break
+    }
+    expect(digest(found)).toBe(digest(expected))
   }
 
   /** @returns the number of live batches that were compared */

@@ -16,6 +16,7 @@ import { type KeyRange, mergeRanges, type Spellings, spellingsOf } from './key-s
 import { PartitionReader, type Source } from './partition-reader.ts'
 import { findRelations, whyMissing } from './relations.ts'
 import type { Requester } from './requester.ts'
+import { sweepTopic } from './sweep-topic.ts'
 import { TableReader } from './table-reader.ts'
 
 /** The scans of one statement add to it. */
@@ -43,6 +44,8 @@ const fetchBytesMax = 1 << 20
 /** Fetches are sized for records of this size. */
 const recordBytesEstimate = 256
 const sampleFetchesInFlightMax = 8
+/** A smaller scan gains little from reading its partitions in log order. */
+const sweptRecordsMin = 10_000
 /** A request for a range of keys costs about as much as reading this many rows. */
 const rangeCostRows = 16
 
@@ -211,6 +214,8 @@ export class LogView {
     const share = Math.min(Math.floor(readAheadBytes / concurrency), fetchBytesMax)
     const maxBytes = Math.min(share, Math.max(64 << 10, limit * recordBytesEstimate))
     const source = { ...this.sourceOf(relation, signal), onGap }
+    if (limit === Infinity && ranges.length > 1 && total >= sweptRecordsMin)
+      yield* sweepTopic(source, ranges, progress)
     const readers = ranges.map(({ partition, from, to }) => {
       const reader = new PartitionReader(source, partition, maxBytes)
       return last === undefined ? reader.forward(from, to, limit) : reader.backward(from, to, limit)

@@ -4,6 +4,8 @@
 // compaction has removed in favor of others from before the position may be missing.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
+import { unpackFrame } from '../../../../../wire/frames/frame.ts'
+import type { SweptPage } from '../../../../../wire/sweep.ts'
 import { readStoredHeader } from '../../../../batches/stored-batch.ts'
 import { sqlError } from '../errors.ts'
 import type { ScannedBatch } from '../messages.ts'
@@ -47,6 +49,8 @@ interface Fetched {
 
 /** Fetches start small and double, so that the first records arrive soon. */
 const firstFetchBytes = 128 << 10
+/** A sample of a few records starts smaller, because it is repeated for each partition. */
+const firstRecordBytes = 512
 
 export class PartitionReader {
   private readonly source: Source
@@ -61,7 +65,8 @@ export class PartitionReader {
 
   /** Reads the offsets `[from, to)`, or at least their first `limit` records. */
   async *forward(from: number, to: number, limit = Infinity): AsyncGenerator<Page, void> {
-    for (let at = from, left = limit, bytes = firstFetchBytes; at < to && left > 0; bytes *= 2) {
+    let bytes = Math.min(firstFetchBytes, limit * firstRecordBytes)
+    for (let at = from, left = limit; at < to && left > 0; bytes *= 2) {
       const fetched = await this.fetch(at, Math.min(bytes, this.maxBytes))
       const page = this.pageOf(fetched, at, Math.min(to, fetched.next), left, false)
       at = fetched.next
@@ -90,6 +95,12 @@ export class PartitionReader {
       left -= page.records
       yield page
     }
+  }
+
+  /** The offsets up to `to` of a page from a sweep. */
+  decode({ from, next, page }: SweptPage<unknown>, to: number): Page {
+    const fetched = unpackFrame(page) as unknown as Fetched
+    return this.pageOf(fetched, from, Math.min(to, next), Infinity, false)
   }
 
   /** Whether compaction has passed the position. `end` is the partition's end there. */

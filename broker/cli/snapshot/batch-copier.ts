@@ -1,0 +1,228 @@
+// Copies the batches of a snapshot into its archive, one partition after the other. A topic with small batches in many
+// partitions is first read in log order, and sorted by partition in a spool.
+
+import type { Connection } from '../../../client/connection/connection.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { array, bin, uint } from '../../../wire/frames/fields.ts'
+import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
+import { type SweptPage, type SweptRange, sweep } from '../../../wire/sweep.ts'
+import { tableConfigKey } from '../../../wire/tables.ts'
+import type { ArchiveWriter } from '../../snapshot/archive-writer.ts'
+import type { Totals } from '../../snapshot/check-archive.ts'
+import { PartitionChunks } from '../../snapshot/partition-chunks.ts'
+import type { TopicRow } from '../../snapshot/rows.ts'
+import { hasUnreadableBatches } from '../../state/topics/lost-ranges.ts'
+import { PageSpool } from './page-spool.ts'
+
+export interface BatchSource {
+  readonly connection: Connection
+  /** The snapshot's log position. */
+  readonly asOf: number
+  /** @throws if retention is no longer paused */
+  readonly checkHold: () => void
+}
+
+interface CopyOptions {
+  readonly force?: boolean
+  readonly onProgress?: (completed: number, total: number) => void
+}
+
+/** The offsets before `from` are in the spool. */
+interface PartitionRange extends SweptRange {
+  readonly createdAt: number
+  readonly index: number
+  readonly topic: string
+  readonly start: number
+  /** A table that lacks a batch would be restored with outdated or deleted rows. */
+  readonly needsAllBatches: boolean
+}
+
+export const requestTimeoutMs = 120_000
+const fetchBytes = 4 << 20
+const firstFetchBytes = 1 << 20
+/** Number of partitions to prefetch. */
+const prefetchMax = 8
+/** With fewer partitions or offsets, or with larger batches, a sweep saves less than its spool costs. */
+const sweptPartitionsMin = 4
+const sweptOffsetsMin = 10_000
+const sweptBatchBytesMax = 16 << 10
+
+export class BatchCopier {
+  private readonly source: BatchSource
+  private readonly writer: ArchiveWriter
+  private readonly totals: Totals
+  private readonly options: CopyOptions
+  /** In offsets. */
+  private completed = 0
+  private total = 0
+
+  /** Adds what it copies to `totals`. */
+  constructor(source: BatchSource, writer: ArchiveWriter, totals: Totals, options: CopyOptions) {
+    this.source = source
+    this.writer = writer
+    this.totals = totals
+    this.options = options
+  }
+
+  async copy(topics: readonly TopicRow[]): Promise<void> {
+    const byTopic = topics.map(({ config, createdAt, ranges, topic }, index) => {
+      const needsAllBatches = this.options.force !== true && tableConfigKey in config
+      const shared = { createdAt, index, topic, needsAllBatches }
+      return ranges.flatMap(([start, to], partition): PartitionRange[] =>
+        start < to ? [{ ...shared, partition, start, from: start, to }] : [],
+      )
+    })
+    this.total = countOffsets(byTopic.flat())
+    const spool = new PageSpool(this.writer.spoolPath)
+    try {
+      // Small topics are copied together, so that prefetching continues from one to the next.
+      let small: PartitionRange[][] = []
+      for (const ranges of byTopic) {
+        if (ranges.length < sweptPartitionsMin || countOffsets(ranges) < sweptOffsetsMin) {
+          small.push(ranges)
+          continue
+        }
+        await this.copyRanges(small.flat(), spool)
+        small = []
+        await this.sweepTopic(ranges, spool)
+        await this.copyRanges(ranges, spool)
+      }
+      await this.copyRanges(small.flat(), spool)
+    } finally {
+      await spool.close()
+    }
+  }
+
+  private async sweepTopic(ranges: readonly PartitionRange[], spool: PageSpool): Promise<void> {
+    const first = ranges[0] as PartitionRange
+    let isFirst = true
+    for await (const pages of sweep(fields => this.call('fetchMany', first, fields), ranges)) {
+      this.source.checkHold()
+      await spool.add(pages.map(({ page, range }) => [range.partition, page]))
+      await this.writer.touch()
+      this.advance(pages.reduce((sum, { from, next }) => sum + next - from, 0))
+      if (isFirst && hasLargeBatches(pages)) return
+      isFirst = false
+    }
+  }
+
+  private async copyRanges(ranges: readonly PartitionRange[], spool: PageSpool): Promise<void> {
+    const prefetched = new Map<PartitionRange, Promise<Frame>>()
+    let requested = 0
+    try {
+      for (const [i, range] of ranges.entries()) {
+        for (; requested < ranges.length && requested < i + prefetchMax; requested++) {
+          const next = ranges[requested] as PartitionRange
+          if (next.from < next.to)
+            prefetched.set(next, this.fetch(next, next.from, firstFetchBytes))
+        }
+        await this.copyPartition(range, this.responsesOf(range, spool, prefetched.get(range)))
+        prefetched.delete(range)
+      }
+    } finally {
+      await Promise.allSettled(prefetched.values())
+    }
+  }
+
+  private async copyPartition(
+    range: PartitionRange,
+    responses: AsyncIterable<Frame>,
+  ): Promise<void> {
+    const { createdAt, index, partition, start, to } = range
+    const chunks = new PartitionChunks(index, partition, createdAt, this.totals)
+    const lostBefore = this.totals.lostOffsets
+    let endOfLoss = start
+    for await (const frame of responses) {
+      this.source.checkHold()
+      for (const item of array(frame, 'items') as Frame[]) {
+        const { gap } = item
+        if (gap === undefined)
+          chunks.addBatch(uint(item, 'offset'), uint(item, 'timestamp'), bin(item, 'batch'))
+        else if (gap === 'trimmed')
+          throw this.expired(range, `offsets up to ${uint(item, 'next')} were deleted`)
+        else if (gap === 'lost') {
+          const isPowerCut = item['cause'] === 'power-cut'
+          chunks.addLost(uint(item, 'offset'), uint(item, 'next'), isPowerCut)
+          if (!isPowerCut) endOfLoss = uint(item, 'next')
+        }
+      }
+      const isLast = uint(frame, 'next') >= to
+      if (isLast) chunks.endAt(to)
+      for (const pieces of chunks.take(isLast)) await this.writer.chunk('batches', pieces)
+    }
+    if (range.needsAllBatches && hasUnreadableBatches(this.totals.lostOffsets - lostBefore))
+      throw new LogloomError(
+        'LOG_LOST',
+        `records of table ${range.topic} are unreadable, so the snapshot would lack rows`,
+        { topic: range.topic },
+        {
+          hint:
+            `repair the storage, or run \`logloom topic trim ${range.topic} --before ${endOfLoss}\`, ` +
+            'which deletes older changes and keeps all rows',
+        },
+      )
+  }
+
+  /** The responses for a partition. The next one is read while the caller processes one. */
+  private async *responsesOf(
+    range: PartitionRange,
+    spool: PageSpool,
+    first: Promise<Frame> | undefined,
+  ): AsyncGenerator<Frame, void> {
+    for await (const page of spool.take(range.partition)) yield unpackFrame(page)
+    for (let [response, from] = [first, range.from]; response !== undefined; ) {
+      const frame = await response
+      const next = uint(frame, 'next')
+      if (next <= from) throw this.expired(range, `nothing is left at offset ${from}`)
+      response = next < range.to ? this.fetch(range, next, fetchBytes) : undefined
+      this.advance(next - from)
+      from = next
+      yield frame
+    }
+  }
+
+  private advance(offsets: number): void {
+    this.completed += offsets
+    this.options.onProgress?.(this.completed, this.total)
+  }
+
+  private fetch(range: PartitionRange, from: number, maxBytes: number): Promise<Frame> {
+    // Fetch batches as stored: conversion drops Kafka-only fields and may exceed the restore's size limit.
+    const fields = { partition: range.partition, from, maxBytes, maxWaitMs: 0, stored: true }
+    const response = this.call('fetch', range, fields)
+    // It is awaited later; until then, avoid an unhandled rejection.
+    response.catch(() => {})
+    return response
+  }
+
+  private async call(op: string, range: PartitionRange, fields: Frame): Promise<Frame> {
+    const { asOf, connection } = this.source
+    try {
+      const request = { topic: range.topic, asOf, ...fields }
+      return await connection.call(op, request, { timeoutMs: requestTimeoutMs })
+    } catch (error) {
+      const { code } = error as { readonly code?: unknown }
+      if (code === 'UNKNOWN_TOPIC') throw this.expired(range, 'the topic was deleted')
+      if (code === 'OFFSET_TRIMMED') throw this.expired(range, 'its beginning was deleted')
+      throw error
+    }
+  }
+
+  private expired({ topic, partition }: PartitionRange, reason: string): LogloomError {
+    return new LogloomError(
+      'SNAPSHOT_EXPIRED',
+      `${topic}[${partition}]: ${reason} during the snapshot`,
+      { topic, partition },
+    )
+  }
+}
+
+function countOffsets(ranges: readonly PartitionRange[]): number {
+  return ranges.reduce((sum, { start, to }) => sum + to - start, 0)
+}
+
+function hasLargeBatches(pages: readonly SweptPage<unknown>[]): boolean {
+  const bytes = pages.reduce((sum, { page }) => sum + page.length, 0)
+  const items = pages.reduce((sum, { page }) => sum + array(unpackFrame(page), 'items').length, 0)
+  return bytes > items * sweptBatchBytesMax
+}

@@ -1,0 +1,159 @@
+// `fetchMany`: a point-in-time read of many partitions of a topic, which sweeps the log (protocol.md 6.5). SQL and
+// snapshots use it. Each page is what a `fetch` of that partition would return.
+
+import { allSliced, mapSliced, runSliced } from '../../../wire/async/time-slice.ts'
+import { packItemsContiguous } from '../../../wire/batches/batch-items.ts'
+import { type Frame, packFramePrefix } from '../../../wire/frames/frame.ts'
+import type { PastResult } from '../../engine/read/past-read.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
+import type { WantedRead } from '../../engine/read/read-plan.ts'
+import type { ReadResult } from '../../engine/read/reader.ts'
+import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
+import { withinQuota } from '../../load/read-quota.ts'
+import { cursorBytes, type IndexCursor } from '../../state/index/index-cursor.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
+import type { Call, Caller } from '../caller.ts'
+import type { ServiceContext } from '../context.ts'
+import type { FetchManyRequest } from '../requests.ts'
+import { asOfPosition } from './as-of.ts'
+import { findFetched, maxBytesDefault } from './fetch.ts'
+import { batchItems, countRecords, readFormat } from './items.ts'
+import { PrefetchBuffer } from './replay/prefetch-buffer.ts'
+
+/** What the next request of a sweep would have to look up again. It expires with its reservation. */
+interface Sweep {
+  readonly cursors: Map<PartitionState, IndexCursor>
+  /** Each partition's end at the position. */
+  readonly ends: Map<PartitionState, number>
+  reservation: ReadAheadReservation | undefined
+}
+
+interface Range extends WantedRead {
+  /** The partition's end at the position. */
+  readonly end: number
+  readonly buffer: PrefetchBuffer
+}
+
+const storedFormat = readFormat({ stored: true })
+/** By topic and position. */
+const sweeps = new WeakMap<Caller, Map<string, Sweep>>()
+
+export async function fetchMany(
+  context: ServiceContext,
+  request: FetchManyRequest,
+  caller: Caller,
+  call: Call,
+): Promise<Frame> {
+  const { broker, settings } = context
+  const { asOf } = request
+  await asOfPosition(context, asOf)
+  const { topic, source, check } = await findFetched(context, request.topic, asOf, caller)
+  const wantedBytes = request.maxBytes ?? maxBytesDefault
+  const maxBytes = withinQuota(call.quota, wantedBytes, settings.fetchBytesMax)
+  await caller.output.reserve(call, Math.max(maxBytes, 1))
+
+  const key = `${topic.id}/${asOf}`
+  const sweep = takeSweep(caller, key)
+  const ranges = await mapSliced(request.partitions, ({ partition, from, to }): Range => {
+    const state = context.topics.partition(topic, partition)
+    let end = sweep.ends.get(state) ?? 0
+    // A trim or compaction can extend the end.
+    if (from >= end || from < state.start) end = broker.past(topic.id, partition, asOf).end
+    sweep.ends.set(state, end)
+    const until = from < state.start ? from : Math.min(to, end)
+    return { state, from, until, end, maxBytes, buffer: new PrefetchBuffer(state) }
+  })
+  // The reads below look up the aborted transactions themselves.
+  const options = { maxBytes, uncommitted: true, isCachedOnly: false, cursors: sweep.cursors }
+  const plan = await runSliced(broker.plannedReads.plan(ranges, options))
+  keepSweep(context, caller, key, sweep)
+  const plannedBytes = plan.reads.reduce((sum, { bytes }) => sum + bytes, 0)
+  if (plannedBytes > 2 * maxBytes) {
+    caller.output.release(call)
+    await caller.output.reserve(call, plannedBytes)
+  }
+  await Promise.all(broker.plannedReads.load(plan))
+  check()
+
+  const pages = new Pages(context, asOf)
+  await allSliced(
+    plan.reads.map((read, i) => [read, ranges[i] as Range] as const),
+    each => pages.add(...each),
+  )
+  caller.output.release(call, pages.bytes)
+  context.stats.fetched(source.name, pages.records, pages.bytes)
+  call.readBytes = pages.bytes
+  return { results: pages.results }
+}
+
+class Pages {
+  readonly results: Frame[] = []
+  bytes = 0
+  records = 0
+  private readonly context: ServiceContext
+  private readonly asOf: number
+
+  constructor(context: ServiceContext, asOf: number) {
+    this.context = context
+    this.asOf = asOf
+  }
+
+  /** Adds the pages of a planned read. The reader reads whatever the plan could not, and finds the gaps. */
+  add(read: PlannedRead, range: Range): Promise<void> | undefined {
+    const { buffer, end, from, state } = range
+    buffer.add(read)
+    const hasNews = read.next > from || from < state.start || from >= end
+    return hasNews ? this.addFrom(from, read.next, range) : undefined
+  }
+
+  private addFrom(from: number, to: number, range: Range): Promise<void> | undefined {
+    const { buffer, end, state } = range
+    const { partition, start, topicId } = state
+    if (from < start) {
+      const next = Math.max(from, Math.min(start, end))
+      const items = [{ kind: 'gap', gap: 'trimmed', offset: from, next }] as const
+      this.addPage(partition, { items, next, start, end, bytes: 0 })
+      return undefined
+    }
+    const { broker } = this.context
+    const options = buffer.isValid ? { cursor: buffer, prefetched: buffer.bytesOf } : {}
+    const onRead = (read: ReadResult): Promise<void> | undefined => {
+      this.addPage(partition, broker.asOf(topicId, partition, this.asOf, read))
+      buffer.dropBefore(read.next)
+      return read.next < to ? this.addFrom(read.next, to, range) : undefined
+    }
+    const reading = broker.read(topicId, partition, from, buffer.bytes, end, options)
+    return reading instanceof Promise ? reading.then(onRead) : onRead(reading)
+  }
+
+  /** Copies the batches, which may be views of the tail cache. */
+  private addPage(partition: number, read: PastResult): void {
+    const { items, next } = batchItems(read, storedFormat)
+    const prefix = packFramePrefix(read.compacted ? { next, compacted: true } : { next }, 'items')
+    let page = prefix
+    const { length } = packItemsContiguous(items, bytes => {
+      page = Buffer.allocUnsafe(prefix.length + bytes)
+      return page.subarray(prefix.length)
+    })
+    page.set(prefix)
+    this.results.push({ partition, next, page: page.subarray(0, prefix.length + length) })
+    this.bytes += read.bytes
+    this.records += countRecords(read)
+  }
+}
+
+function takeSweep(caller: Caller, key: string): Sweep {
+  const sweep = sweeps.get(caller)?.get(key)
+  sweeps.get(caller)?.delete(key)
+  sweep?.reservation?.release()
+  return sweep ?? { cursors: new Map(), ends: new Map(), reservation: undefined }
+}
+
+function keepSweep({ readAhead }: ServiceContext, caller: Caller, key: string, sweep: Sweep): void {
+  // A concurrent request may have left one.
+  takeSweep(caller, key)
+  const drop = (): void => void takeSweep(caller, key)
+  sweep.reservation = readAhead.reserve(sweep.ends.size * cursorBytes, drop)
+  if (sweep.reservation === undefined) return
+  sweeps.set(caller, (sweeps.get(caller) ?? new Map<string, Sweep>()).set(key, sweep))
+}
