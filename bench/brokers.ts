@@ -59,9 +59,13 @@ export interface BrokerOptions {
 export async function startBroker(context: BenchContext, options: BrokerOptions): Promise<Server> {
   const data = options.data ?? context.directory('broker')
   const { loglet, env = {}, args: extraArgs = [], checkout, gauges } = options
-  const program = checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
+  const program = programOf(checkout)
   const args = loglet === undefined ? [] : ['--loglet', loglet]
   return serve(context, data, env, [...args, ...extraArgs], { program, gauges: gauges ?? true })
+}
+
+function programOf(checkout: string | undefined): string {
+  return checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
 }
 
 /** Makes the broker commit its state now. A trim starts with a commit, and this one removes nothing. */
@@ -155,6 +159,7 @@ export async function startCluster(
   context: BenchContext,
   loglet: string,
   nodes: readonly NodeOptions[],
+  checkout?: string,
 ): Promise<Cluster> {
   const names = nodes.map((_, i) => `n${i + 1}`)
   const ports = await freePorts(nodes.length)
@@ -176,7 +181,7 @@ export async function startCluster(
           }),
           ...args,
         ],
-        { program: cli, gauges: false },
+        { program: programOf(checkout), gauges: false },
       ),
     ),
   )

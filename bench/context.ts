@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { machineCpuMs } from './process-usage.ts'
 
 export interface BenchContext {
   /** Creates an empty directory on the disk being measured. */
@@ -67,6 +68,15 @@ export async function withContext<T>(
 /** Flushes the page cache, so that writeback does not slow down the next measurement. */
 export function flushPageCache(): void {
   execFileSync('sync')
+}
+
+/** @returns a function that flushes the page cache, and gives the whole machine's CPU time in ms since this call */
+export function trackMachine(): () => number {
+  const before = machineCpuMs()
+  return () => {
+    flushPageCache()
+    return machineCpuMs() - before
+  }
 }
 
 function isAlive(pid: number): boolean {

@@ -25,6 +25,12 @@ export function cpuMsOf(pid: number): number {
   return ((Number(fields[11]) + Number(fields[12])) * 1000) / ticksPerSecond
 }
 
+/** CPU time of the whole machine so far: user, nice, system and interrupt time, from the first line of /proc/stat. */
+export function machineCpuMs(): number {
+  const fields = readFileSync('/proc/stat', 'utf8').split(/\s+/, 8)
+  return ([1, 2, 3, 6, 7].reduce((sum, i) => sum + Number(fields[i]), 0) * 1000) / ticksPerSecond
+}
+
 /** Resident memory that is not backed by a file, so without LMDB's mapping. */
 export function anonymousBytesOf(pid: number): number {
   return fieldOf(readFileSync(`/proc/${pid}/status`, 'utf8'), 'RssAnon') * 1024

@@ -24,16 +24,26 @@ export const groups = [
 ] as const
 export type Group = (typeof groups)[number]
 
-/** A row of the summary table. Its figure is not repeated in the section. */
+/** A row of the table in docs/benchmarks.md, which shows the worst case and the best. */
+export interface Comparison {
+  readonly label: string
+  readonly cases: readonly { readonly name: string; readonly value: number }[]
+  /** Default: `×`. */
+  readonly unit?: string
+  readonly isLowerBetter?: boolean
+}
+
+/** A line at the end of a section, with figures that its tables lack. */
 export interface Headline {
   readonly label: string
   readonly value: string
 }
 
 export interface Section {
-  /** Markdown below the section's heading. `{plot:NAME}` on its own line is replaced by that plot. */
+  /** Markdown for a page in docs/benchmarks/. `{plot:NAME}` on its own line is replaced by that plot. */
   readonly body: string
   readonly plots?: readonly Plot[]
+  readonly comparisons?: readonly Comparison[]
   readonly headlines?: readonly Headline[]
 }
 

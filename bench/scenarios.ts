@@ -5,11 +5,8 @@ import { scheduledJobs } from './jobs/scheduled.ts'
 import { jobThroughput } from './jobs/throughput.ts'
 import { kafka } from './kafka/scenario.ts'
 import { kafkaLoglet } from './kafka-loglet/scenario.ts'
-import { fanOut } from './limits/fan-out.ts'
-import { halfLoad } from './limits/half-load.ts'
 import { hardware } from './limits/hardware.ts'
 import { http } from './limits/http.ts'
-import { profile } from './limits/profile.ts'
 import { securityCost } from './limits/security-cost.ts'
 import { throughput } from './limits/throughput.ts'
 import { nodeScaling } from './nodes/scenario.ts'
@@ -17,15 +14,12 @@ import { disaggregated } from './paper/disaggregated.ts'
 import { move } from './paper/move.ts'
 import { reconfiguration } from './paper/reconfiguration.ts'
 import { striping } from './paper/striping.ts'
-import { virtualization } from './paper/virtualization.ts'
 import { peers } from './peers/scenario.ts'
 import { replicated } from './replicated/scenario.ts'
 import { compaction } from './scale/compaction.ts'
-import { consumers } from './scale/consumers.ts'
 import { groupMembers } from './scale/group-members.ts'
 import { keyedSubscribers } from './scale/keyed-subscribers.ts'
 import { logLength } from './scale/log-length.ts'
-import { recordSize } from './scale/record-size.ts'
 import { retainedBatches } from './scale/retained-batches.ts'
 import { sendMemory } from './scale/send-memory.ts'
 import { topics } from './scale/topics.ts'
@@ -58,14 +52,10 @@ export const scenarios: readonly Scenario[] = [
   disaggregated,
   striping,
   reconfiguration,
-  virtualization,
   hardware,
   throughput,
-  profile,
-  halfLoad,
   securityCost,
   http,
-  fanOut,
   kafka,
   peers,
   jobThroughput,
@@ -80,10 +70,8 @@ export const scenarios: readonly Scenario[] = [
   verifiable,
   nodeScaling,
   topics,
-  consumers,
   keyedSubscribers,
   groupMembers,
-  recordSize,
   logLength,
   retainedBatches,
   compaction,

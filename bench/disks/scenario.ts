@@ -230,10 +230,10 @@ function section({ rows, timeline }: Result, p: Params): Section {
         }),
       },
     ],
-    headlines: [
+    comparisons: [
       {
-        label: `Throughput after a live switch from one disk to ${p.disks} (emulated)`,
-        value: timesSpread(first.gain),
+        label: `Gain from one emulated disk to ${p.disks}`,
+        cases: rows.map(({ gain, workload }) => ({ name: workload, value: gain.median })),
       },
     ],
   }

@@ -237,14 +237,16 @@ function section({ versions, rows, costs }: Result, p: Params): Section {
         listCosts(costs).map(({ label, value }) => [label, number(value)]),
       ),
     ),
-    headlines: phases.flatMap(phase =>
-      (['logloom', 'ids'] as const).map(side => ({
-        label: `Jobs versus BullMQ on default Redis: ${phase}, ${side === 'ids' ? 'with' : 'without'} ids`,
-        value: rows
-          .filter(row => row.phase === phase && row.side === side && !row.handlerMs)
-          .map(({ ratio, callers }) => `${number(ratio.median)}× (${describeCallers(callers)})`)
-          .join(', '),
-      })),
-    ),
+    comparisons: [
+      {
+        label: 'Jobs vs BullMQ',
+        cases: rows
+          .filter(({ side }) => side === 'logloom' || side === 'ids')
+          .map(({ callers, phase, ratio, side }) => ({
+            name: `${phase}, ${describeCallers(callers)}${side === 'ids' ? ', with ids' : ''}`,
+            value: ratio.median,
+          })),
+      },
+    ],
   }
 }

@@ -65,6 +65,16 @@ export function kafkaSection({ versions, rows }: KafkaResult, p: KafkaParams): S
         ]),
       ),
     ),
+    comparisons: measured.map(workload => ({
+      label: `Bulk vs Kafka: ${workload.title}`,
+      cases: (['sdk', 'door'] as const).flatMap(side =>
+        (rowOf(side, workload)?.sizes ?? []).flatMap(size => {
+          const value = size[workload.throughput]?.ratio?.median
+          const name = `${side === 'sdk' ? 'SDK' : 'Java'}, ${bytesText(size.bytes)}`
+          return value === undefined ? [] : [{ name, value }]
+        }),
+      ),
+    })),
     headlines: measured.flatMap(workload =>
       (['sdk', 'door'] as const).map(
         (side): Headline => ({

@@ -1,8 +1,8 @@
 // The bare loop, an upper bound for this machine: frame → append with group commit → fdatasync → reply, with no
 // decoding.
 //
-// It has one file and one writer: frames that arrive during a sync join the next writev. Each synced frame is forwarded
-// to the followers. Prints `ready URL` and runs until killed. Usage: node loop-server.js DIRECTORY
+// It has one file and one writer: frames that arrive during a sync join the next writev.
+// Prints `ready URL` and runs until killed. Usage: node loop-server.js DIRECTORY
 
 import { fdatasync, openSync, writev } from 'node:fs'
 import { createServer } from 'node:http'
@@ -20,19 +20,13 @@ interface Pending {
 
 const fd = openSync(`${directory}/loop.log`, 'w')
 const reply = Buffer.from([0x81, 0xa2, 0x69, 0x64, 0x01])
-const followers = new Set<WebSocket>()
 let queue: Pending[] = []
 let position = 0
 let writing = false
 
 const http = createServer()
 const server = new WebSocketServer({ server: http, ...socketOptions })
-server.on('connection', (socket, request) => {
-  if (request.url === '/follow') {
-    followers.add(socket)
-    socket.on('close', () => followers.delete(socket))
-    return
-  }
+server.on('connection', socket => {
   socket.on('message', (frame: Buffer) => {
     queue.push({ socket, frame })
     if (!writing) setImmediate(write)
@@ -58,10 +52,7 @@ function write(): void {
     position += bytes
     fdatasync(fd, syncError => {
       if (syncError !== null) throw syncError
-      for (const { socket, frame } of group) {
-        socket.send(reply)
-        for (const follower of followers) follower.send(frame)
-      }
+      for (const { socket } of group) socket.send(reply)
       write()
     })
   })

@@ -141,7 +141,7 @@ export interface LoadResult {
 /** Minimal WebSocket clients that tail a topic, each on its own connection. */
 export interface Subscribers {
   /** The bare loop has no protocol: it forwards every frame. */
-  readonly protocol: 'logloom' | 'nats' | 'loop'
+  readonly protocol: 'logloom' | 'nats'
   /** The partitions are divided among these. */
   readonly urls: readonly string[]
   readonly topic: string

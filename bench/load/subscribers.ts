@@ -53,9 +53,7 @@ export async function subscribe(options: Subscribers): Promise<Received> {
     const onData = countsEvents ? countEvents : countBytes
     const socket = await (protocol === 'logloom'
       ? openLogloomSocket(url, { topic, partition, credit }, measurePush)
-      : protocol === 'nats'
-        ? openNatsSocket(url, `SUB ${topic} 1\r\n`, onData)
-        : openSocket(`${url}/follow`, onData))
+      : openNatsSocket(url, `SUB ${topic} 1\r\n`, onData))
     if (!countsEvents) return
     socket.once('close', code => {
       // The load would wait for its deliveries forever.

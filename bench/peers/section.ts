@@ -24,6 +24,8 @@ const operations = ['produce', 'consume'] as const
 export function peersSection({ rows, notRun }: PeersResult, p: PeersParams): Section {
   const synced = rows.filter(row => row.durability === 'sync')
   const unsynced = rows.filter(row => row.durability === 'later')
+  // Kafka's own scenario compares it with its Java client, which is much faster than this Node client.
+  const compared = synced.filter(row => row.kind !== 'logloom' && row.kind !== 'kafka')
   // Kafka is optional here, because it has its own scenario.
   const missing = notRun.filter(
     ({ kind, reason }) => kind !== 'kafka' || reason.startsWith('failed'),
@@ -56,15 +58,21 @@ export function peersSection({ rows, notRun }: PeersResult, p: PeersParams): Sec
       ),
     ),
     plots: [synced, unsynced].flatMap(group => plotOf(group, p)),
-    headlines: synced
-      // Kafka's own scenario compares it with its Java client, which is much faster than this Node client.
-      .filter(row => row.kind !== 'logloom' && row.kind !== 'kafka')
-      .flatMap(row =>
-        operations.map(operation => ({
-          label: `Versus ${names[row.kind]}, ${operation}, synced`,
-          value: ratiosBySize(row[operation]),
+    comparisons: compared.map(row => ({
+      label: `One stream vs ${names[row.kind]}, synced`,
+      cases: operations.flatMap(operation =>
+        row[operation].map(({ bytes, ratio }) => ({
+          name: `${operation}, ${bytesText(bytes)}`,
+          value: ratio.median,
         })),
       ),
+    })),
+    headlines: compared.flatMap(row =>
+      operations.map(operation => ({
+        label: `Versus ${names[row.kind]}, ${operation}, synced`,
+        value: ratiosBySize(row[operation]),
+      })),
+    ),
   }
 }
 

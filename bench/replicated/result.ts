@@ -47,6 +47,8 @@ export type WorkloadName = keyof typeof workloads
 
 export interface ReplicatedParams {
   readonly workloads: readonly string[]
+  /** A built checkout or a git revision to add as a side, or empty. */
+  readonly baseline: string
   readonly rounds: number
   /** Of one round. A peak takes half as long, which limits the disk space. */
   readonly seconds: number
@@ -63,11 +65,12 @@ export interface Round {
   /** Of all nodes, per record. It includes V8's compiler, but not the JVM's, which is `jitUs`. */
   readonly cpuUs: number
   readonly jitUs: number
+  readonly machineUs: number
 }
 
 export interface WorkloadResult {
   readonly name: WorkloadName
-  readonly rounds: Readonly<Record<SideName, readonly Round[]>>
+  readonly rounds: Readonly<Record<SideName, readonly Round[]> & { baseline?: readonly Round[] }>
 }
 
 export interface ReplicatedResult {

@@ -4,7 +4,8 @@
 import { packageVersion } from '../../broker/host/package-version.ts'
 import { connect } from '../../client/index.ts'
 import { startCluster } from '../brokers.ts'
-import { alternate, type BenchContext, flushPageCache } from '../context.ts'
+import { resolveBaseline } from '../compare/baseline.ts'
+import { alternate, type BenchContext, flushPageCache, trackMachine } from '../context.ts'
 import { requireDiskSpace } from '../disk-space.ts'
 import {
   jarsOf,
@@ -32,7 +33,7 @@ import {
 import { goalsTable, replicatedSection } from './section.ts'
 
 interface Side {
-  readonly name: SideName
+  readonly name: SideName | 'baseline'
   readonly topic: string
   readonly pids: readonly number[]
   readonly java: JavaCall
@@ -48,6 +49,7 @@ const leadInShare = 0.15
 
 const short: ReplicatedParams = {
   workloads: Object.keys(workloads),
+  baseline: '',
   rounds: 5,
   seconds: 2,
   warmSeconds: 15,
@@ -79,6 +81,8 @@ async function run(p: ReplicatedParams, context: BenchContext): Promise<Replicat
   const jars = jarsOf(home)
   const client = startJavaClient(context, jars, '1G')
   const sides = [...(await kafkaSides(jars, client, context)), ...(await ownSides(client, context))]
+  const checkout = resolveBaseline(p.baseline, context)
+  if (checkout) sides.push(...(await ownSides(client, context, checkout)))
   const results: WorkloadResult[] = []
   for (const name of p.workloads as readonly WorkloadName[]) {
     context.tick(name)
@@ -107,16 +111,17 @@ async function measure(side: Side, load: Workload['load'], seconds: number): Pro
   const before = await java('mark', { topic })
   const leadIn = await java('load', { ...load, topic, seconds: seconds * leadInShare })
   flushPageCache()
-  const trackers = pids.map(trackUsage)
+  const [trackers, machine] = [pids.map(trackUsage), trackMachine()]
   const { records, ...rates } = await java('load', { ...load, topic, seconds })
   const usages = trackers.map(usage => usage())
+  const machineUs = (machine() * 1000) / records
   await java('close', {})
   const stored = (await java('mark', { topic })).records - before.records
   if (stored !== leadIn.records + records)
     throw new Error(`${name} acked ${leadIn.records + records} records, and has ${stored}`)
   const perRecord = (key: 'cpuMs' | 'jitMs'): number =>
     (usages.reduce((sum, usage) => sum + usage[key], 0) * 1000) / records
-  return { ...rates, cpuUs: perRecord('cpuMs'), jitUs: perRecord('jitMs') }
+  return { ...rates, cpuUs: perRecord('cpuMs'), jitUs: perRecord('jitMs'), machineUs }
 }
 
 async function kafkaSides(
@@ -138,28 +143,36 @@ async function kafkaSides(
   return sides
 }
 
-async function ownSides(client: JavaClient, context: BenchContext): Promise<readonly Side[]> {
+/** With a checkout, the only side is the baseline. */
+async function ownSides(
+  client: JavaClient,
+  context: BenchContext,
+  checkout?: string,
+): Promise<readonly Side[]> {
   const { urls, pids } = await startCluster(
     context,
     loglets.synced,
     nodes.map(() => ({})),
+    checkout,
   )
   const sdk = await connect(urls[0] as string)
   context.defer(() => sdk.close())
   const java = client.callsTo(urls.map(url => new URL(url).host).join())
   const topic = 'load'
   await java('create', { topic, partitions, flush: false })
-  return Object.entries(loglets).map(([name, loglet]) => ({
-    name: name as SideName,
-    topic,
-    pids,
-    java,
-    warmUpShare: name === 'synced' ? 1 : 0.5,
-    enter: async () => {
-      await sdk.admin().switchLog(loglet)
-      const replicas = (await sdk.admin().describeLog()).segments.at(-1)?.nodes ?? []
-      if (replicas.length !== nodes.length)
-        throw new Error(`${loglet} is only on ${replicas.join()}`)
-    },
-  }))
+  return Object.entries(checkout ? { baseline: loglets.synced } : loglets).map(
+    ([name, loglet]) => ({
+      name: name as Side['name'],
+      topic,
+      pids,
+      java,
+      warmUpShare: loglet === loglets.synced ? 1 : 0.5,
+      enter: async () => {
+        await sdk.admin().switchLog(loglet)
+        const replicas = (await sdk.admin().describeLog()).segments.at(-1)?.nodes ?? []
+        if (replicas.length !== nodes.length)
+          throw new Error(`${loglet} is only on ${replicas.join()}`)
+      },
+    }),
+  )
 }

@@ -83,13 +83,6 @@ export function linearTicks(max: number): readonly number[] {
   return Array.from({ length: count + 1 }, (_, i) => Number((i * step).toPrecision(12)))
 }
 
-/** Powers of ten around `[min, max]`. */
-export function logTicks(min: number, max: number): readonly number[] {
-  const from = Math.floor(Math.log10(min) + 1e-9)
-  const to = Math.max(from + 1, Math.ceil(Math.log10(max) - 1e-9))
-  return Array.from({ length: to - from + 1 }, (_, i) => 10 ** (from + i))
-}
-
 function escaped(content: string): string {
   return content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
 }

@@ -1,9 +1,9 @@
-// Wraps the paragraphs and list items of a Markdown page. Tables, headings, comments, code and images are left alone.
+// Wraps the paragraphs and list items of a Markdown page. Other blocks, such as tables and code, are left alone.
 
 export const lineBytesMax = 120
 
 const marker = /^\s*(?:[-*+]|\d+\.)\s+/
-const verbatim = /^\s*(?:[|#<>]|!\[|```)/
+const verbatim = /^\s*(?:[|#<>]|!\[|```|\[[\w-]+\]: )/
 
 export function wrapLines(markdown: string): string {
   const lines: string[] = []

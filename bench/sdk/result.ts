@@ -31,6 +31,7 @@ export interface Round {
   readonly perSecond: number
   readonly clientUs: number
   readonly brokerUs: number
+  readonly machineUs: number
   /** The main thread's part of `brokerUs`; only for Logloom. */
   readonly mainUs?: number | undefined
   /** Latency of one call or step, ms. */

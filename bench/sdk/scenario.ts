@@ -1,11 +1,15 @@
 // Compares the SDK with what a Node developer would use instead, with default settings on all sides: a Kafka client on
 // Logloom and on Kafka, and NATS for fan-out. The servers run throughout, and each workload has new client processes.
 
-import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
 import { ArgumentError } from '../arguments.ts'
-import { buildCommit } from '../compare/build-commit.ts'
-import { alternate, type BenchContext, flushPageCache, withContext } from '../context.ts'
+import { resolveBaseline } from '../compare/baseline.ts'
+import {
+  alternate,
+  type BenchContext,
+  flushPageCache,
+  trackMachine,
+  withContext,
+} from '../context.ts'
 import { startGenerator } from '../load/generator.ts'
 import { anonymousBytesOf, trackUsage } from '../process-usage.ts'
 import { blocks } from '../report/text.ts'
@@ -124,15 +128,6 @@ async function run(p: SdkParams, context: BenchContext): Promise<SdkResult> {
   }
 }
 
-/** @returns the built checkout that `baseline` names, building it if it is a revision */
-function resolveBaseline(baseline: string, context: BenchContext): string | undefined {
-  if (baseline === '') return undefined
-  if (existsSync(join(baseline, 'dist/client/index.js'))) return resolve(baseline)
-  const { folder, remove } = buildCommit(baseline)
-  context.defer(remove)
-  return folder
-}
-
 /** The JVM compiles a method only after thousands of calls, so this sends many small requests. */
 async function warmUpKafka(side: Side, p: SdkParams, context: BenchContext): Promise<void> {
   context.tick('warming up Kafka')
@@ -205,15 +200,16 @@ async function measureRound(
   const { side } = session
   // Kafka's unsynced writes would otherwise delay the next side's syncs.
   flushPageCache()
-  const usage = trackUsage(side.pid)
+  const [usage, machine] = [trackUsage(side.pid), trackMachine()]
   const { records, seconds, cpuMs, latency } = await part.run(session, duration)
-  const broker = usage()
+  const [broker, machineMs] = [usage(), machine()]
   await part.cleanUp?.(session)
   const units = records * deliveriesPerRecord
   return {
     perSecond: units / seconds,
     clientUs: (cpuMs * 1000) / units,
     brokerUs: (broker.cpuMs * 1000) / units,
+    machineUs: (machineMs * 1000) / units,
     mainUs: side.logloomUrl === undefined ? undefined : (broker.mainMs * 1000) / units,
     p50: latency?.p50,
   }

@@ -2,7 +2,7 @@
 
 import { barsSvg } from '../report/bars.ts'
 import { blocks, count, number, oneLine, spread, table, timesSpread } from '../report/text.ts'
-import type { Headline, Plot, Section } from '../scenario.ts'
+import type { Comparison, Plot, Section } from '../scenario.ts'
 import { medianOf, type Spread, spreadOf } from '../stats.ts'
 import {
   bulkCalls,
@@ -45,10 +45,15 @@ export function sdkSection(result: SdkResult, p: SdkParams): Section {
       a warm-up of ${number(warmUpRounds * p.seconds)} s; \`fanout\` takes less, and \`consume\` one pass for each.
       Kafka first gets ${number(kafkaWarmUpRounds * p.seconds)} s of \`callers:64\`. The Kafka client's consumer has
       a \`maxWaitTime\` of 500 ms, so that it closes sooner. Clients and servers compete for the same cores.`,
+      p.baseline === '' ? '' : `The *baseline* is the SDK and the broker of \`${p.baseline}\`.`,
       figuresText(result),
     ),
     plots,
-    headlines: sides.flatMap(side => headlinesFor(result, side)),
+    comparisons: [
+      { label: 'The SDK vs a Node client on Kafka', cases: casesVersus(result, 'plt/kafka') },
+      { label: 'The SDK vs that client on Logloom', cases: casesVersus(result, 'plt/logloom') },
+      { label: 'Fan-out vs NATS', cases: casesVersus(result, 'nats') },
+    ],
   }
 }
 
@@ -84,7 +89,7 @@ export function figuresText({ rows, memory, notRun }: SdkResult): string {
     `The ratio is the SDK's rate divided by that row's. CPU time is per record and counts all threads except the JVM's
     compiler; Logloom's main thread is in parentheses. Latency is that of one call or step.`,
     table(
-      ['workload', 'side', 'records/s', 'ratio', 'client µs', 'broker µs', 'p50 ms'],
+      ['workload', 'side', 'records/s', 'ratio', 'client µs', 'broker µs', 'machine µs', 'p50 ms'],
       rows.flatMap(tableRows),
     ),
     memoryRows.length === 0 ? '' : "Growth of the server's resident memory, in KiB per connection:",
@@ -110,6 +115,7 @@ function tableRows(row: Row): readonly (readonly string[])[] {
         ratio === undefined ? '' : timesSpread(ratio),
         median('clientUs'),
         median('brokerUs') + main,
+        median('machineUs'),
         median('p50'),
       ]
     })
@@ -125,15 +131,11 @@ function ratiosVersus(
   })
 }
 
-/** The worst ratio is always shown with the best. */
-function headlinesFor({ rows, notRun }: SdkResult, side: SideName): readonly Headline[] {
-  const label = `SDK versus ${sideTitles[side]}, default`
-  if (notRun.some(each => each.side === side)) return [{ label, value: 'not run' }]
-  const ranked = ratiosVersus(rows, side)
-    .toSorted((a, b) => a.ratio.median - b.ratio.median)
-    .map(({ name, ratio }) => `${number(ratio.median)}× (\`${name}\`)`)
-  if (side === 'sdk' || ranked.length === 0) return []
-  return [{ label, value: `worst ${ranked[0]}, best ${ranked.at(-1)}` }]
+function casesVersus({ rows }: SdkResult, side: SideName): Comparison['cases'] {
+  return ratiosVersus(rows, side).map(({ name, ratio }) => ({
+    name: `\`${name}\``,
+    value: ratio.median,
+  }))
 }
 
 function ratioPlots(rows: readonly Row[]): readonly Plot[] {

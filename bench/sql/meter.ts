@@ -1,7 +1,7 @@
 // Measures work that several short-lived processes share.
 
 import { readFileSync } from 'node:fs'
-import { anonymousBytesOf, samplePeak } from '../process-usage.ts'
+import { anonymousBytesOf, machineCpuMs, samplePeak } from '../process-usage.ts'
 
 export interface Cost {
   readonly seconds: number
@@ -13,16 +13,10 @@ export interface Cost {
 
 export async function costOf(work: () => Promise<void>): Promise<Cost> {
   const stopSampling = samplePeak(() => bytesBelow(process.pid))
-  const [startedAt, cpuBefore] = [performance.now(), machineCpuSeconds()]
+  const [startedAt, cpuBefore] = [performance.now(), machineCpuMs()]
   await work().finally(stopSampling)
   const seconds = (performance.now() - startedAt) / 1000
-  return { seconds, cpuSeconds: machineCpuSeconds() - cpuBefore, peakBytes: stopSampling() }
-}
-
-/** User, nice, system and interrupt time, from the first line of /proc/stat. */
-function machineCpuSeconds(): number {
-  const fields = readFileSync('/proc/stat', 'utf8').split(/\s+/, 8)
-  return [1, 2, 3, 6, 7].reduce((sum, i) => sum + Number(fields[i]), 0) / 100
+  return { seconds, cpuSeconds: (machineCpuMs() - cpuBefore) / 1000, peakBytes: stopSampling() }
 }
 
 function bytesBelow(pid: number): number {

@@ -18,9 +18,6 @@ import {
 } from './result.ts'
 
 export function section(result: Result, p: Params): Section {
-  const ratios = result.comparisons.map(
-    row => `${number(throughputRatioOf(row).median)}× (${loads[row.load].label})`,
-  )
   const requests = result.counts.map(
     ({ brokers, full }) => `${number(requestsPerMb(full))} (${pluralize(brokers, 'broker')})`,
   )
@@ -32,10 +29,16 @@ export function section(result: Result, p: Params): Section {
       fullLoadText(result, p),
       lightLoadText(result, p),
     ),
-    headlines: [
-      { label: `Throughput on S3 (+${p.delayMs} ms) versus \`file\``, value: ratios.join(', ') },
-      { label: 'S3 requests per MB at full load', value: requests.join(', ') },
+    comparisons: [
+      {
+        label: `A log on S3 (+${p.delayMs} ms) vs a disk`,
+        cases: result.comparisons.map(row => ({
+          name: loads[row.load].label,
+          value: throughputRatioOf(row).median,
+        })),
+      },
     ],
+    headlines: [{ label: 'S3 requests per MB at full load', value: requests.join(', ') }],
   }
 }
 

@@ -76,6 +76,5 @@ function section({ comparisons, errors }: Result, p: Params): Section {
       ),
     ),
     plots: [],
-    headlines: [],
   }
 }

@@ -145,6 +145,14 @@ function section({ runs }: Result, p: Params): Section {
       ...runs.map((_, i) => `{plot:${i + 1}}`),
     ),
     plots: runs.map(plotOf),
+    comparisons: [
+      {
+        label: 'Producer pause at a log switch',
+        unit: ' ms',
+        isLowerBetter: true,
+        cases: runs.map(({ name, pausesMs }) => ({ name, value: spreadOf(pausesMs).median })),
+      },
+    ],
     headlines: [
       ...runs.map(({ name, pausesMs }) => ({
         label: `Producer pause at a log switch, ${name} (${pausesMs.length} switches)`,

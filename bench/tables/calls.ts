@@ -156,6 +156,19 @@ function section({ rows, notRun }: CallsResult, p: CallsParams): Section {
       ),
       notRun.map(reason => `- Not run: ${oneLine(reason)}`).join('\n'),
     ),
+    comparisons: [
+      {
+        label: 'Tables vs etcd, synced',
+        cases: rows
+          .filter(({ kind }) => kind === 'etcd')
+          .flatMap(row =>
+            operations.map(each => ({
+              name: `${operationNames[each]}, ${nodesText(row.nodes)}`,
+              value: row[each].ratio.median,
+            })),
+          ),
+      },
+    ],
     headlines: rows
       .filter(({ kind }) => kind === 'etcd')
       .map(row => ({

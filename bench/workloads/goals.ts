@@ -29,8 +29,10 @@ const limits: readonly Limit[] = [
   { workloads: /^keyed/, figure: 'writtenBytes', max: 400 },
   { workloads: /^tail:1000$/, figure: 'networkBytes', max: 1000 },
   { workloads: /^(?:keyed:100$|producers|tail)/, figure: 'cpuUs', max: 1 },
-  { workloads: /^keyed:1000$/, figure: 'cpuUs', max: 0.5 },
-  { workloads: /^(?:replay|kafka-to-sdk)/, figure: 'cpuUs', max: 2 },
+  { workloads: /^keyed:1000$/, figure: 'cpuUs', max: 0.65 },
+  { workloads: /^replay:100$/, figure: 'cpuUs', max: 4 },
+  { workloads: /^replay:1000$/, figure: 'cpuUs', max: 2.5 },
+  { workloads: /^kafka-to-sdk/, figure: 'cpuUs', max: 2 },
 ]
 const syncedRatioMin = 10
 

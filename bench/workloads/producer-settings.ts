@@ -3,7 +3,8 @@
 // a scenario of its own, so that it can be measured without the other workloads.
 
 import { packageVersion } from '../../broker/host/package-version.ts'
-import { alternate, type BenchContext } from '../context.ts'
+import { baselineText, resolveBaseline } from '../compare/baseline.ts'
+import { alternate, type BenchContext, trackMachine } from '../context.ts'
 import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'
 import { trackUsage } from '../process-usage.ts'
 import { blocks, count, number, spread, table, timesSpread } from '../report/text.ts'
@@ -18,11 +19,14 @@ interface Params {
   readonly warmUps: number
   readonly seconds: number
   readonly partitions: number
+  /** A built checkout or a git revision to measure with the producer's defaults, or empty. */
+  readonly baseline: string
 }
 
 interface Round extends Saturation {
   /** Broker CPU time per record. */
   readonly cpuUs: number
+  readonly machineUs: number
 }
 
 interface Row {
@@ -34,6 +38,7 @@ interface Row {
 interface Result {
   readonly versions: string
   readonly rows: readonly Row[]
+  readonly baseline?: readonly Round[] | undefined
 }
 
 const variants: readonly Row['settings'][] = [
@@ -49,9 +54,9 @@ export const producerSettings = scenario<Params, Result>({
   group: 'java',
   title: 'Producer settings for many partitions',
   params: {
-    tiny: { rounds: 1, warmUps: 0, seconds: 0.05, partitions: 4 },
-    short: { rounds: 5, warmUps: 1, seconds: 2, partitions: 1000 },
-    full: { rounds: 9, warmUps: 2, seconds: 2, partitions: 1000 },
+    tiny: { rounds: 1, warmUps: 0, seconds: 0.05, partitions: 4, baseline: '' },
+    short: { rounds: 5, warmUps: 1, seconds: 2, partitions: 1000, baseline: '' },
+    full: { rounds: 9, warmUps: 2, seconds: 2, partitions: 1000, baseline: '' },
   },
   seconds: p => 25 + 2 * variants.length * (p.rounds + p.warmUps) * (p.seconds + 0.8),
   run,
@@ -68,13 +73,17 @@ async function run(p: Params, context: BenchContext): Promise<Result> {
     await startSide('kafka', client, jars, context),
   ]
   const cells = variants.flatMap(settings => sides.map(side => ({ settings, side })))
+  const checkout = resolveBaseline(p.baseline, context)
+  if (checkout)
+    cells.push({ settings: {}, side: await startSide('baseline', client, jars, context, checkout) })
   const measure = async ({ settings, side }: (typeof cells)[number]): Promise<Round> => {
     const topic = await side.topic('events', p.partitions)
     await settle(side)
-    const usage = trackUsage(side.pid)
+    const [usage, machine] = [trackUsage(side.pid), trackMachine()]
     const load = { topic, bytes: recordBytes, seconds: p.seconds, settings }
     const saturation = await side.java('saturate', load)
-    return { ...saturation, cpuUs: (usage().cpuMs * 1000) / saturation.records }
+    const perRecord = (ms: number): number => (ms * 1000) / saturation.records
+    return { ...saturation, cpuUs: perRecord(usage().cpuMs), machineUs: perRecord(machine()) }
   }
   await alternate(context, p.warmUps, cells, measure)
   const results = await alternate(context, p.rounds, cells, measure)
@@ -85,10 +94,11 @@ async function run(p: Params, context: BenchContext): Promise<Result> {
       logloom: results[2 * i] ?? [],
       kafka: results[2 * i + 1] ?? [],
     })),
+    baseline: results[2 * variants.length],
   }
 }
 
-function section({ versions, rows }: Result, p: Params): Section {
+function section({ versions, rows, baseline = [] }: Result, p: Params): Section {
   const rates = (rounds: readonly Round[]): readonly number[] =>
     rounds.map(round => round.recordsPerSecond)
   const cellsOf = (rounds: readonly Round[]): readonly string[] => {
@@ -97,7 +107,7 @@ function section({ versions, rows }: Result, p: Params): Section {
       spread(spreadOf(rates(rounds))),
       number(median('batchBytes')),
       `${Math.round(median('blockedShare') * 100)}%`,
-      number(median('cpuUs')),
+      `${number(median('cpuUs'))} / ${number(median('machineUs'))}`,
       `${number(median('p50'))} / ${number(median('p99'))}`,
     ]
   }
@@ -110,7 +120,7 @@ function section({ versions, rows }: Result, p: Params): Section {
       `${versions}. One Java producer sends keyed ${recordBytes} B records to ${count(p.partitions)} partitions, and
       waits only when its buffer is full. *Blocked* is the share of the time that it waits. The brokers have default
       settings, so Logloom syncs before the ack and Kafka does not. See
-      [producer settings](reference/kafka.md#producer-settings-for-many-partitions).`,
+      [producer settings](../reference/kafka.md#producer-settings-for-many-partitions).`,
       table(
         [
           'producer',
@@ -118,7 +128,7 @@ function section({ versions, rows }: Result, p: Params): Section {
           'records/s',
           'bytes per batch',
           'blocked',
-          'broker µs',
+          'broker / machine µs',
           'ack p50 / p99 ms',
         ],
         rows.flatMap(row => [
@@ -126,7 +136,22 @@ function section({ versions, rows }: Result, p: Params): Section {
           ['', 'Kafka', ...cellsOf(row.kafka)],
         ]),
       ),
+      baselineText(p.baseline, 'records/s', [
+        { label: 'defaults', now: rates(rows[0]?.logloom ?? []), baseline: rates(baseline) },
+      ]),
     ),
+    comparisons: [
+      {
+        label: 'Java producer at full speed vs Kafka',
+        cases: rows.map(({ kafka, logloom, settings }) => ({
+          name:
+            Object.keys(settings)
+              .map(name => `\`${name}\``)
+              .join() || 'defaults',
+          value: ratioOf(rates(logloom), rates(kafka)).median,
+        })),
+      },
+    ],
     headlines: rows.map(row => ({
       label: `Versus Kafka, default: unbounded Java producer, ${titleOf(row)}`,
       value: timesSpread(ratioOf(rates(row.logloom), rates(row.kafka))),

@@ -5,7 +5,8 @@ import type { Saturation } from './java-client.ts'
 
 /** Kafka with its defaults, Logloom at that durability, and Logloom with its defaults. */
 export const sideNames = ['kafka', 'unsynced', 'default'] as const
-export type SideName = (typeof sideNames)[number]
+/** `baseline` is another build of Logloom, with its defaults. */
+export type SideName = (typeof sideNames)[number] | 'baseline'
 
 export const unsyncedLoglet = 'file,sync=1000ms'
 export const recordBytes = 200
@@ -18,6 +19,8 @@ export interface WorkloadsParams {
   /** Names such as `tail`, or `tail:1000` for one size. */
   readonly workloads: readonly string[]
   readonly sides: readonly SideName[]
+  /** A built checkout or a git revision to add as a side, or empty. */
+  readonly baseline: string
   readonly rounds: number
   /** Discarded rounds before each workload. */
   readonly warmUps: number
@@ -32,6 +35,7 @@ export interface Cost {
   readonly cpuUs: number
   /** The JVM's compiler threads, which `cpuUs` excludes. */
   readonly jitUs: number
+  readonly machineUs: number
   readonly networkBytes: number
   /** To files. Only for rounds that end with a state commit. */
   readonly writtenBytes?: number

@@ -2,6 +2,7 @@
 // batches over many partitions. The brokers start once, and each workload is warmed up before its rounds.
 
 import { packageVersion } from '../../broker/host/package-version.ts'
+import { resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext } from '../context.ts'
 import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'
 import { blocks } from '../report/text.ts'
@@ -22,6 +23,7 @@ import { type Round, type Workload, workloadsOf } from './workloads.ts'
 const short: WorkloadsParams = {
   workloads: ['producers', 'keyed', 'tail', 'replay', 'catch-up', 'kafka-to-sdk', 'synced'],
   sides: sideNames,
+  baseline: '',
   rounds: 5,
   warmUps: 2,
   partitions: [100, 1000],
@@ -57,6 +59,8 @@ async function run(p: WorkloadsParams, context: BenchContext): Promise<Workloads
   const client = startJavaClient(context, jars)
   const sides: Side[] = []
   for (const name of p.sides) sides.push(await startSide(name, client, jars, context))
+  const checkout = resolveBaseline(p.baseline, context)
+  if (checkout) sides.push(await startSide('baseline', client, jars, context, checkout))
   const results: WorkloadResult[] = []
   for (const workload of selected(p)) results.push(await measure(workload, sides, p, context))
   return {

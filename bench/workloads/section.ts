@@ -1,8 +1,9 @@
 // The report's section on the workloads.
 
+import { baselineText } from '../compare/baseline.ts'
 import { barsSvg } from '../report/bars.ts'
 import { blocks, bytesText, count, number, spread, table, timesSpread } from '../report/text.ts'
-import type { Headline, Plot, Section } from '../scenario.ts'
+import type { Comparison, Headline, Plot, Section } from '../scenario.ts'
 import type { Spread } from '../stats.ts'
 import {
   type Cost,
@@ -72,7 +73,8 @@ export function workloadsSection(result: WorkloadsResult, p: WorkloadsParams): S
       synced === undefined ? '' : syncedText(synced),
     ),
     plots: workloads.length === 0 ? [] : [cpuPlot(workloads)],
-    headlines: [...cpuHeadlines(workloads), ...(synced?.loads.flatMap(syncedHeadlines) ?? [])],
+    comparisons: cpuComparisons(workloads),
+    headlines: synced?.loads.flatMap(syncedHeadlines) ?? [],
   }
 }
 
@@ -86,15 +88,25 @@ function costText(workloads: readonly WorkloadResult[], p: WorkloadsParams): str
     '{plot:cpu}',
     `Broker CPU in µs per record, over ${p.rounds} rounds after ${p.warmUps} warm-up rounds. The brokers keep running
     throughout. All threads count, including V8's compiler, except the JVM's compiler
-    threads${jitShares.length === 0 ? '' : `, which would add ${jitRange}`}. The kernel's background writeback is not
-    counted.`,
+    threads${jitShares.length === 0 ? '' : `, which would add ${jitRange}`}. The last column has the whole machine's
+    CPU for the three, in the same order.`,
     table(
-      ['workload', 'records per round', ...sideTitles],
+      ['workload', 'records', ...sideTitles, 'machine'],
       workloads.map(({ name, records, rounds }) => [
         `\`${name}\``,
         count(records),
         ...sideNames.map(side => cell(figureOf(rounds[side], 'cpuUs'), spread)),
+        sideNames.map(side => cell(figureOf(rounds[side], 'machineUs'), median)).join(' / '),
       ]),
+    ),
+    baselineText(
+      p.baseline,
+      'broker CPU, µs',
+      workloads.map(({ name, rounds }) => ({
+        label: `\`${name}\``,
+        now: rounds.default?.map(({ cpuUs }) => cpuUs) ?? [],
+        baseline: rounds.baseline?.map(({ cpuUs }) => cpuUs) ?? [],
+      })),
     ),
     `Bytes, with the ratio to Kafka. File I/O is that of system calls, including \`sendfile\`, not that of the device:
     reads may hit the page cache, and memory-mapped I/O (Kafka's indexes, LMDB's reads) is not counted. Each round of
@@ -140,18 +152,19 @@ function cpuPlot(workloads: readonly WorkloadResult[]): Plot {
   return { name: 'cpu', alt: title, svg }
 }
 
-/** The worst ratio is always shown with the best. */
-function cpuHeadlines(workloads: readonly WorkloadResult[]): readonly Headline[] {
-  const ranked = workloads
-    .flatMap(workload => {
-      const [, ratio] = cpuRatiosOf(workload)
-      return ratio === undefined ? [] : [{ ratio, name: workload.name }]
-    })
-    .sort((a, b) => b.ratio.median - a.ratio.median)
-    .map(({ ratio, name }) => `${median(ratio)}× (\`${name}\`)`)
-  if (ranked.length === 0) return []
-  const label = 'Broker CPU per record versus Kafka, default (lower is better)'
-  return [{ label, value: `worst ${ranked[0]}, best ${ranked.at(-1)}` }]
+function cpuComparisons(workloads: readonly WorkloadResult[]): readonly Comparison[] {
+  const titles = [
+    ['cpuUs', 'Broker'],
+    ['machineUs', 'Machine'],
+  ] as const
+  return titles.map(([figure, title]) => ({
+    label: `${title} CPU vs Kafka, Java client`,
+    isLowerBetter: true,
+    cases: workloads.flatMap(({ name, rounds }) => {
+      const ratio = figureRatioOf(rounds.default, rounds.kafka, figure)
+      return ratio === undefined ? [] : [{ name: `\`${name}\``, value: ratio.median }]
+    }),
+  }))
 }
 
 function syncedText({ partitions, loads, fsync }: SyncedResult): string {
@@ -165,7 +178,7 @@ function syncedText({ partitions, loads, fsync }: SyncedResult): string {
     .filter(({ measured }) => isClientBound(measured))
     .map(({ load, broker }) => `${broker} (${load})`)
   return blocks(
-    '#### Synced throughput',
+    '### Synced throughput',
     `One producer sends keyed records to ${count(partitions)} partitions without pauses. *Stepped* waits for the acks
     after each ${stepRecords} records; *unbounded* waits only when its buffer is full, so a slower broker gets larger
     batches. Synced Kafka (\`flush.messages=1\`) syncs once per batch, and Logloom once for many batches. A 4 KiB append

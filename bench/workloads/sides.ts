@@ -2,7 +2,7 @@
 
 import { connect } from '../../client/index.ts'
 import { commitState, startBroker } from '../brokers.ts'
-import { type BenchContext, flushPageCache } from '../context.ts'
+import { type BenchContext, flushPageCache, trackMachine } from '../context.ts'
 import { startKafka } from '../kafka/kafka-server.ts'
 import { startGenerator } from '../load/generator.ts'
 import { trackUsage } from '../process-usage.ts'
@@ -30,8 +30,9 @@ export async function startSide(
   client: JavaClient,
   jars: string,
   context: BenchContext,
+  checkout?: string,
 ): Promise<Side> {
-  const broker = await (name === 'kafka' ? kafka(jars, context) : logloom(name, context))
+  const broker = await (name === 'kafka' ? kafka(jars, context) : logloom(name, context, checkout))
   const java = client.callsTo(broker.bootstrap)
   const topics = new Set<string>()
   return {
@@ -53,12 +54,12 @@ async function kafka(jars: string, context: BenchContext): Promise<Broker> {
   return { bootstrap: server.bootstrap, pid: server.pid, commitState: async () => {} }
 }
 
-async function logloom(name: SideName, context: BenchContext): Promise<Broker> {
+async function logloom(name: SideName, context: BenchContext, checkout?: string): Promise<Broker> {
   const loglet = name === 'unsynced' ? { loglet: unsyncedLoglet } : {}
-  const { url, process } = await startBroker(context, { ...loglet, gauges: false })
+  const { url, process } = await startBroker(context, { ...loglet, checkout, gauges: false })
   const client = await connect(url)
   context.defer(() => client.close())
-  const sdk = await startGenerator([{ driver: 'sdk', url }])
+  const sdk = await startGenerator([{ driver: 'sdk', url, checkout }])
   context.defer(() => sdk.stop())
   return {
     bootstrap: new URL(url).host,
@@ -103,13 +104,14 @@ export async function measureCost(
   load: () => Promise<Traffic>,
 ): Promise<MeasuredCost> {
   await settle(side)
-  const usage = trackUsage(side.pid)
+  const [usage, machine] = [trackUsage(side.pid), trackMachine()]
   const { sent, received } = await load()
   const { cpuMs, jitMs, readBytes, writtenBytes } = usage()
   return {
     cost: {
       cpuUs: (cpuMs * 1000) / records,
       jitUs: (jitMs * 1000) / records,
+      machineUs: (machine() * 1000) / records,
       networkBytes: (sent + received) / records,
     },
     writtenBytes: (writtenBytes - received) / records,

@@ -62,7 +62,7 @@ export async function measureSynced(
 async function targetsOf(sides: readonly Side[], partitions: number): Promise<readonly Target[]> {
   const targets: Target[] = []
   for (const side of sides) {
-    if (side.name === 'unsynced') continue
+    if (side.name === 'unsynced' || side.name === 'baseline') continue
     targets.push({ name: side.name, side, topic: await side.topic('events', partitions) })
     if (side.name !== 'kafka') continue
     const topic = await side.topic('flushed', partitions, { flush: true })

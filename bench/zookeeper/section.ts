@@ -29,6 +29,16 @@ export function section({ versions, rows }: ZooKeeperResult, p: ZooKeeperParams)
       ${Math.round(jitShare * 100)}% of ZooKeeper's CPU time in a row.`,
       tables(rows),
     ),
+    comparisons: [
+      {
+        label: 'Znodes vs ZooKeeper, synced',
+        cases: rows.flatMap(({ nodes, ratio, workload }) =>
+          ratio === undefined
+            ? []
+            : [{ name: `\`${workload}\`, ${nodesText(nodes)}`, value: ratio.median }],
+        ),
+      },
+    ],
     headlines: p.nodes.flatMap(nodes => {
       const ratios = rows.flatMap(({ ratio, workload, ...row }) => {
         const [operation, load] = partsOf(workload)

@@ -370,10 +370,13 @@ const speed: Program = async ({ tools }) => {
     const ended = await run(command, { env, timeoutMs: 480_000 })
     const isDone = names.every(name => ended.err.includes(`${name}: done`))
     must(ended.code === 0 && isDone, 'nothing was measured', ended)
-    const page = readFileSync(join(folder, 'docs/benchmarks.md'), 'utf8')
+    const page = ['java', 'peers']
+      .map(area => readFileSync(join(folder, `docs/benchmarks/${area}.md`), 'utf8'))
+      .join('\n')
     const rows = page.match(/^\| (100 B \| )?Logloom \((Java|SDK)\) \| [\d.,]+ .*$/gm) ?? []
     must(rows.length === 4 && !/NaN/.test(rows.join('')), 'the table is incomplete', ended)
-    const workloadRows = page.match(/^\| `[\w:-]+` \| [\d,]+( \| [\d.,]+ \(\S+\)){3} \|$/gm) ?? []
+    const workloadRows =
+      page.match(/^\| `[\w:-]+` \| [\d,]+( \| [\d.,]+ \(\S+\)){3} \| .* \|$/gm) ?? []
     must(workloadRows.length === 6, 'the table of workloads is incomplete', ended)
     return `${rows.length + workloadRows.length} rows of figures`
   } finally {

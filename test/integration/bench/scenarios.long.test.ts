@@ -64,24 +64,24 @@ describe('npm run bench', () => {
   const ordered = standalone.toSorted(
     (a, b) => Number(a.name === a.group) - Number(b.name === b.group),
   )
-  for (const { name, title } of ordered)
+  for (const { group, name, title } of ordered)
     it.skipIf(isMissing(name))(
       `measures ${name} and shows it`,
       async () => {
         const { code, stderr } = await bench(root, '--tiny', '--resume', '--only', name)
         expect(stderr).toContain(`${name}: done`)
         expect(code).toBe(0)
-        const page = readFileSync(join(root, 'docs/benchmarks.md'), 'utf8')
+        const page = readFileSync(join(root, `docs/benchmarks/${group}.md`), 'utf8')
         // CI has the other brokers installed; elsewhere the section reports them as missing.
         if (name === 'peers' && process.env.CI === 'true')
           expect(page).not.toContain('-server is not installed')
         if (name === 'tables-calls' && process.env.CI === 'true')
           expect(page).toContain('| put | etcd |')
-        const section = page.split('\n### ').find(part => part.startsWith(title)) ?? ''
+        const section = page.split('\n## ').find(part => part.startsWith(title)) ?? ''
         expect(section).toContain('|')
         if (name === 'sdk' && process.env.CI === 'true') expect(section).not.toContain('Not run')
         expect(section).not.toMatch(/NaN|undefined|\{plot:|\[object/)
-        for (const [, file = ''] of section.matchAll(/\(benchmarks\/([^)]*)\)/g)) {
+        for (const [, file = ''] of section.matchAll(/\(([^()]*\.svg)\)/g)) {
           const svg = readFileSync(join(root, 'docs/benchmarks', file), 'utf8')
           expect(svg).toMatch(/^<svg .*<\/svg>\n$/s)
           expect(svg).not.toMatch(/NaN|undefined|Infinity/)
@@ -118,7 +118,7 @@ describe('its arguments', () => {
   it('choose by name and by group', () => {
     const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
     expect(names('peers')).toEqual(['kafka', 'peers'])
-    expect(names('paper')).toHaveLength(5)
+    expect(names('paper')).toHaveLength(4)
     expect(names('switch,scale-topics')).toEqual([
       'switch',
       'switch-saturated',

@@ -1,9 +1,9 @@
 // The report is deterministic and shows which results are missing or failed, and where the others come from.
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { benchmarksPage } from '../../../bench/report/page.ts'
+import { benchmarksReport } from '../../../bench/report/page.ts'
 import { type Run, readResults, type StoredResult } from '../../../bench/results.ts'
 import { scenario } from '../../../bench/scenario.ts'
 import { scenarios } from '../../../bench/scenarios.ts'
@@ -20,6 +20,13 @@ const fake = (name: string) =>
     section: ({ value }, { n }) => ({
       body: `value ${value} of ${n}\n\n{plot:one}`,
       plots: [{ name: 'one', alt: 'a plot', svg: `<svg>${value}</svg>` }],
+      comparisons: [
+        {
+          label: `Compared ${name}`,
+          isLowerBetter: name === 'b',
+          cases: [2, value, 0.5].map(each => ({ name: `case ${each}`, value: each })),
+        },
+      ],
       headlines: [{ label: name, value: String(value) }],
     }),
   })
@@ -45,6 +52,14 @@ const ok = (name: string, run: Run): [string, StoredResult] => [
   { scenario: name, outcome: { kind: 'ok' }, measured: measuredAt(run) },
 ]
 
+/** The main page and the pages of the areas as one text, and the plots. */
+function benchmarksPage(...args: Parameters<typeof benchmarksReport>) {
+  const { markdown, files } = benchmarksReport(...args)
+  const pages = [...files].filter(([name]) => name.endsWith('.md')).map(([, text]) => text)
+  const plots = new Map([...files].filter(([name]) => name.endsWith('.svg')))
+  return { markdown: [markdown, ...pages].join('\n'), plots }
+}
+
 const tooLong = (markdown: string): readonly string[] =>
   markdown.split('\n').filter(line => line.length > 120)
 
@@ -55,8 +70,22 @@ describe('the page', () => {
     expect(make()).toEqual(make())
     expect(make().markdown).toContain('value 42 of 2')
     expect([...make().plots.keys()]).toEqual(['a-one.svg', 'b-one.svg'])
-    expect(make().markdown).toContain('![a plot](benchmarks/a-one.svg)')
+    expect(make().markdown).toContain('![a plot](a-one.svg)')
     expect(make().markdown).not.toContain('{plot:')
+  })
+
+  it('has one table with the worst and the best case of each comparison, and links to the sections', () => {
+    const results = new Map([ok('a', early), ok('b', early)])
+    const { markdown, files } = benchmarksReport([fake('a'), fake('b')], results)
+    expect(markdown.split('\n').filter(line => /^[|[]/.test(line))).toEqual([
+      '| comparison | worst | best |',
+      '| --- | ---: | ---: |',
+      '| [Compared a][a] | 0.5× (case 0.5) | 42.0× (case 42) |',
+      '| [Compared b][b] | 42.0× (case 42) | 0.5× (case 0.5) |',
+      '[a]: benchmarks/limits.md#title-of-a-a',
+      '[b]: benchmarks/limits.md#title-of-b-b',
+    ])
+    expect(files.get('limits.md')).toContain('## Title of b (`b`)\n\nvalue 42 of 2')
   })
 
   it('names machine, Node, commit and command', () => {
@@ -115,7 +144,7 @@ describe('the page', () => {
   it('can be generated without results', () => {
     const { markdown, plots } = benchmarksPage(scenarios, new Map())
     expect(markdown).toContain('Nothing has been measured yet')
-    for (const { title } of scenarios) expect(markdown).toContain(`### ${title}`)
+    for (const { title } of scenarios) expect(markdown).toContain(`## ${title}`)
     expect(plots.size).toBe(0)
   })
 })
@@ -194,7 +223,7 @@ describe('the comparisons with other brokers', () => {
 
 describe('docs/benchmarks.md', () => {
   const docs = join(rootDirectory, 'docs')
-  const { markdown, plots } = benchmarksPage(
+  const { markdown, files } = benchmarksReport(
     scenarios,
     readResults(join(rootDirectory, 'bench/results')),
   )
@@ -204,16 +233,14 @@ describe('docs/benchmarks.md', () => {
   })
 
   it('has no line of more than 120 characters', () => {
-    expect(tooLong(markdown)).toEqual([])
+    const pages = [...files].flatMap(([name, text]) => (name.endsWith('.md') ? text : []))
+    expect([markdown, ...pages].flatMap(tooLong)).toEqual([])
   })
 
-  it('has its plots, and no others', () => {
+  it('has its pages and plots, and no others', () => {
     const directory = join(docs, 'benchmarks')
-    const found = existsSync(directory)
-      ? readdirSync(directory).filter(name => name.endsWith('.svg'))
-      : []
-    expect(found.sort()).toEqual([...plots.keys()].sort())
-    for (const [name, svg] of plots) expect(readFileSync(join(directory, name), 'utf8')).toBe(svg)
+    expect(readdirSync(directory).sort()).toEqual([...files.keys()].sort())
+    for (const [name, text] of files) expect(readFileSync(join(directory, name), 'utf8')).toBe(text)
   })
 })
 

@@ -1,0 +1,30 @@
+// The table of docs/benchmarks.md: the worst and the best case of each comparison.
+
+import type { Comparison } from '../scenario.ts'
+import { blocks, number, table } from './text.ts'
+
+export interface SummaryRow extends Comparison {
+  readonly scenario: string
+  /** The link to the scenario's section. */
+  readonly target: string
+}
+
+export function summaryTable(all: readonly SummaryRow[]): string {
+  const rows = all.filter(({ cases }) => cases.length > 0)
+  if (rows.length === 0) return ''
+  const links = new Set(rows.map(({ scenario, target }) => `[${scenario}]: ${target}`))
+  return blocks(
+    table(
+      ['comparison', 'worst', 'best'],
+      rows.map(row => [`[${row.label}][${row.scenario}]`, ...extremesOf(row)]),
+    ),
+    [...links].join('\n'),
+  )
+}
+
+function extremesOf({ cases, isLowerBetter, unit = '×' }: Comparison): readonly string[] {
+  const ranked = cases
+    .toSorted((a, b) => (isLowerBetter === true ? b.value - a.value : a.value - b.value))
+    .map(({ name, value }) => `${number(value)}${unit} (${name})`)
+  return [ranked[0] as string, ranked.length > 1 ? (ranked.at(-1) as string) : '']
+}
