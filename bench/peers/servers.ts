@@ -142,8 +142,9 @@ export async function startNats(
 /** Starts core NATS with a WebSocket listener. @throws NotRunError */
 export async function startNatsWebSocket(
   context: BenchContext,
+  program = NATS_SERVER,
 ): Promise<{ readonly url: string; readonly pid: number; readonly version: string }> {
-  const version = versionOf(NATS_SERVER, /v([\d.]+)/)
+  const version = versionOf(program, /v([\d.]+)/)
   const [port = 0, clientPort] = await freePorts(2)
   const file = join(context.directory('nats'), 'nats.conf')
   const listeners = [
@@ -151,7 +152,7 @@ export async function startNatsWebSocket(
     `websocket { listen: "127.0.0.1:${port}", no_tls: true }`,
   ]
   writeFileSync(file, `${listeners.join('\n')}\n`)
-  const pid = await startServer(context, NATS_SERVER, ['-c', file], port)
+  const pid = await startServer(context, program, ['-c', file], port)
   return { url: `ws://127.0.0.1:${port}`, pid, version: `nats-server ${version}` }
 }
 

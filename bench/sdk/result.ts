@@ -4,8 +4,8 @@ import { ratioOf, type Spread } from '../stats.ts'
 
 /** `plt` is @platformatic/kafka, before the broker that it connects to. */
 export const defaultSides = ['sdk', 'plt/logloom', 'plt/kafka', 'nats'] as const
-/** `baseline` is the SDK and the broker of another build. */
-export type SideName = (typeof defaultSides)[number] | 'baseline'
+/** `baseline` is the SDK and the broker of another build, and `nats/newer` is NEWER_NATS_SERVER. */
+export type SideName = (typeof defaultSides)[number] | 'baseline' | 'nats/newer'
 
 export const stepRecords = 100
 export const defaultPartitions = 12

@@ -81,9 +81,10 @@ function selectSides(p: SdkParams, workload: Workload): readonly SideName[] {
   const unknown = p.sides.find(name => !defaultSides.some(known => known === name))
   if (unknown !== undefined)
     throw new ArgumentError(`unknown side ${unknown}: use ${defaultSides.join(', ')}`)
-  return workload.sides.filter(name =>
-    name === 'baseline' ? p.baseline !== '' : p.sides.includes(name),
-  )
+  const selected: SideName[] = [...p.sides]
+  if (p.baseline !== '') selected.push('baseline')
+  if (p.sides.includes('nats') && process.env.NEWER_NATS_SERVER) selected.push('nats/newer')
+  return workload.sides.filter(name => selected.includes(name))
 }
 
 async function run(p: SdkParams, context: BenchContext): Promise<SdkResult> {
@@ -147,7 +148,7 @@ async function openSession(
   const generator = await startGenerator([side.target], { flags: [] })
   context.defer(() => generator.stop())
   // Core NATS has no topics to create.
-  if (side.name !== 'nats' && !side.topics.has(topic.name))
+  if (side.target.driver !== 'nats-websocket' && !side.topics.has(topic.name))
     await generator.call('create', topic.name, topic.partitions)
   side.topics.add(topic.name)
   return { side, generator, topic: topic.name }

@@ -28,6 +28,7 @@ export const sideTitles: Readonly<Record<SideName, string>> = {
   'plt/logloom': 'Kafka client on Logloom',
   'plt/kafka': 'Kafka client on Kafka',
   nats: 'NATS',
+  'nats/newer': 'newer NATS',
 }
 const sides = Object.keys(sideTitles) as readonly SideName[]
 
@@ -52,7 +53,7 @@ export function sdkSection(result: SdkResult, p: SdkParams): Section {
     comparisons: [
       { label: 'The SDK vs a Node client on Kafka', cases: casesVersus(result, 'plt/kafka') },
       { label: 'The SDK vs that client on Logloom', cases: casesVersus(result, 'plt/logloom') },
-      { label: 'Fan-out vs NATS', cases: casesVersus(result, 'nats') },
+      { label: 'Fan-out vs the faster NATS', cases: casesVersus(result, 'nats') },
     ],
   }
 }
@@ -69,7 +70,9 @@ function descriptions({ backlog }: SdkParams): string {
     `\`consume:N\`: reads ${count(backlog)} records that \`keyed\` wrote and that have left the tail cache: in a new
     *group*, including the time to join it, or as a *replay* with \`client.read\`.`,
     `\`fanout:N\`: one topic to N minimal WebSocket clients, which use no client library. Each *single* message, or
-    *burst* of ${burstRecords}, reaches all of them before the next is sent. Figures are per delivery.`,
+    *burst* of ${burstRecords}, reaches all of them before the next is sent. Figures are per delivery. NATS 2.9
+    sends a burst to a subscriber in one write. Versions 2.12 and 2.15 wake its writer for each message, and take
+    several.`,
   ]
     .map(text => `- ${text}`)
     .join('\n')
@@ -110,7 +113,7 @@ function tableRows(row: Row): readonly (readonly string[])[] {
       const main = rounds[0]?.mainUs === undefined ? '' : ` (${median('mainUs')})`
       return [
         i === 0 ? `\`${row.name}\`` : '',
-        sideTitles[side],
+        sideTitles[side].replace('Kafka client', 'client'),
         spread(spreadOf(rounds.map(round => round.perSecond))),
         ratio === undefined ? '' : timesSpread(ratio),
         median('clientUs'),
@@ -126,9 +129,14 @@ function ratiosVersus(
   side: SideName,
 ): readonly { readonly name: string; readonly ratio: Spread }[] {
   return rows.flatMap(row => {
-    const ratio = rateRatio(row, side)
+    const ratio = side === 'nats' ? ratioToFasterNats(row) : rateRatio(row, side)
     return ratio === undefined ? [] : [{ name: row.name, ratio }]
   })
+}
+
+function ratioToFasterNats(row: Row): Spread | undefined {
+  const ratios = (['nats', 'nats/newer'] as const).flatMap(side => rateRatio(row, side) ?? [])
+  return ratios.toSorted((a, b) => a.median - b.median)[0]
 }
 
 function casesVersus({ rows }: SdkResult, side: SideName): Comparison['cases'] {

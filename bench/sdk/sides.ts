@@ -34,8 +34,9 @@ export async function startSide(
   context: BenchContext,
 ): Promise<Side> {
   const common = { name, topics: new Set<string>() }
-  if (name === 'nats') {
-    const { url, pid, version } = await startNatsWebSocket(context)
+  if (name === 'nats' || name === 'nats/newer') {
+    const program = name === 'nats' ? undefined : process.env.NEWER_NATS_SERVER
+    const { url, pid, version } = await startNatsWebSocket(context, program)
     return { ...common, target: { driver: 'nats-websocket', url }, pid, versions: [version] }
   }
   if (name === 'plt/kafka') {
@@ -47,14 +48,14 @@ export async function startSide(
     return { ...common, target, pid: server.pid, versions }
   }
   const checkout = name === 'baseline' ? baseline : undefined
-  const { url, process } = await startBroker(context, { checkout, gauges: false })
+  const { url, process: broker } = await startBroker(context, { checkout, gauges: false })
   const isKafkaClient = name === 'plt/logloom'
   return {
     ...common,
     target: isKafkaClient
       ? { driver: 'kafka', url: new URL(url).host }
       : { driver: 'sdk', url, checkout },
-    pid: process.pid,
+    pid: broker.pid,
     logloomUrl: url,
     versions: [`Logloom ${packageVersion()}`, ...(isKafkaClient ? [kafkaClientVersion()] : [])],
   }

@@ -183,13 +183,13 @@ function fanout(count: number): Definition {
     awaitsDelivery: true,
   })
   return {
-    sides: ['sdk', 'baseline', 'nats'],
+    sides: ['sdk', 'baseline', 'nats', 'nats/newer'],
     topic: { name: 'news', partitions: 1 },
     subscribers: count,
     setupSeconds: 2 + count / 1000,
     prepare: ({ side, generator, topic }) =>
       generator.call('subscribe', {
-        protocol: side.name === 'nats' ? 'nats' : 'logloom',
+        protocol: side.logloomUrl === undefined ? 'nats' : 'logloom',
         urls: [side.target.url],
         topic,
         count,

@@ -35,7 +35,7 @@ export function section({ versions, rows }: ZooKeeperResult, p: ZooKeeperParams)
         cases: rows.flatMap(({ nodes, ratio, workload }) =>
           ratio === undefined
             ? []
-            : [{ name: `\`${workload}\`, ${nodesText(nodes)}`, value: ratio.median }],
+            : [{ name: `${partsOf(workload)[0]}, ${nodesText(nodes)}`, value: ratio.median }],
         ),
       },
     ],

@@ -30,9 +30,9 @@ describe('pages', () => {
     expect(deadLinks(rootDirectory, pages)).toEqual([])
   })
 
-  it('of docs/ are all in its index, except for the decision records', () => {
+  it('of docs/ are all in its index, except for the decision records and the areas of the benchmarks', () => {
     const indexed = linksOf(rootDirectory, 'docs/README.md')
-    const own = pages.filter(page => /^docs\/(?!adr\/|README)/.test(page))
+    const own = pages.filter(page => /^docs\/(?!adr\/|benchmarks\/|README)/.test(page))
     expect(own.filter(page => !indexed.includes(page))).toEqual([])
   })
 

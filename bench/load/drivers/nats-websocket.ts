@@ -6,6 +6,12 @@ import type { Driver } from './driver.ts'
 
 export async function natsWebSocketDriver(url: string): Promise<Driver> {
   const socket = await openNatsSocket(url, '', () => {})
+  // Like nats.js, it sends what is published in one tick as one message. The server then reads it together.
+  let pending = ''
+  const flush = (): void => {
+    socket.send(pending)
+    pending = ''
+  }
   return {
     sender: ({ topic, records }) => {
       const next = recordSource(records)
@@ -15,7 +21,8 @@ export async function natsWebSocketDriver(url: string): Promise<Driver> {
           const { key, value } = next()
           const text = value as string
           const subject = records.value === 'addressed' ? `${topic}.${key}` : topic
-          socket.send(`PUB ${subject} ${text.length}\r\n${text}\r\n`)
+          if (pending === '') queueMicrotask(flush)
+          pending += `PUB ${subject} ${text.length}\r\n${text}\r\n`
         },
       }
     },

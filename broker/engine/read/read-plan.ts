@@ -1,7 +1,7 @@
 // Chooses the batches for one read of many partitions, within a byte limit.
 //
-//   log    a b c a c b a b c │ a b c …       uncached batches are taken up to a cut in the log, so that a replay of many
-//          ─── this read ────┘               partitions sweeps the log once, sequentially
+//   log    a b c a c b a b c │ a b c …       uncached batches are taken up to a cut in the log, so that a replay of
+//          ─── this read ────┘               many partitions sweeps the log once, sequentially
 //
 // There is no merge. Each partition gives all its batches below the cut, and the cut advances in a few rounds, by what
 // the remaining bytes are expected to cover. A round that does not fit is undone, and retried with an earlier cut.

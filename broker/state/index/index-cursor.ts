@@ -1,5 +1,5 @@
 // A reader's position in a partition's index. It keeps its place in a stored row, so that a sequential reader looks up
-// and decodes each row once. It holds at most one row, and no iterator of the store, so the state may change at any time.
+// and decodes each row once. It holds one row and no iterator of the store, so the state may change at any time.
 
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../topics/topics.ts'
@@ -17,7 +17,7 @@ export class IndexCursor {
   /** No entry between this offset and the reader's is live. */
   private since = 0
   private changes = 0
-  /** Set if the row was read while entries were replaced. The next commit makes it stale, by dropping the replacements. */
+  /** Set if the row was read while it may have had replacements. The next commit drops those, and makes it stale. */
   private commits: number | undefined
 
   /** False if the cursor holds nothing that is worth keeping. */

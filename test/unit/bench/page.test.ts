@@ -8,6 +8,7 @@ import { type Run, readResults, type StoredResult } from '../../../bench/results
 import { scenario } from '../../../bench/scenario.ts'
 import { scenarios } from '../../../bench/scenarios.ts'
 import { rootDirectory } from '../../repo/sources.ts'
+import { benchmarksPage } from '../../support/bench-report.ts'
 
 const fake = (name: string) =>
   scenario<{ n: number }, { value: number }>({
@@ -51,14 +52,6 @@ const ok = (name: string, run: Run): [string, StoredResult] => [
   name,
   { scenario: name, outcome: { kind: 'ok' }, measured: measuredAt(run) },
 ]
-
-/** The main page and the pages of the areas as one text, and the plots. */
-function benchmarksPage(...args: Parameters<typeof benchmarksReport>) {
-  const { markdown, files } = benchmarksReport(...args)
-  const pages = [...files].filter(([name]) => name.endsWith('.md')).map(([, text]) => text)
-  const plots = new Map([...files].filter(([name]) => name.endsWith('.svg')))
-  return { markdown: [markdown, ...pages].join('\n'), plots }
-}
 
 const tooLong = (markdown: string): readonly string[] =>
   markdown.split('\n').filter(line => line.length > 120)

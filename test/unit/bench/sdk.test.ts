@@ -1,17 +1,24 @@
 // The report and the goals of the `sdk` scenario, from made-up rounds.
 
 import { describe, expect, it } from 'vitest'
-import { benchmarksPage } from '../../../bench/report/page.ts'
 import type { StoredResult } from '../../../bench/results.ts'
 import { scenarios } from '../../../bench/scenarios.ts'
 import { goalsTable } from '../../../bench/sdk/goals.ts'
 import type { Round, SdkParams, SdkResult } from '../../../bench/sdk/result.ts'
 import { sdk } from '../../../bench/sdk/scenario.ts'
 import { selectWorkloads } from '../../../bench/sdk/workloads.ts'
+import { benchmarksPage } from '../../support/bench-report.ts'
 
 const params = sdk.params.short as SdkParams
 const rounds = (...rates: readonly number[]): readonly Round[] =>
-  rates.map(perSecond => ({ perSecond, clientUs: 1200, brokerUs: 1200, mainUs: 1100, p50: 1300 }))
+  rates.map(perSecond => ({
+    perSecond,
+    clientUs: 1200,
+    brokerUs: 1200,
+    machineUs: 2500,
+    mainUs: 1100,
+    p50: 1300,
+  }))
 
 const result: SdkResult = {
   versions: ['Logloom 1', 'Kafka 2'],
@@ -44,18 +51,28 @@ describe('the SDK section', () => {
 
   it('comes first and stays within the line limit', () => {
     expect(scenarios[0]).toBe(sdk)
-    expect(/^### .*/m.exec(page)?.[0]).toContain('`sdk`')
+    expect(/^## .*`.*/m.exec(page)?.[0]).toContain('`sdk`')
     expect(page.split('\n').filter(line => line.length > 120)).toEqual([])
   })
 
   it('shows the worst ratio with the best, except for a fixed rate', () => {
-    expect(page).toContain('on Kafka, default: worst 0.5× (`keyed:12`), best 7.00× (`callers:64`)')
+    expect(page).toContain('on Kafka][sdk] | 0.5× (`keyed:12`) | 7.00× (`callers:64`) |')
     expect(page).not.toMatch(/goal|MISSED/)
   })
 
-  it('names a side that did not run, also in the summary', () => {
+  it('names a side that did not run, and has no row for it in the summary', () => {
     expect(page).toContain('**Not run: NATS**: nats-server is not installed.')
-    expect(page).toContain('- SDK versus NATS, default: not run')
+    expect(page).not.toContain('Fan-out vs')
+  })
+
+  it('compares each fan-out with the NATS that is faster at it', () => {
+    const row = (name: string, nats: number, newer: number) => ({
+      name,
+      rounds: { sdk: rounds(12), nats: rounds(nats), 'nats/newer': rounds(newer) },
+    })
+    const rows = [row('single', 10, 12), row('burst', 6, 2)]
+    const { comparisons = [] } = sdk.section({ ...result, rows }, params)
+    expect(comparisons.at(-1)?.cases.map(({ value }) => value)).toEqual([1, 2])
   })
 })
 

@@ -1,16 +1,22 @@
 // The report and the goals of the `workloads` scenario, from made-up rounds.
 
 import { describe, expect, it } from 'vitest'
-import { benchmarksPage } from '../../../bench/report/page.ts'
 import type { StoredResult } from '../../../bench/results.ts'
 import { scenarios } from '../../../bench/scenarios.ts'
 import { goalsTable } from '../../../bench/workloads/goals.ts'
 import { producerSettings } from '../../../bench/workloads/producer-settings.ts'
 import type { Cost, Throughput, WorkloadsResult } from '../../../bench/workloads/result.ts'
 import { workloads } from '../../../bench/workloads/scenario.ts'
+import { benchmarksPage } from '../../support/bench-report.ts'
 
 const costs = (cpuUs: readonly number[], writtenBytes: number): readonly Cost[] =>
-  cpuUs.map(us => ({ cpuUs: us, jitUs: us / 10, networkBytes: 300, writtenBytes }))
+  cpuUs.map(us => ({
+    cpuUs: us,
+    jitUs: us / 10,
+    machineUs: 2 * us,
+    networkBytes: 300,
+    writtenBytes,
+  }))
 
 const throughput = (recordsPerSecond: number, clientCores: number): readonly Throughput[] => [
   {
@@ -75,6 +81,13 @@ describe('the workloads section', () => {
     expect(page).not.toMatch(/goal|MISSED/)
   })
 
+  it('shows the gain over a baseline, if there is one', () => {
+    const rounds = { ...logloom, baseline: costs([16, 64, 80], 500) }
+    const measured = { versions: '', workloads: [{ name: 'keyed:1000', records: 1, rounds }] }
+    expect(pageOf(measured)).toContain('| `keyed:1000` | 64.0 | 16.0 | 0.5× (0.25–0.5) |')
+    expect(page).not.toContain('this build')
+  })
+
   it('names the rows that the client limits', () => {
     expect(page.replaceAll('\n', ' ')).toContain('limits these rows: Logloom, default (unbounded).')
   })
@@ -88,14 +101,14 @@ describe('the workloads section', () => {
 
 describe('the section on producer settings', () => {
   const rounds = (recordsPerSecond: number) => [
-    { ...throughput(recordsPerSecond, 1)[0], blockedShare: 0.58, cpuUs: 12.3 },
+    { ...throughput(recordsPerSecond, 1)[0], blockedShare: 0.58, cpuUs: 12.3, machineUs: 20 },
   ]
   const row = { settings: { 'buffer.memory': 1 << 28 }, logloom: rounds(4e5), kafka: rounds(5e5) }
   const page = pageOf({ versions: '', rows: [row] }, producerSettings)
 
   it('compares each setting with the same one on Kafka, within the line limit', () => {
     expect(page).toContain('`buffer.memory=268435456`: 0.8× (0.8–0.8)')
-    expect(page).toContain('| Logloom | 400,000 (400,000–400,000) | 16,000 | 58% | 12.3 |')
+    expect(page).toContain('| Logloom | 400,000 (400,000–400,000) | 16,000 | 58% | 12.3 / 20.0 |')
     expect(page.split('\n').filter(line => line.length > 120)).toEqual([])
   })
 })
@@ -105,8 +118,8 @@ describe('the goals', () => {
     expect(goalsTable(result).split('\n').slice(2)).toEqual([
       '| keyed:1000, unsynced: bytes written per record | 300 | ≤ 400 | met |',
       '| keyed:1000, default: bytes written per record | 500 | ≤ 400 | MISSED |',
-      "| keyed:1000, unsynced: CPU relative to Kafka's | 0.4 | ≤ 0.5 | met |",
-      "| keyed:1000, default: CPU relative to Kafka's | 0.8 | ≤ 0.5 | MISSED |",
+      "| keyed:1000, unsynced: CPU relative to Kafka's | 0.4 | ≤ 0.65 | met |",
+      "| keyed:1000, default: CPU relative to Kafka's | 0.8 | ≤ 0.65 | MISSED |",
       "| synced, stepped: throughput relative to Kafka's | 15.0 | ≥ 10 | met |",
       "| synced, unbounded: throughput relative to Kafka's | 2.00 | ≥ 10 | MISSED |",
     ])
