@@ -167,11 +167,13 @@ export class Replay implements Scanner {
     }
   }
 
-  /** Waits for the readers that start together. A client's subscriptions arrive over several event loop iterations. */
+  /** Waits for the readers that start together. They arrive and first read over several event loop iterations. */
   private async linger(): Promise<void> {
+    const arrivals = (): number => this.partitions() + this.readers.size
     await new Promise<void>(resolve => runSoon(this.broker.clock, resolve))
-    for (let i = 0; i < lingersMax && this.knownPartitions < this.partitions(); i++) {
-      this.knownPartitions = this.partitions()
+    const isStarting = this.knownPartitions < this.partitions()
+    for (let i = 0, known = 0; isStarting && i < lingersMax && known < arrivals(); i++) {
+      known = arrivals()
       await this.broker.clock.sleep(lingerMs)
     }
     this.knownPartitions = this.partitions()
