@@ -1,7 +1,7 @@
 // Reads byte ranges of blocks in 1 MiB parts, several in parallel, with read-ahead for sequential readers.
 //
 // The read-ahead window is measured in bytes, so it spans many small blocks. A reader that stays sequential gets large
-// blocks with one request each.
+// blocks with one request each, and so does one that needs most parts of a block. The disk cache keeps those.
 //
 // Stores with small blocks are read in whole objects, because most of them do not support range reads.
 
@@ -91,6 +91,11 @@ export class BlockReader {
   /** The first `length` bytes of a block, which hold its entry table. Does not trigger read-ahead. */
   readTable(block: Block, length: number): Promise<ObjectRange | undefined> {
     return this.readParts(block, 0, length, () => {})
+  }
+
+  /** Starts to fetch a block with one request instead of one per part, if the cache has room. */
+  preferWhole(block: Block): void {
+    if (this.canFetchWhole(block)) this.prefetchWhole(block)
   }
 
   /** Prefetches the entry tables of the blocks that a reader needs next, as far as the window allows. */
@@ -222,9 +227,11 @@ export class BlockReader {
     }
   }
 
-  /** Checks the second part, because the first may have been read for its entry table alone. */
+  /** False once any part but the first was requested. The first may have been read for its entry table alone. */
   private canFetchWhole({ block, bytes }: Block): boolean {
     const { cache } = this.options
-    return bytes > this.partBytes && !cache.has(this.cacheKey(block, 1)) && cache.hasRoomFor(bytes)
+    for (let i = 1; i * this.partBytes < bytes; i++)
+      if (cache.has(this.cacheKey(block, i))) return false
+    return bytes > this.partBytes && cache.hasRoomFor(bytes)
   }
 }

@@ -1,14 +1,11 @@
 // An object store with a local disk cache in front of it. A full or failing disk affects only performance.
 //
-// Whole objects are cached when they are read. On a cache miss, the first range read of an object fetches only that
-// range, because the caller may be scanning many headers. A second range suggests a sequential reader, so the whole
-// object is fetched.
+// An object is cached when it is read whole. On a miss, a range read fetches only that range: the caller knows whether
+// it needs most of an object, and then requests the whole instead.
 
 import { abortable } from '../../wire/async/abortable.ts'
-import { setRecent } from '../../wire/lru.ts'
 import type { BlockStore, ByteRange, ListOptions } from './block-store.ts'
 import { CachedFiles, type CachedFilesOptions } from './cached-files.ts'
-import { headerBytes } from './format.ts'
 
 export interface DiskCacheOptions extends CachedFilesOptions {
   /** Closed together with the cache. */
@@ -30,9 +27,6 @@ interface Fetch {
   isStale: boolean
 }
 
-/** Maximum number of objects whose first range read is tracked. */
-const firstReadsMax = 10_000
-
 /** Readers of the same object share its bytes and MUST NOT modify them. */
 export function openDiskCache(options: DiskCacheOptions): DiskCache {
   return new CachingStore(options)
@@ -49,8 +43,6 @@ class CachingStore implements DiskCache {
   /** Background fetches that `close` waits for. */
   private readonly running = new Set<Promise<void>>()
   private writing = 0
-  /** The start offset of the first range read of each object. */
-  private readonly firstReads = new Map<string, number>()
 
   constructor(options: DiskCacheOptions) {
     this.options = options
@@ -72,11 +64,7 @@ class CachingStore implements DiskCache {
     const cached = this.files.has(key) ? await this.files.read(key, range) : undefined
     if (cached !== undefined) return cached
     const running = this.fetches.get(key)
-    if (running === undefined && range !== undefined) {
-      if (this.shouldFetchWhole(key, range)) this.fetch(key)
-      // Do not make the reader wait for the whole object.
-      return store.get(key, range, signal)
-    }
+    if (running === undefined && range !== undefined) return store.get(key, range, signal)
     const object = await abortable((running ?? this.fetch(key)).object, signal)
     return range === undefined ? object : object?.subarray(range.from, range.to)
   }
@@ -111,14 +99,6 @@ class CachingStore implements DiskCache {
         await this.files.drop(key)
       }
     }
-  }
-
-  private shouldFetchWhole(key: string, { from, to }: ByteRange): boolean {
-    // Reading a block's header says nothing about what is read next.
-    if (from === 0 && to === headerBytes) return false
-    const first = this.firstReads.get(key)
-    if (first === undefined) setRecent(this.firstReads, key, from, firstReadsMax)
-    return first !== undefined && first !== from && this.fetches.size < this.concurrency
   }
 
   /** Concurrent readers share one fetch. */

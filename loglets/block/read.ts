@@ -45,6 +45,12 @@ interface OpenedBlock {
   readonly isIntact: (at: number, entry: Uint8Array) => boolean
 }
 
+/** Sorted slices that lie in one block, or in none. */
+interface BlockSlices {
+  readonly block: Block | undefined
+  readonly slices: readonly Slice[]
+}
+
 interface Gap {
   readonly gap: GapKind
   readonly end: number
@@ -97,38 +103,47 @@ export function readSlices(
   slices: readonly Slice[],
 ): Promise<readonly SliceResult[]> {
   return readSorted(slices, positionOfSlice, async sorted => {
-    const { runs, blocks } = await splitByBlock(context, sorted)
+    const runs = await splitByBlock(context, sorted)
     const concurrency = Math.max(1, Math.floor(context.concurrency / runs.length))
+    const tables = runs.map(run => (needsMostParts(run) ? undefined : run.block))
     let started = 0
     return readRuns(runs, context.concurrency, run => {
+      if (run.block !== undefined && tables[started] === undefined)
+        context.reader.preferWhole(run.block)
       // The slices may skip blocks, which sequential read-ahead would not follow.
-      context.reader.prefetchTables(blocks.slice(started, started + prefetchesMax))
+      const next = tables.slice(started, started + prefetchesMax)
+      context.reader.prefetchTables(next.filter(block => block !== undefined))
       started++
-      return readBlockSlices(context, run, concurrency)
+      return readBlockSlices(context, run.slices, concurrency)
     })
   })
+}
+
+/** An estimate from the positions, because the entry table would already cost a part. */
+function needsMostParts({ block, slices }: BlockSlices): boolean {
+  if (block === undefined || block.bytes <= partBytes) return false
+  const parts = Math.ceil(block.bytes / partBytes)
+  const partOf = (slice: Slice): number =>
+    Math.floor(((slice.position - block.first) / block.count) * parts)
+  return new Set(slices.map(partOf)).size > parts / 2
 }
 
 /** Splits sorted slices into runs that each lie in one block, or below the trim point. */
 async function splitByBlock(
   context: ReadContext,
   slices: readonly Slice[],
-): Promise<{ readonly runs: readonly (readonly Slice[])[]; readonly blocks: readonly Block[] }> {
-  const runs: (readonly Slice[])[] = []
-  const blocks: Block[] = []
+): Promise<readonly BlockSlices[]> {
+  const runs: BlockSlices[] = []
   for (let i = 0; i < slices.length; ) {
     const at = (slices[i] as Slice).position
-    let to = context.markers.trim?.before ?? 0
-    if (at >= to) {
-      const block = await findBlock(context, at)
-      to = block === undefined ? at + 1 : block.first + block.count
-      if (block !== undefined) blocks.push(block)
-    }
+    const before = context.markers.trim?.before ?? 0
+    const block = at < before ? undefined : await findBlock(context, at)
+    const to = block === undefined ? Math.max(before, at + 1) : block.first + block.count
     const run = slices.slice(i, runEnd(slices, i, to, positionOfSlice))
-    runs.push(run)
+    runs.push({ block, slices: run })
     i += run.length
   }
-  return { runs, blocks }
+  return runs
 }
 
 async function readBlockSlices(

@@ -104,17 +104,13 @@ describe('a disk cache', () => {
     expect(requests).toEqual([keyOf(1)])
   })
 
-  it('reads only the header at first, and fetches the object for a sequential reader', async () => {
+  it('fetches nothing besides the ranges that are requested', async () => {
     behind.objects.set(keyOf(1), objectOf(1))
     const cache = open()
-    const header = { from: 0, to: 37 }
-    for (let i = 0; i < 3; i++) await cache.get(keyOf(1), header)
-    expect(requests).toEqual(Array(3).fill(`${keyOf(1)} 0-37`))
-    requests = []
-    for (const from of [40, 50, 60]) await cache.get(keyOf(1), { from, to: from + 10 })
+    const starts = [0, 40, 50, 60]
+    for (const from of starts) await cache.get(keyOf(1), { from, to: from + 10 })
     await settle()
-    await cache.get(keyOf(1), header)
-    expect(requests.toSorted()).toEqual([keyOf(1), `${keyOf(1)} 40-50`])
+    expect(requests).toEqual(starts.map(from => `${keyOf(1)} ${from}-${from + 10}`))
   })
 
   it('caches neither mutable nor absent objects', async () => {

@@ -125,6 +125,17 @@ describe('large blocks', () => {
     expect(store.stats.bytes).toBeLessThan(1.05 * bytes)
   })
 
+  it('are fetched whole instead of in parts for slices that lie in most parts', async () => {
+    const loglet = await open(store)
+    const positions = Array.from({ length: perBlock }, (_, i) => position(2 * i))
+    const results = await loglet.readSlices(
+      positions.map(at => ({ position: at, start: 0, length: 1 })),
+    )
+    expect(results).toEqual(positions.map(at => Uint8Array.of(at)))
+    // One for each block, also for those that were read ahead.
+    expect(store.stats.bytes / store.stats.gets).toBeGreaterThan(bytes / blocks)
+  })
+
   it('are not fetched further ahead than the cache holds', async () => {
     await readRange(await open(store, 12 * mib), 0, blocks * perBlock)
     expect(store.stats.bytes).toBeLessThan(1.2 * bytes)
