@@ -21,6 +21,8 @@ export interface StorePolicy {
   readonly writesChecksums: () => boolean
   /** False until all cluster members know the copy of the heads at the end of a block. */
   readonly writesHeads: () => boolean
+  /** False until all cluster members can read blocks that are grouped by partition. */
+  readonly groupsBlocks: () => boolean
   /** Undefined unless this process is registered in the metastore. */
   readonly fence?: () => WriteFence | undefined
 }

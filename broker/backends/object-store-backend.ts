@@ -16,7 +16,7 @@ export type ProbeableStore = BlockStore & { probe(): Promise<void>; close(): Pro
 export interface ObjectStoreBackendOptions<T>
   extends Pick<
     BlockProviderOptions<T>,
-    'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads'
+    'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads' | 'splitter'
   > {
   readonly policy: StorePolicy
   /** The store's name in operator-facing messages. */

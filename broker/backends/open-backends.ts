@@ -12,7 +12,7 @@ import type { DataDirectory } from '../host/data-directory.ts'
 import type { Finding } from '../host/health.ts'
 import { aboveWatermark } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
+import { groupedBlocksLevel, integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
 import type { StorePolicy, WriteFence } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
@@ -62,6 +62,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     isReadOnly: () => settings.readOnly || directory?.origin.isCopy === true,
     writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,
     writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
+    groupsBlocks: () => (directory?.level() ?? 0) >= groupedBlocksLevel,
   }
   const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy })
   const builtIn = [

@@ -21,6 +21,7 @@ import { S3MetaStore } from '../../loglets/s3/s3-metastore.ts'
 import { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import { openS3Store } from '../../loglets/s3/s3-store.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { splitByPartition } from '../state/entry/entry-pieces.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { AwsEnvironment } from './aws-environment.ts'
 import type { Backend, StorePolicy } from './backend.ts'
@@ -73,6 +74,7 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
       cached: diskCaches(options),
       flushMsOf: address => parseS3Address(address).flushMs,
       writesHeads: options.policy.writesHeads,
+      splitter: () => (options.policy.groupsBlocks() ? splitByPartition : undefined),
     }),
     stats,
     quotaStore: spec => {

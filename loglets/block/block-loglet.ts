@@ -34,6 +34,8 @@ import type { BlockStore } from './block-store.ts'
 import { Blocks } from './blocks.ts'
 import { FeedClient, type ReadSlices } from './feed-client.ts'
 import { FeedServer } from './feed-server.ts'
+import type { SplitEntry } from './group-entries.ts'
+import { GroupedReader } from './grouped-reader.ts'
 import { Markers } from './markers.ts'
 import type { PartCache } from './part-cache.ts'
 import { readNext, readSlices } from './read.ts'
@@ -69,6 +71,8 @@ export interface BlockLogletOptions {
   readonly writesChecksums: () => boolean
   /** See `BlockProviderOptions.writesHeads`. */
   readonly writesHeads: (() => boolean) | undefined
+  /** See `BlockProviderOptions.splitter`. */
+  readonly splitter: () => SplitEntry | undefined
   readonly onClosed: () => Promise<void>
 }
 
@@ -85,6 +89,7 @@ export class BlockLoglet implements Loglet {
   private readonly reader: BlockReader
   /** Like `reader`, but does not read ahead into blocks with a trailer. */
   private readonly headsReader: BlockReader
+  private readonly grouped: GroupedReader
   private readonly writer: Writer
   private readonly trimmer: Trimmer
   private readonly recent: RecentEntries
@@ -104,7 +109,7 @@ export class BlockLoglet implements Loglet {
 
   constructor(options: BlockLogletOptions) {
     const { id, kind, clock, random, cache, cachePrefix, isNew, sequencing, preferred } = options
-    const { writesChecksums, writesHeads, flushMs } = options
+    const { writesChecksums, writesHeads, splitter, flushMs } = options
     const closing = this.closeController.signal
     // One listener per request.
     setMaxListeners(0, closing)
@@ -142,8 +147,10 @@ export class BlockLoglet implements Loglet {
       },
     })
     const reading = { id, store, marks: markers, cache, cachePrefix }
-    this.reader = new BlockReader({ ...reading, nextBlock: block => this.blocks.nextBlock(block) })
+    const nextBlock = this.blocks.nextBlock.bind(this.blocks)
+    this.reader = new BlockReader({ ...reading, nextBlock })
     const { blocks, reader } = this
+    this.grouped = new GroupedReader({ reader, cache, cachePrefix, nextBlock })
     const recent = new RecentEntries(options.ring, () => markers.trim?.before ?? 0)
     this.recent = recent
     this.writer = new Writer({
@@ -162,6 +169,7 @@ export class BlockLoglet implements Loglet {
       nodes: () => Math.max(1, sequencing?.members().length ?? 1),
       trailerOffset: () => (writesHeads?.() === true ? (this.headOffset ?? 0) : undefined),
       writesChecksums,
+      splitter,
     })
     this.trimmer = new Trimmer({ id, store, markers, blocks, clock, closing, readHeader })
     const storedHeads =
@@ -297,9 +305,9 @@ export class BlockLoglet implements Loglet {
   }
 
   private get readContext(): Parameters<typeof readNext>[0] {
-    const { blocks, reader, markers } = this
+    const { blocks, reader, grouped, markers } = this
     const { id, store } = this.options
-    return { id, blocks, reader, markers, concurrency: store.concurrency }
+    return { id, blocks, reader, grouped, markers, concurrency: store.concurrency }
   }
 
   /** A broker caches its own records, so without other nodes only the heads are kept. */

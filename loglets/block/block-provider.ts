@@ -16,6 +16,7 @@ import {
 import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
+import type { SplitEntry } from './group-entries.ts'
 import { inspectLoglet } from './inspect.ts'
 import { successorPrefix } from './keys.ts'
 import { graceMsDefault } from './markers.ts'
@@ -47,6 +48,11 @@ export interface BlockProviderOptions<T>
   readonly writesChecksums?: () => boolean
   /** For a store with range reads: whether large blocks get a copy of their heads (`stored-heads.ts`). */
   readonly writesHeads?: () => boolean
+  /**
+   * For a store with range reads: how to split entries, so that blocks are grouped by key (`group-entries.ts`). It
+   * returns undefined while any process that uses the store cannot read grouped blocks.
+   */
+  readonly splitter?: () => SplitEntry | undefined
   /** The flush interval of an address (`flush-interval.ts`), if it has one. */
   readonly flushMsOf?: (address: T) => number | undefined
 }
@@ -209,7 +215,7 @@ export class BlockLogletProvider<T> implements LogletProvider {
     isNew: boolean,
   ): BlockLoglet {
     const { kind, clock, random, sequencing, writesChecksums = () => true } = this.options
-    const { parse, flushMsOf, writesHeads } = this.options
+    const { parse, flushMsOf, writesHeads, splitter = () => undefined } = this.options
     const { isUncached = false } = params
     const loglet = new BlockLoglet({
       kind,
@@ -227,6 +233,7 @@ export class BlockLogletProvider<T> implements LogletProvider {
       graceMs: this.graceMs,
       writesChecksums,
       writesHeads,
+      splitter,
       onClosed: async () => {
         stop?.()
         await release()

@@ -3,11 +3,12 @@
 // The read-ahead window is measured in bytes, so it spans many small blocks. A reader that stays sequential gets large
 // blocks with one request each, and so does one that needs most parts of a block. The disk cache keeps those.
 //
-// Stores with small blocks are read in whole objects, because most of them do not support range reads.
+// Stores with small blocks are read in whole objects, because most of them do not support range reads. A grouped
+// block is one part too, because its entries are not contiguous; grouped-reader.ts reads smaller ranges of it.
 
 import { setRecent } from '../../wire/lru.ts'
 import type { BlockStore, ByteRange } from './block-store.ts'
-import { headerBytes } from './format.ts'
+import { headerBytes, isGroupedBlock } from './format.ts'
 import type { Block } from './index-page.ts'
 import { blockKey } from './keys.ts'
 import type { Markers } from './markers.ts'
@@ -30,7 +31,7 @@ const wholeBytesMax = 2 << 20
 /** Maximum number of sequential readers tracked for read-ahead. */
 const streamsMax = 32
 /** The read-ahead window of one reader, and the longer one in which large blocks are fetched whole. */
-const windowBytes = 4 << 20
+export const windowBytes = 4 << 20
 const wholeWindowBytes = 16 << 20
 /** Consecutive parts that a reader must have requested before large blocks are fetched whole. */
 const wholeRunMin = 4
@@ -83,9 +84,31 @@ export class BlockReader {
       options.store.blockBytes <= wholeBytesMax ? Number.POSITIVE_INFINITY : partBytes
   }
 
-  /** Bytes `[from, to)` of a block; undefined if the block is missing or truncated. */
-  read(block: Block, from: number, to: number): Promise<ObjectRange | undefined> {
-    return this.readParts(block, from, to, i => this.readAhead(block, i))
+  /**
+   * Bytes `[from, to)` of a block; undefined if the block is missing or truncated. Read-ahead skips grouped blocks
+   * unless the caller reads whole entries.
+   */
+  read(
+    block: Block,
+    from: number,
+    to: number,
+    readsEntries: boolean,
+  ): Promise<ObjectRange | undefined> {
+    return this.readParts(block, from, to, i => this.readAhead(block, i, readsEntries))
+  }
+
+  /** All of a grouped block, which may be truncated; undefined if it is missing. */
+  readGrouped(block: Block, readsAhead: boolean): Promise<Uint8Array | undefined> {
+    const object = this.options.cache.get(this.cacheKey(block.block, 0), block.bytes, () =>
+      this.fetch(block.block, undefined),
+    )
+    if (readsAhead) this.readAhead(block, 0, true)
+    return object
+  }
+
+  /** Whether all of a grouped block is cached or being loaded. */
+  hasGrouped({ block }: Block): boolean {
+    return this.options.cache.has(this.cacheKey(block, 0))
   }
 
   /** The first `length` bytes of a block, which hold its entry table. Does not trigger read-ahead. */
@@ -140,7 +163,9 @@ export class BlockReader {
     if (!prefetch && !isWhole) return store.get(key, { from: 0, to: headerBytes })
     // Bypass the cache: a reader that shared this request would mistake "not found" for data loss.
     const found = await store.get(key, this.rangeOf(0))
-    if (found !== undefined) cache.put(this.cacheKey(block, 0), found)
+    if (found === undefined) return undefined
+    if (found.length < this.partBytes || !isGroupedBlock(found))
+      cache.put(this.cacheKey(block, 0), found)
     return found
   }
 
@@ -155,7 +180,8 @@ export class BlockReader {
     return `${this.options.cachePrefix}/${block}.${i}`
   }
 
-  private sizeOf({ bytes }: Block, i: number): number {
+  private sizeOf({ bytes, directoryBytes }: Block, i: number): number {
+    if (directoryBytes > 0) return bytes
     return i === 0
       ? Math.min(bytes, this.partBytes)
       : Math.min(this.partBytes, bytes - i * this.partBytes)
@@ -175,7 +201,7 @@ export class BlockReader {
 
   private prefetchPart(block: Block, i: number): void {
     this.options.cache.prefetch(this.cacheKey(block.block, i), this.sizeOf(block, i), () =>
-      this.fetch(block.block, this.rangeOf(i)),
+      this.fetch(block.block, block.directoryBytes > 0 ? undefined : this.rangeOf(i)),
     )
   }
 
@@ -188,10 +214,8 @@ export class BlockReader {
       )
   }
 
-  private async fetch(
-    block: number,
-    range: ByteRange | undefined,
-  ): Promise<Uint8Array | undefined> {
+  /** Bypasses the part cache. Undefined if the block is missing, trimmed or removed. */
+  async fetch(block: number, range: ByteRange | undefined): Promise<Uint8Array | undefined> {
     const { marks, store, id } = this.options
     const found = await marks.withFreshMarkers(() => store.get(blockKey(id, block), range))
     const isFreed = marks.isGone || block < (marks.trim?.resumePoint.block ?? 0)
@@ -199,27 +223,32 @@ export class BlockReader {
   }
 
   private next(block: Block, i: number): { readonly block: Block; readonly i: number } | undefined {
-    if ((i + 1) * this.partBytes < block.bytes) return { block, i: i + 1 }
+    if (block.directoryBytes === 0 && (i + 1) * this.partBytes < block.bytes)
+      return { block, i: i + 1 }
     const after = this.options.nextBlock(block)
     return after === undefined ? undefined : { block: after, i: 0 }
   }
 
   /** Doubles the read-ahead window with each consecutive part that a reader requests. */
-  private readAhead(block: Block, i: number): void {
+  private readAhead(block: Block, i: number, withGrouped: boolean): void {
     const { cache } = this.options
     let next = this.next(block, i)
     if (next === undefined) return
     const current = this.cacheKey(block.block, i)
     const expected = this.cacheKey(next.block.block, next.i)
-    if (this.streams.has(expected)) return
-    const run = (this.streams.get(current) ?? 0) + 1
+    const known = this.streams.get(expected)
+    // The second read of a grouped block counts like the second part of another.
+    if (known !== undefined && (known > 1 || block.directoryBytes === 0)) return
+    const run = (known ?? this.streams.get(current) ?? 0) + 1
     this.streams.delete(current)
     setRecent(this.streams, expected, run, streamsMax)
     const count = run === 1 ? 0 : Math.min(2 ** (run - 1), prefetchesMax)
     let bytes = 0
     for (let n = 0; n < count && bytes < wholeWindowBytes && next !== undefined; n++) {
       if (!cache.canReadAhead) return
-      if (run >= wholeRunMin && next.i === 0 && this.canFetchWhole(next.block))
+      if (next.block.directoryBytes > 0) {
+        if (withGrouped && cache.hasRoomFor(next.block.bytes)) this.prefetchPart(next.block, 0)
+      } else if (run >= wholeRunMin && next.i === 0 && this.canFetchWhole(next.block))
         this.prefetchWhole(next.block)
       else if (bytes < windowBytes) this.prefetchPart(next.block, next.i)
       bytes += this.sizeOf(next.block, next.i)

@@ -9,7 +9,7 @@
 // result and it never changes. A writer can therefore pipeline blocks: if another writer takes one of its keys, its
 // later blocks link to a block that will never exist, which makes them void.
 //
-// Memory: two numbers per block since the last full index page, and one number per earlier page.
+// Memory: three numbers per block since the last full index page, and one number per earlier page.
 
 import { partitionPoint } from '../../wire/binary-search.ts'
 import { setRecent } from '../../wire/lru.ts'
@@ -317,5 +317,5 @@ function extend(indexPage: IndexPage, header: BlockHeader): void {
       )
     indexPage.nonce = header.nonce
   }
-  indexPage.add(isValid ? header.count : 0, blockBytes(header))
+  indexPage.add(isValid ? header.count : 0, blockBytes(header), header.directoryBytes)
 }

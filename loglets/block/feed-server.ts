@@ -15,7 +15,7 @@ import { countField, itemsMessage, listField, NativeError } from '../native/mess
 import type { Message, MessageValue } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import type { Blocks } from './blocks.ts'
-import { type BlockHeader, encodePreamble } from './format.ts'
+import { type BlockHeader, encodeHeader } from './format.ts'
 import type { RecentEntries } from './recent-entries.ts'
 
 export interface FeedServerOptions {
@@ -66,7 +66,7 @@ export class FeedServer {
         ? []
         : recent.read(known, blocks.tail, headsBytesMax, countField(request, 'headOffset'))
     return {
-      headers: headers.map(header => encodePreamble(header, [])),
+      headers: headers.map(encodeHeader),
       heads: itemsMessage(heads),
       isComplete: !blocks.sealed && block + headers.length >= blocks.resumePoint.block,
     }

@@ -1,9 +1,11 @@
 // The binary format of a block, which is an immutable object.
 //
 //   header    magic | kind (1 byte) | first position (float64) | count | entry bytes | nonce | previous nonce
+//   "LLB3"    header | directory bytes | header CRC | directory | count × entry CRC | runs
 //   "LLB2"    header | header CRC | count × (entry end | entry CRC) | table CRC | entries
 //   "LLB1"    header | count × entry end | entries
 //
+// "LLB3" is a grouped block: its entries are stored as runs of pieces with the same key (directory.ts).
 // "LLB1" has no checksums and is written below feature level 12. Entry ends are relative to the first entry. Numbers
 // are big-endian and 4 bytes unless noted; a nonce is 8 bytes. CRCs are CRC-32.
 
@@ -24,6 +26,8 @@ export interface BlockHeader {
   /** The nonce of the preceding block; {@link noNonce} for the first block. */
   readonly previous: string
   readonly hasChecksums: boolean
+  /** Set only in a grouped block. */
+  readonly directoryBytes?: number
 }
 
 export interface EntryTable {
@@ -34,28 +38,47 @@ export interface EntryTable {
 }
 
 const fieldBytes = 37
-const crcBytes = 4
-/** Enough to decode a header of either format. */
-export const headerBytes = fieldBytes + crcBytes
+export const crcBytes = 4
+const checksummedHeaderBytes = fieldBytes + crcBytes
+/** Enough to decode a header of any format. */
+export const headerBytes = checksummedHeaderBytes + 4
 export const noNonce = '0'.repeat(16)
 const plainMagic = 0x4c4c4231
 const checksummedMagic = 0x4c4c4232
+const groupedMagic = 0x4c4c4233
 const kinds: readonly BlockHeader['kind'][] = ['entries', 'seal']
 
-/** Bytes before the first entry. */
+/** Bytes before the first entry of a block that is not grouped. */
 export function preambleBytes(count: number, hasChecksums: boolean): number {
-  return hasChecksums ? headerBytes + 8 * count + crcBytes : fieldBytes + 4 * count
+  return hasChecksums ? checksummedHeaderBytes + 8 * count + crcBytes : fieldBytes + 4 * count
+}
+
+/** Where the sections of a grouped block start. */
+export function groupedLayout(block: { readonly count: number; readonly directoryBytes: number }): {
+  readonly directoryAt: number
+  readonly crcsAt: number
+  readonly runsAt: number
+} {
+  const crcsAt = headerBytes + block.directoryBytes
+  return { directoryAt: headerBytes, crcsAt, runsAt: crcsAt + crcBytes * block.count }
 }
 
 /** The object's size. */
-export const blockBytes = ({ count, entryBytes, hasChecksums }: BlockHeader): number =>
-  preambleBytes(count, hasChecksums) + entryBytes
+export function blockBytes({
+  count,
+  entryBytes,
+  hasChecksums,
+  directoryBytes,
+}: BlockHeader): number {
+  if (directoryBytes === undefined) return preambleBytes(count, hasChecksums) + entryBytes
+  return groupedLayout({ count, directoryBytes }).runsAt + entryBytes
+}
 
-/** Encodes the header and the entry table. */
-export function encodePreamble(header: BlockHeader, entries: readonly Entry[]): Uint8Array {
-  const { hasChecksums } = header
-  const bytes = Buffer.allocUnsafe(preambleBytes(entries.length, hasChecksums))
-  bytes.writeUInt32BE(hasChecksums ? checksummedMagic : plainMagic, 0)
+export function encodeHeader(header: BlockHeader): Buffer {
+  const { hasChecksums, directoryBytes } = header
+  const bytes = Buffer.allocUnsafe(headerBytes)
+  const ungroupedMagic = hasChecksums ? checksummedMagic : plainMagic
+  bytes.writeUInt32BE(directoryBytes === undefined ? ungroupedMagic : groupedMagic, 0)
   bytes.writeUInt8(kinds.indexOf(header.kind), 4)
   bytes.writeDoubleBE(header.first, 5)
   bytes.writeUInt32BE(header.count, 13)
@@ -63,14 +86,23 @@ export function encodePreamble(header: BlockHeader, entries: readonly Entry[]): 
   bytes.write(header.nonce, 21, 'hex')
   bytes.write(header.previous, 29, 'hex')
   let at = fieldBytes
+  if (directoryBytes !== undefined) at = bytes.writeUInt32BE(directoryBytes, at)
   if (hasChecksums) at = bytes.writeUInt32BE(crc32(bytes.subarray(0, at)), at)
+  return bytes.subarray(0, at)
+}
+
+/** Encodes the header and the entry table of a block that is not grouped. */
+export function encodePreamble(header: BlockHeader, entries: readonly Entry[]): Uint8Array {
+  const { hasChecksums } = header
+  const bytes = Buffer.allocUnsafe(preambleBytes(entries.length, hasChecksums))
+  let at = encodeHeader(header).copy(bytes)
   let end = 0
   for (const entry of entries) {
     end += entryBytes(entry)
     at = bytes.writeUInt32BE(end, at)
     if (hasChecksums) at = bytes.writeUInt32BE(entryCrc(entry), at)
   }
-  if (hasChecksums) bytes.writeUInt32BE(crc32(bytes.subarray(headerBytes, at)), at)
+  if (hasChecksums) bytes.writeUInt32BE(crc32(bytes.subarray(checksummedHeaderBytes, at)), at)
   return bytes
 }
 
@@ -92,12 +124,12 @@ export function decodeHeader(key: string, bytes: Uint8Array): BlockHeader {
 export function decodeTable(preamble: Uint8Array, count: number): EntryTable | undefined {
   const view = asBuffer(preamble)
   const header = headerOf(view)
-  if (header?.count !== count) return undefined
+  if (header?.count !== count || header.directoryBytes !== undefined) return undefined
   const { hasChecksums } = header
   const base = preambleBytes(count, hasChecksums)
   if (view.length < base) return undefined
-  if (hasChecksums && !endsWithCrc(view.subarray(headerBytes, base))) return undefined
-  const [start, step] = hasChecksums ? [headerBytes, 8] : [fieldBytes, 4]
+  if (hasChecksums && !endsWithCrc(view.subarray(checksummedHeaderBytes, base))) return undefined
+  const [start, step] = hasChecksums ? [checksummedHeaderBytes, 8] : [fieldBytes, 4]
   const endOf = (i: number): number => base + (i < 0 ? 0 : view.readUInt32BE(start + step * i))
   return {
     bounds: i => [endOf(i - 1), endOf(i)],
@@ -105,6 +137,10 @@ export function decodeTable(preamble: Uint8Array, count: number): EntryTable | u
       !hasChecksums || crc32(bytes) === view.readUInt32BE(start + step * i + 4),
   }
 }
+
+/** Whether the bytes start with the header of a grouped block. */
+export const isGroupedBlock = (bytes: Uint8Array): boolean =>
+  headerOf(asBuffer(bytes))?.directoryBytes !== undefined
 
 /** Whether the last four bytes are the CRC of the preceding ones. */
 export function endsWithCrc(bytes: Buffer): boolean {
@@ -116,10 +152,12 @@ function headerOf(view: Buffer): BlockHeader | undefined {
   const kind = view.length < fieldBytes ? undefined : kinds[view.readUInt8(4)]
   if (kind === undefined) return undefined
   const magic = view.readUInt32BE(0)
+  const isGrouped = magic === groupedMagic
+  const length = isGrouped ? headerBytes : checksummedHeaderBytes
   const hasChecksums =
-    magic === checksummedMagic &&
-    view.length >= headerBytes &&
-    endsWithCrc(view.subarray(0, headerBytes))
+    (isGrouped || magic === checksummedMagic) &&
+    view.length >= length &&
+    endsWithCrc(view.subarray(0, length))
   if (!hasChecksums && magic !== plainMagic) return undefined
   return {
     kind,
@@ -129,8 +167,9 @@ function headerOf(view: Buffer): BlockHeader | undefined {
     nonce: view.toString('hex', 21, 29),
     previous: view.toString('hex', 29, 37),
     hasChecksums,
+    ...(isGrouped && { directoryBytes: view.readUInt32BE(fieldBytes) }),
   }
 }
 
-const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
+export const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
   Buffer.from(buffer, byteOffset, length)

@@ -6,6 +6,9 @@
 // `end` is the first position after the block, relative to the page's first position. Void blocks and seals hold no
 // positions. Numbers are big-endian and 4 bytes unless noted. Pages written below feature level 12 have no CRC, which
 // is detected from their length.
+//
+// If the page has a grouped block, each block also has its `directory bytes`, and a zero byte precedes the CRC. Earlier
+// releases reject a page of that odd length, and then stop at the block's header instead of reporting a loss.
 
 import { partitionPoint } from '../../wire/binary-search.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
@@ -21,6 +24,8 @@ export interface Block {
   readonly count: number
   /** Size of the object. */
   readonly bytes: number
+  /** 0 unless the block is grouped. */
+  readonly directoryBytes: number
 }
 
 export const pageBlocks = new Knob('block.pageBlocks', 256)
@@ -32,6 +37,7 @@ export class IndexPage {
   /** First position of each block. */
   readonly firstPositions: number[] = []
   readonly sizes: number[] = []
+  private readonly directorySizes: number[] = []
   /** First position after the page. */
   tail: number
   /** The nonce of the last valid block. */
@@ -52,9 +58,10 @@ export class IndexPage {
     return { block: this.next, first: this.tail, nonce: this.nonce }
   }
 
-  add(count: number, bytes: number): void {
+  add(count: number, bytes: number, directoryBytes = 0): void {
     this.firstPositions.push(this.tail)
     this.sizes.push(bytes)
+    this.directorySizes.push(directoryBytes)
     this.tail += count
   }
 
@@ -69,19 +76,25 @@ export class IndexPage {
     const first = this.firstPositions[i]
     if (first === undefined) return undefined
     const count = (this.firstPositions[i + 1] ?? this.tail) - first
-    return { block, first, count, bytes: this.sizes[i] as number }
+    const [bytes, directoryBytes] = [this.sizes[i] as number, this.directorySizes[i] as number]
+    return { block, first, count, bytes, directoryBytes }
   }
 
-  encode(hasChecksum: boolean): Uint8Array {
-    const length = pageHeaderBytes + 8 * this.firstPositions.length
-    const bytes = Buffer.allocUnsafe(length + (hasChecksum ? 4 : 0))
+  encode(writesChecksums: boolean): Uint8Array {
+    const hasGrouped = this.directorySizes.some(size => size > 0)
+    const hasChecksum = writesChecksums || hasGrouped
+    const step = hasGrouped ? 12 : 8
+    const length = pageHeaderBytes + step * this.firstPositions.length + (hasGrouped ? 1 : 0)
+    const bytes = Buffer.alloc(length + (hasChecksum ? 4 : 0))
     const base = this.firstPositions[0] ?? this.tail
     bytes.writeDoubleBE(this.block, 0)
     bytes.writeDoubleBE(base, 8)
     bytes.write(this.nonce, 16, 'hex')
     this.sizes.forEach((size, i) => {
-      bytes.writeUInt32BE((this.firstPositions[i + 1] ?? this.tail) - base, pageHeaderBytes + 8 * i)
-      bytes.writeUInt32BE(size, pageHeaderBytes + 8 * i + 4)
+      const at = pageHeaderBytes + step * i
+      bytes.writeUInt32BE((this.firstPositions[i + 1] ?? this.tail) - base, at)
+      bytes.writeUInt32BE(size, at + 4)
+      if (hasGrouped) bytes.writeUInt32BE(this.directorySizes[i] as number, at + 8)
     })
     if (hasChecksum) bytes.writeUInt32BE(crc32(bytes.subarray(0, length)), length)
     return bytes
@@ -90,13 +103,16 @@ export class IndexPage {
   /** Returns undefined if the bytes are corrupt. */
   static decode(encoded: Uint8Array): IndexPage | undefined {
     const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
-    if (bytes.length < pageHeaderBytes || bytes.length % 4 !== 0) return undefined
+    if (bytes.length < pageHeaderBytes || bytes.length % 4 > 1) return undefined
     if (bytes.length % 8 !== 0 && !endsWithCrc(bytes)) return undefined
     const base = bytes.readDoubleBE(8)
     const nonce = bytes.toString('hex', 16, 24)
     const page = new IndexPage({ block: bytes.readDoubleBE(0), first: base, nonce })
-    for (let at = pageHeaderBytes; at + 8 <= bytes.length; at += 8)
-      page.add(base + bytes.readUInt32BE(at) - page.tail, bytes.readUInt32BE(at + 4))
+    const step = bytes.length % 4 === 1 ? 12 : 8
+    for (let at = pageHeaderBytes; at + step <= bytes.length; at += step) {
+      const count = base + bytes.readUInt32BE(at) - page.tail
+      page.add(count, bytes.readUInt32BE(at + 4), step === 12 ? bytes.readUInt32BE(at + 8) : 0)
+    }
     return page
   }
 }

@@ -1,8 +1,8 @@
 // `readNext` and `readSlices` over blocks. The index maps a position to a block, and the block's entry table to its
 // bytes.
 //
-// An entry that fails its checksum is reported as `lost`. Slices are not verified here: the broker uses them to read
-// batches, which have their own CRC.
+// An entry that fails its checksum is reported as `lost`. Slices are verified only in grouped blocks: the broker uses
+// them to read batches, which have their own CRC.
 
 import {
   type GapItem,
@@ -25,6 +25,7 @@ import {
 import { type BlockReader, partBytes } from './block-reader.ts'
 import type { Blocks } from './blocks.ts'
 import { decodeTable, preambleBytes } from './format.ts'
+import { type GroupedReader, unverified } from './grouped-reader.ts'
 import type { Block } from './index-page.ts'
 import type { Markers } from './markers.ts'
 import { prefetchesMax } from './part-cache.ts'
@@ -33,6 +34,7 @@ export interface ReadContext {
   readonly id: string
   readonly blocks: Blocks
   readonly reader: BlockReader
+  readonly grouped: GroupedReader
   readonly markers: Markers
   /** Maximum in-flight requests per call. */
   readonly concurrency: number
@@ -42,8 +44,12 @@ export interface ReadContext {
 interface OpenedBlock {
   readonly block: Block
   readonly bounds: (at: number) => readonly [number, number]
-  readonly isIntact: (at: number, entry: Uint8Array) => boolean
+  /** Loads the entries `[first, last]`; undefined if the block is missing or truncated. */
+  readonly load: (first: number, last: number) => Promise<CopyEntry | undefined>
 }
+
+/** Returns a copy of the entry at a position; undefined if it is corrupt. */
+type CopyEntry = (at: number) => Uint8Array | undefined
 
 /** Sorted slices that lie in one block, or in none. */
 interface BlockSlices {
@@ -71,9 +77,9 @@ export async function readNext(
       at = Math.min(to, before)
       continue
     }
-    const opened = await openBlock(context, at)
+    const opened = await openBlock(context, at, await findBlock(context, at))
     if ('gap' in opened) return [...items, gapItem(opened, at, to)]
-    const { block, bounds, isIntact } = opened
+    const { block } = opened
     const end = endWithinLimit(
       opened,
       at,
@@ -82,11 +88,11 @@ export async function readNext(
     )
     if (end === at && items.length > 0) return items
     const last = Math.max(at, end - 1)
-    const range = await context.reader.read(block, bounds(at)[0], bounds(last)[1])
-    if (range === undefined) return [...items, gapItem(await gapAt(context, at, block), at, to)]
+    const copyEntry = await opened.load(at, last)
+    if (copyEntry === undefined) return [...items, gapItem(await gapAt(context, at, block), at, to)]
     for (; at <= last; at++) {
-      const entry = range.copy(...bounds(at))
-      if (!isIntact(at, entry)) {
+      const entry = copyEntry(at)
+      if (entry === undefined) {
         await context.reader.invalidate(block.block, block.bytes)
         return [...items, gapItem({ gap: 'lost', end: at + 1 }, at, to)]
       }
@@ -105,11 +111,11 @@ export function readSlices(
   return readSorted(slices, positionOfSlice, async sorted => {
     const runs = await splitByBlock(context, sorted)
     const concurrency = Math.max(1, Math.floor(context.concurrency / runs.length))
-    const tables = runs.map(run => (needsMostParts(run) ? undefined : run.block))
+    const wholes = runs.map(needsMostParts)
+    const tables = runs.map(({ block }, i) => (wholes[i] || isGrouped(block) ? undefined : block))
     let started = 0
     return readRuns(runs, context.concurrency, run => {
-      if (run.block !== undefined && tables[started] === undefined)
-        context.reader.preferWhole(run.block)
+      if (run.block !== undefined && wholes[started]) context.reader.preferWhole(run.block)
       // The slices may skip blocks, which sequential read-ahead would not follow.
       const next = tables.slice(started, started + prefetchesMax)
       context.reader.prefetchTables(next.filter(block => block !== undefined))
@@ -119,9 +125,11 @@ export function readSlices(
   })
 }
 
+const isGrouped = (block: Block | undefined): boolean => (block?.directoryBytes ?? 0) > 0
+
 /** An estimate from the positions, because the entry table would already cost a part. */
 function needsMostParts({ block, slices }: BlockSlices): boolean {
-  if (block === undefined || block.bytes <= partBytes) return false
+  if (block === undefined || block.bytes <= partBytes || isGrouped(block)) return false
   const parts = Math.ceil(block.bytes / partBytes)
   const partOf = (slice: Slice): number =>
     Math.floor(((slice.position - block.first) / block.count) * parts)
@@ -153,8 +161,10 @@ async function readBlockSlices(
 ): Promise<readonly SliceResult[]> {
   const first = (slices[0] as Slice).position
   const before = context.markers.trim?.before ?? 0
-  const opened =
-    first < before ? { gap: 'trimmed' as const, end: before } : await openBlock(context, first)
+  if (first < before) return withGap(context, slices, { gap: 'trimmed', end: before })
+  const block = await findBlock(context, first)
+  if (block !== undefined && isGrouped(block)) return readGroupedSlices(context, block, slices)
+  const opened = await openBlock(context, first, block)
   if ('gap' in opened) return withGap(context, slices, opened)
   const runs: Slice[][] = []
   let part = -1
@@ -169,6 +179,35 @@ async function readBlockSlices(
   return readRuns(runs, concurrency, run => readPartSlices(context, opened, run))
 }
 
+/** If a run is corrupt, its slices are taken from the entries that still match their own CRCs. */
+async function readGroupedSlices(
+  context: ReadContext,
+  block: Block,
+  slices: readonly Slice[],
+): Promise<readonly SliceResult[]> {
+  const { grouped, reader } = context
+  const results = await grouped.readSlices(block, slices)
+  if (!results.includes(unverified)) return results
+  await reader.invalidate(block.block)
+  const entries = await grouped.readEntries(block, reader)
+  if (entries === undefined) {
+    await reader.invalidate(block.block)
+    return withGap(context, slices, await gapAt(context, (slices[0] as Slice).position, block))
+  }
+  let last: { readonly at: number; readonly entry: Uint8Array | undefined } | undefined
+  const recovered = slices.map((slice, i): SliceResult => {
+    if (results[i] !== unverified) return results[i] as SliceResult
+    const { position: at, start, length } = slice
+    if (last?.at !== at) last = { at, entry: entries.entry(at) }
+    if (last.entry === undefined)
+      return { gap: 'lost', detail: `block ${block.block} of loglet ${context.id} is corrupt` }
+    checkSlice(slice, last.entry.length)
+    return last.entry.slice(start, start + length)
+  })
+  if (!recovered.every(result => result instanceof Uint8Array)) await reader.invalidate(block.block)
+  return recovered
+}
+
 /** Reads slices that start in the same part of a block. */
 async function readPartSlices(
   context: ReadContext,
@@ -178,7 +217,7 @@ async function readPartSlices(
   const offsetOf = (slice: Slice): number => opened.bounds(slice.position)[0] + slice.start
   const first = slices[0] as Slice
   const end = slices.reduce((max, slice) => Math.max(max, offsetOf(slice) + slice.length), 0)
-  const range = await context.reader.read(opened.block, offsetOf(first), end)
+  const range = await context.reader.read(opened.block, offsetOf(first), end, false)
   if (range !== undefined)
     return copySlices(slices, (slice, target) => {
       const from = offsetOf(slice)
@@ -226,22 +265,44 @@ async function findBlock({ blocks, id }: ReadContext, at: number): Promise<Block
   return blocks.find(at)
 }
 
-async function openBlock(context: ReadContext, at: number): Promise<OpenedBlock | Gap> {
-  const { reader } = context
-  const block = await findBlock(context, at)
-  const size = Math.min(preambleBytes(block?.count ?? 0, true), block?.bytes ?? 0)
-  const preamble = block === undefined ? undefined : await reader.readTable(block, size)
-  if (block === undefined || preamble === undefined) return gapAt(context, at, block)
-  const table = decodeTable(preamble.view(0, size), block.count)
-  if (table === undefined) {
-    await reader.invalidate(block.block, block.bytes)
-    return gapAt(context, at, block)
+async function openBlock(
+  context: ReadContext,
+  at: number,
+  block: Block | undefined,
+): Promise<OpenedBlock | Gap> {
+  if (block === undefined) return gapAt(context, at)
+  const opened = await (isGrouped(block) ? openGrouped : openUngrouped)(context, block)
+  if (opened !== undefined) return opened
+  await context.reader.invalidate(block.block, block.bytes)
+  return gapAt(context, at, block)
+}
+
+async function openGrouped(
+  { grouped, reader }: ReadContext,
+  block: Block,
+): Promise<OpenedBlock | undefined> {
+  const entries = await grouped.readEntries(block, reader)
+  return entries && { block, bounds: entries.bounds, load: async () => entries.entry }
+}
+
+async function openUngrouped(
+  { reader }: ReadContext,
+  block: Block,
+): Promise<OpenedBlock | undefined> {
+  const size = Math.min(preambleBytes(block.count, true), block.bytes)
+  const preamble = await reader.readTable(block, size)
+  const table = preamble && decodeTable(preamble.view(0, size), block.count)
+  if (table === undefined) return undefined
+  const bounds: OpenedBlock['bounds'] = at => table.bounds(at - block.first)
+  const load: OpenedBlock['load'] = async (first, last) => {
+    const range = await reader.read(block, bounds(first)[0], bounds(last)[1], true)
+    if (range === undefined) return undefined
+    return at => {
+      const entry = range.copy(...bounds(at))
+      return table.isIntact(at - block.first, entry) ? entry : undefined
+    }
   }
-  return {
-    block,
-    bounds: n => table.bounds(n - block.first),
-    isIntact: (n, entry) => table.isIntact(n - block.first, entry),
-  }
+  return { block, bounds, load }
 }
 
 /** Classifies the gap at `at` and finds its end. @throws {LogletLostError} if the loglet is gone */

@@ -29,6 +29,7 @@ import type { Clock, Random } from '../ports/ports.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import type { Blocks } from './blocks.ts'
 import { type BlockHeader, encodePreamble } from './format.ts'
+import { groupEntries, isWorthGrouping, type SplitEntry } from './group-entries.ts'
 import { blockKey } from './keys.ts'
 import type { Markers } from './markers.ts'
 import { encodeTrailer } from './stored-heads.ts'
@@ -52,13 +53,15 @@ export interface WriterOptions {
   /** Where the entries' heads start; undefined if blocks must not get a trailer (`stored-heads.ts`). */
   readonly trailerOffset: () => number | undefined
   readonly writesChecksums: () => boolean
+  /** Undefined if blocks must not be grouped. */
+  readonly splitter: () => SplitEntry | undefined
 }
 
 interface InFlightBlock {
   readonly block: number
-  readonly header: BlockHeader
+  /** Gets the size of the directory if the block is grouped, before it is sent. */
+  header: BlockHeader
   readonly group: readonly PendingAppend[]
-  readonly parts: readonly Uint8Array[]
   /** `created`: the store created the block, as the markers confirm. `exists`: the key holds this or another one. */
   state: 'sent' | 'created' | 'exists'
 }
@@ -249,10 +252,9 @@ export class Writer {
   }
 
   private send(group: readonly PendingAppend[]): void {
-    const { blocks, random, writesChecksums, trailerOffset, store } = this.options
+    const { blocks, random, writesChecksums } = this.options
     const last = this.inFlight.at(-1)
     const resumePoint = blocks.resumePoint
-    const entries = group.map(({ entry }) => entry)
     const header: BlockHeader = {
       kind: 'entries',
       first: last === undefined ? resumePoint.first : last.header.first + last.header.count,
@@ -262,13 +264,8 @@ export class Writer {
       previous: last?.header.nonce ?? resumePoint.nonce,
       hasChecksums: writesChecksums(),
     }
-    const parts = [encodePreamble(header, entries), ...entries.flat()]
-    const offset = trailerOffset()
-    const trailer =
-      offset === undefined ? undefined : encodeTrailer(entries, header.entryBytes, offset, store)
-    if (trailer !== undefined) parts.push(trailer)
     const block = last === undefined ? resumePoint.block : last.block + 1
-    const sent: InFlightBlock = { block, header, group, parts, state: 'sent' }
+    const sent: InFlightBlock = { block, header, group, state: 'sent' }
     this.inFlight.push(sent)
     this.inFlightBytes += header.entryBytes
     this.writeBlock(sent).catch(error => {
@@ -278,10 +275,22 @@ export class Writer {
   }
 
   private async writeBlock(sent: InFlightBlock): Promise<void> {
-    const { store, markers, clock, id, closing } = this.options
+    const { store, markers, clock, id, closing, splitter, trailerOffset } = this.options
+    const entries = sent.group.map(({ entry }) => entry)
+    const { entryBytes } = sent.header
+    const split = isWorthGrouping(entryBytes, store) ? splitter() : undefined
+    const grouped = split && (await groupEntries(sent.header, entries, split, clock, closing))
+    // Once its appends are settled or requeued, the block must not use their buffers.
+    if (!this.inFlight.includes(sent)) return
+    sent.header = grouped?.header ?? sent.header
+    const parts = [...(grouped?.parts ?? [encodePreamble(sent.header, entries), ...entries.flat()])]
+    const offset = trailerOffset()
+    const trailer =
+      offset === undefined ? undefined : encodeTrailer(entries, entryBytes, offset, store)
+    if (trailer !== undefined) parts.push(trailer)
     const key = blockKey(id, sent.block)
     const sentAt = clock.now()
-    const created = await markers.withFreshMarkers(() => store.create(key, sent.parts, closing))
+    const created = await markers.withFreshMarkers(() => store.create(key, parts, closing))
     this.createMs = clock.now() - sentAt
     if (!this.inFlight.includes(sent)) return
     const isDeleted = markers.isRemoved || sent.block < (markers.trim?.resumePoint.block ?? 0)
