@@ -1,11 +1,11 @@
 // The binary format of a block, which is an immutable object.
 //
 //   header    magic | kind (1 byte) | first position (float64) | count | entry bytes | nonce | previous nonce
-//   "LLB3"    header | directory bytes | header CRC | directory | count × entry CRC | runs
+//   "LLBG"    header | directory bytes | header CRC | directory | count × entry CRC | runs
 //   "LLB2"    header | header CRC | count × (entry end | entry CRC) | table CRC | entries
 //   "LLB1"    header | count × entry end | entries
 //
-// "LLB3" is a grouped block: its entries are stored as runs of pieces with the same key (directory.ts).
+// "LLBG" is a grouped block: its entries are stored as runs of pieces with the same key (directory.ts).
 // "LLB1" has no checksums and is written below feature level 12. Entry ends are relative to the first entry. Numbers
 // are big-endian and 4 bytes unless noted; a nonce is 8 bytes. CRCs are CRC-32.
 
@@ -45,7 +45,8 @@ export const headerBytes = checksummedHeaderBytes + 4
 export const noNonce = '0'.repeat(16)
 const plainMagic = 0x4c4c4231
 const checksummedMagic = 0x4c4c4232
-const groupedMagic = 0x4c4c4233
+/** Not "LLB3", which one flipped bit would turn into the format without checksums. */
+const groupedMagic = 0x4c4c4247
 const kinds: readonly BlockHeader['kind'][] = ['entries', 'seal']
 
 /** Bytes before the first entry of a block that is not grouped. */

@@ -27,7 +27,7 @@ export interface EncodedBlock {
 /** For bytes that are read only with their whole entry. */
 export const noKey = 0
 /** Below this fraction of the target size, one request for a whole block is cheaper than two for a part of it. */
-const groupedFractionMin = 1 / 128
+const groupedFractionMin = 1 / 512
 /** Smaller buffers are joined, because the store pays for each buffer. */
 const copyBelowBytes = 4096
 /** Appends wait for the encoding, so it yields less often than background work. */

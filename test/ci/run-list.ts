@@ -16,7 +16,8 @@ export const runList: TestList = {
     files: longFiles({
       'chaos/acceptance': 'applications',
       'chaos/reliability': 'supply-chain',
-      'integration/backends': 'etcd-store kafka-loglet s3-store versions zookeeper-session',
+      'integration/backends':
+        'etcd-store kafka-loglet one-partition s3-store versions zookeeper-session',
       'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
         verifiable/proof zookeeper/differential`,
       'integration/broker/cli': 'admin/health sql/file-columns',
@@ -51,8 +52,8 @@ export const runList: TestList = {
   upgrade: {
     workers: 1,
     files: longFiles({
-      'compatibility/upgrade': `resume-tokens rolling-upgrade stored-buckets stored-layouts stored-loglets
-        stored-recovery`,
+      'compatibility/upgrade': `grouped-blocks resume-tokens rolling-upgrade stored-buckets stored-layouts
+        stored-loglets stored-recovery`,
     }),
   },
   guard: { guard: lastRelease },

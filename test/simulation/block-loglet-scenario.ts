@@ -9,6 +9,7 @@ import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import { type EntryItem, type Loglet, LogletError, position } from '../../loglets/contract.ts'
 import { headOf, headPrefixBytes, writeHeadPrefix } from '../../loglets/entry-head.ts'
 import { readEntries } from '../../loglets/read-entries.ts'
+import { splitAnywhere } from '../support/loglets/block/split-anywhere.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimBlockStore, type StoreFaults, storeOf } from './sim-block-store.ts'
@@ -187,6 +188,8 @@ class LogletRun {
       cacheBytesMax: world.rng.pick([500, 5000, 1 << 20]),
       flushMsOf: () => this.flushMs,
       writesHeads: () => true,
+      // Both formats alternate in one loglet.
+      splitter: () => (this.payloads % 3 === 0 ? undefined : splitAnywhere),
       ...(this.isSequenced && self !== this.stranger ? { sequencing } : {}),
     })
   }

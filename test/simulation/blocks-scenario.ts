@@ -5,6 +5,7 @@
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import type { Net } from '../../loglets/ports/net.ts'
+import { splitAnywhere } from '../support/loglets/block/split-anywhere.ts'
 import { auditBucket } from './bucket-auditor.ts'
 import { ClusterRun } from './cluster-scenario.ts'
 import { chainChangeErrors } from './expected-errors.ts'
@@ -51,6 +52,7 @@ export async function blocksScenario(seed: number): Promise<RunResult> {
         cacheBytesMax: rng.pick([5000, 1 << 20]),
         flushMsOf: () => flushMs,
         writesHeads: () => true,
+        splitter: () => (seed % 2 === 0 ? splitAnywhere : undefined),
         ...(isSequenced ? { sequencing: { net, self, incarnation, members } } : {}),
       }),
     ]

@@ -2,6 +2,7 @@
 // lose their disks at once; in the others the log also moves to `native` and back. In the end, the store must hold
 // nothing but the chain's loglets.
 
+import { splitByPartition } from '../../broker/state/entry/entry-pieces.ts'
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import { logletsOf } from '../../loglets/chain.ts'
 import { segmentIdOf } from '../../loglets/registry.ts'
@@ -42,6 +43,7 @@ export function bucketScenario(seed: number, hasTables = false): Promise<RunResu
           clock: process,
           random: rng,
           graceMs: 100,
+          splitter: () => splitByPartition,
           sequencing: { net, self, incarnation, members },
         }),
       ]

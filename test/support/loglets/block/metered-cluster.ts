@@ -4,6 +4,7 @@
 import { BlockLogletProvider } from '../../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../../loglets/block/block-store.ts'
 import { parseFlushInterval } from '../../../../loglets/block/flush-interval.ts'
+import type { SplitEntry } from '../../../../loglets/block/group-entries.ts'
 import { SimBlockStore } from '../../../simulation/sim-block-store.ts'
 import { SimNet } from '../../../simulation/sim-net.ts'
 import { Process, World } from '../../../simulation/world.ts'
@@ -30,6 +31,7 @@ export interface NodeOptions {
   /** The class of another release. */
   readonly Provider?: typeof BlockLogletProvider
   readonly cacheBytesMax?: number
+  readonly splitter?: () => SplitEntry | undefined
 }
 
 const noTraffic = (): Traffic => ({ put: 0, get: 0, list: 0, delete: 0, readBytes: 0 })
@@ -64,6 +66,7 @@ export class MeteredCluster {
       isMember = true,
       Provider = BlockLogletProvider,
       cacheBytesMax = 8 * this.store.blockBytes,
+      splitter = () => undefined,
     } = options
     const process = new Process(this.world)
     const sequencing = {
@@ -85,6 +88,7 @@ export class MeteredCluster {
       random: this.world.rng,
       cacheBytesMax,
       writesHeads: () => true,
+      splitter,
       flushMsOf: address => {
         const [, flush] = address.split('?flush=')
         return flush === undefined ? undefined : parseFlushInterval(flush)

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { BlockLogletProvider, type OpenStore } from '../../../../loglets/block/block-provider.ts'
 import { StoreError } from '../../../../loglets/block/block-store.ts'
+import type { SplitEntry } from '../../../../loglets/block/group-entries.ts'
 import type { Sequencing } from '../../../../loglets/block/sequencing.ts'
 import {
   type ConformanceApi,
@@ -120,6 +121,7 @@ const plain = (bytes: Uint8Array | undefined): Uint8Array | undefined =>
 export function logletsOver(
   open: (root: string) => OpenStore | Promise<OpenStore>,
   sequencing?: () => Sequencing,
+  split?: SplitEntry,
 ): LogletFixture {
   return async () => {
     const root = freshRoot()
@@ -134,6 +136,7 @@ export function logletsOver(
         open: () => withoutClose(store),
         clock: nodeClock,
         random: nodeRandom,
+        splitter: () => split,
         ...(sequencing === undefined ? {} : { sequencing: sequencing() }),
       })
     }

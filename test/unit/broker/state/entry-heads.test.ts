@@ -11,8 +11,11 @@ import {
   encodeEntryWithHead,
   parseEntry,
 } from '../../../../broker/state/entry/entry.ts'
+import { splitByPartition } from '../../../../broker/state/entry/entry-pieces.ts'
+import { noKey } from '../../../../loglets/block/group-entries.ts'
 import { entryBytesMax } from '../../../../loglets/contract.ts'
 import { headOf } from '../../../../loglets/entry-head.ts'
+import { dataFrame } from '../../../../loglets/striped/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { joinBytes } from '../../../../wire/bytes/join-bytes.ts'
 import { ManualMachine } from '../../../support/broker/engine/manual-machine.ts'
@@ -160,5 +163,56 @@ describe('an entry with a head', () => {
       .index(topicId, rebuilt)
       .map(({ lsn, start, length }) => manual.entries[lsn]?.subarray(start, start + length))
     expect(stored).toEqual([part(300).batch, part(50_000).batch].map(b => new Uint8Array(b)))
+  })
+})
+
+describe('the pieces of an entry for a grouped block', () => {
+  it('hold each batch whole, with at most 64 bytes before it, in any version and framing', () => {
+    const flags = fc.record({
+      hasHead: fc.boolean(),
+      isFramed: fc.boolean(),
+      isJoined: fc.boolean(),
+    })
+    fc.assert(
+      fc.property(fc.array(anyCommand, { maxLength: 6 }), flags, (commands, how) => {
+        const { buffers, parsed } = (how.hasHead ? encodeEntryWithHead : encodeEntry)(
+          header,
+          commands,
+        )
+        const entry = how.isFramed ? dataFrame(buffers) : buffers
+        const pieces = splitByPartition(how.isJoined ? [joinBytes(entry)] : entry)
+        const batches = parsed.commands
+          .flatMap(({ batchStarts }, i) =>
+            batchesOf(commands[i] as Command).map(({ batch: { length } }, n) => ({
+              end: (batchStarts[n] as number) + Number(how.isFramed) + length,
+              length,
+            })),
+          )
+          .filter(({ length }) => length > 0)
+          .sort((a, b) => a.end - b.end)
+        const keyed = pieces
+          .map(({ key, end }, i) => ({ key, end, length: end - (pieces[i - 1]?.end ?? 0) }))
+          .filter(({ key }) => key !== noKey)
+        expect(keyed.map(({ end }) => end)).toEqual(batches.map(({ end }) => end))
+        const framings = keyed.map(({ length }, i) => length - (batches[i]?.length ?? 0))
+        expect(framings.filter(bytes => bytes < 0 || bytes > 64)).toEqual([])
+      }),
+    )
+  })
+
+  it('have a key for each partition, in the order of topics and partitions', () => {
+    const commands = [1, 2].flatMap(topicId =>
+      [0, 1, 999].map(
+        (partition): Command => ({ type: 'produce', ...part(10, topicId), partition }),
+      ),
+    )
+    const keys = splitByPartition(encodeEntry(header, commands).buffers).map(({ key }) => key)
+    expect(keys.filter((key, i) => key > (keys[i - 1] ?? noKey))).toHaveLength(commands.length)
+  })
+
+  it('are none for other bytes', () => {
+    const whole = joinBytes(encodeEntryWithHead(header, [produce(1000)]).buffers)
+    for (const entry of [[Uint8Array.of(0)], [Uint8Array.of(1)], [empty, whole.subarray(0, 50)]])
+      expect(splitByPartition(entry)).toEqual([])
   })
 })
