@@ -28,10 +28,11 @@ export interface EncodedBlock {
 export const noKey = 0
 /** Below this fraction of the target size, one request for a whole block is cheaper than two for a part of it. */
 const groupedFractionMin = 1 / 512
-/** Smaller buffers are joined, because the store pays for each buffer. */
+/** Smaller pieces are copied, because the store pays for each buffer. */
 const copyBelowBytes = 4096
 /** Appends wait for the encoding, so it yields less often than background work. */
 const sliceLimits = { msMax: 4 }
+const noBytes = new Uint8Array()
 
 export const isWorthGrouping = (bytes: number, { blockBytes }: BlockStore): boolean =>
   bytes >= blockBytes * groupedFractionMin
@@ -45,84 +46,135 @@ export async function groupEntries(
   signal: AbortSignal,
 ): Promise<EncodedBlock | undefined> {
   const slicer = new TimeSlicer(clock, sliceLimits)
-  const runs = new RunBuilder()
+  const pieces = new PieceList()
   for (const entry of entries) {
-    runs.add(entry, split(entry))
+    pieces.add(split(entry), entryBytes(entry))
     if (slicer.isOver) await slicer.next(signal)
   }
-  const runKeys = [...runs.buffers.keys()].sort((a, b) => a - b)
-  if (runKeys.filter(key => key !== noKey).length < 2) return undefined
+  const runs = [...pieces.runsByKey.values()].sort((a, b) => a.key - b.key)
+  if (runs.filter(({ key }) => key !== noKey).length < 2) return undefined
+  const copies = Buffer.allocUnsafeSlow(runs.reduce((sum, run) => sum + run.copiedBytes, 0))
+  for (let i = 0, at = 0; i < runs.length; at += (runs[i++] as Run).copiedBytes)
+    (runs[i] as Run).start(i, copies, at)
   const entryCrcs = Buffer.allocUnsafe(crcBytes * entries.length)
   for (const [i, entry] of entries.entries()) {
     entryCrcs.writeUInt32BE(entryCrc(entry), crcBytes * i)
+    pieces.distribute(entry)
     if (slicer.isOver) await slicer.next(signal)
   }
-  const stored: Entry[] = []
   const runCrcs: number[] = []
-  for (const key of runKeys) {
-    const run = joinSmall(runs.buffers.get(key) as Entry)
-    stored.push(run)
-    runCrcs.push(entryCrc(run))
+  for (const run of runs) {
+    runCrcs.push(entryCrc(run.finish()))
     if (slicer.isOver) await slicer.next(signal)
   }
-  const runOf = new Map(runKeys.map((key, run) => [key, run]))
   const directory = encodeDirectory({
-    runKeys,
+    runKeys: runs.map(({ key }) => key),
     runCrcs,
     entryLengths: entries.map(entryBytes),
-    pieceRuns: runs.pieceKeys.map(key => runOf.get(key) as number),
-    pieceLengths: runs.pieceLengths,
+    pieceRuns: pieces.runs.map(({ index }) => index),
+    pieceLengths: pieces.lengths,
   })
   const header = { ...plain, hasChecksums: true, directoryBytes: directory.length }
-  return {
-    header,
-    parts: [encodeHeader(header), directory, entryCrcs, ...joinSmall(stored.flat())],
-  }
+  const stored = joinAdjacent(runs.flatMap(({ buffers }) => buffers))
+  return { header, parts: [encodeHeader(header), directory, entryCrcs, ...stored] }
 }
 
-class RunBuilder {
-  readonly buffers = new Map<number, Uint8Array[]>()
-  readonly pieceKeys: number[] = []
-  readonly pieceLengths: number[] = []
+/** The pieces of a block in log order. All entries are added first, and then distributed in the same order. */
+class PieceList {
+  readonly runsByKey = new Map<number, Run>()
+  readonly runs: Run[] = []
+  readonly lengths: number[] = []
+  private next = 0
 
-  add(entry: Entry, pieces: readonly Piece[]): void {
-    const bytes = entryBytes(entry)
-    const rest = pieces.at(-1)?.end === bytes ? [] : [{ key: noKey, end: bytes }]
-    let [at, i, bufferStart] = [0, 0, 0]
-    for (const { key, end } of pieces.concat(rest)) {
+  add(pieces: readonly Piece[], bytes: number): void {
+    let at = 0
+    for (const { key, end } of pieces) {
       assert(end > at && end <= bytes && key === key >>> 0, 'the pieces cover their entry', end)
-      this.pieceKeys.push(key)
-      this.pieceLengths.push(end - at)
-      const run = this.runOf(key)
-      while (at < end) {
-        const buffer = entry[i] as Uint8Array
-        const [from, to] = [at - bufferStart, Math.min(buffer.length, end - bufferStart)]
+      this.addPiece(key, end - at)
+      at = end
+    }
+    if (at < bytes) this.addPiece(noKey, bytes - at)
+  }
+
+  /** Writes the entry's pieces to their runs. */
+  distribute(entry: Entry): void {
+    let left = 0
+    for (const buffer of entry) {
+      const { buffer: memory, byteOffset, length } = buffer
+      for (let from = 0; from < length; ) {
+        if (left === 0) left = this.lengths[this.next++] as number
+        const bytes = Math.min(left, length - from)
         // A whole buffer may have a cached CRC.
-        run.push(to - from === buffer.length ? buffer : buffer.subarray(from, to))
-        at = bufferStart + to
-        if (to < buffer.length) break
-        bufferStart = at
-        i++
+        const view = bytes === length ? buffer : new Uint8Array(memory, byteOffset + from, bytes)
+        const run = this.runs[this.next - 1] as Run
+        if ((this.lengths[this.next - 1] as number) < copyBelowBytes) run.copy(view)
+        else run.refer(view)
+        from += bytes
+        left -= bytes
       }
     }
   }
 
-  private runOf(key: number): Uint8Array[] {
-    const run = this.buffers.get(key) ?? []
-    if (run.length === 0) this.buffers.set(key, run)
-    return run
+  private addPiece(key: number, length: number): void {
+    let run = this.runsByKey.get(key)
+    if (run === undefined) this.runsByKey.set(key, (run = new Run(key)))
+    if (length < copyBelowBytes) run.copiedBytes += length
+    this.runs.push(run)
+    this.lengths.push(length)
   }
 }
 
-/** Joins each sequence of small buffers. */
-function joinSmall(buffers: Entry): Entry {
+/** Its small pieces are copied to its own range of a buffer that all runs share. */
+class Run {
+  readonly key: number
+  readonly buffers: Uint8Array[] = []
+  index = 0
+  copiedBytes = 0
+  private copies: Uint8Array = noBytes
+  /** `[from, to)` of the copies is not in `buffers` yet. */
+  private from = 0
+  private to = 0
+
+  constructor(key: number) {
+    this.key = key
+  }
+
+  start(index: number, copies: Uint8Array, at: number): void {
+    this.index = index
+    this.copies = copies
+    this.from = at
+    this.to = at
+  }
+
+  copy(bytes: Uint8Array): void {
+    this.copies.set(bytes, this.to)
+    this.to += bytes.length
+  }
+
+  refer(bytes: Uint8Array): void {
+    this.finish()
+    this.buffers.push(bytes)
+  }
+
+  finish(): Entry {
+    if (this.to > this.from) this.buffers.push(this.copies.subarray(this.from, this.to))
+    this.from = this.to
+    return this.buffers
+  }
+}
+
+/** Joins views that follow each other in memory, without a copy. */
+function joinAdjacent(views: Entry): Entry {
   const joined: Uint8Array[] = []
-  for (let from = 0, to = 1; from < buffers.length; from = to++) {
-    const isSmall = (i: number): boolean => (buffers[i]?.length ?? Infinity) < copyBelowBytes
-    while (isSmall(from) && isSmall(to)) to++
-    joined.push(
-      to - from > 1 ? Buffer.concat(buffers.slice(from, to)) : (buffers[from] as Uint8Array),
-    )
+  for (const view of views) {
+    const last = joined.at(-1)
+    if (last?.buffer === view.buffer && last.byteOffset + last.length === view.byteOffset)
+      joined[joined.length - 1] = new Uint8Array(
+        last.buffer,
+        last.byteOffset,
+        last.length + view.length,
+      )
+    else joined.push(view)
   }
   return joined
 }

@@ -11,14 +11,17 @@ import { parseEntry } from './entry.ts'
 
 /** This many bytes before a batch stay with it, because a read of adjacent batches includes the framing between. */
 const framingBytesMax = 64
+/** An entry is parsed from a contiguous copy. Up to this size they share a buffer, since new memory is slow to fill. */
+const scratchBytes = 2 << 20
+
+let scratch: Uint8Array | undefined
 
 /** A piece for each batch. None if the entry is not the broker's, such as a part of a checkpoint or a filler. */
 export function splitByPartition(entry: Entry): readonly Piece[] {
   const [first = new Uint8Array()] = entry
   const isFramed = first.length > 0 && frameKind(Buffer.concat(entry, prefixBytes + 1)) === 'data'
   const offset = isFramed ? prefixBytes : 0
-  const bytes =
-    entry.length === 1 ? first : copyHead(entry, offset, Infinity, 0, Buffer.allocUnsafe)
+  const bytes = entry.length === 1 ? first : copyHead(entry, offset, Infinity, 0, allocate)
   const batches: BatchPiece[] = []
   for (const command of parseCommands(bytes?.subarray(offset))) addBatches(command, offset, batches)
   // The batches in the head precede those in the body.
@@ -34,6 +37,12 @@ export function splitByPartition(entry: Entry): readonly Piece[] {
 
 interface BatchPiece extends Piece {
   readonly start: number
+}
+
+function allocate(length: number): Uint8Array {
+  if (length > scratchBytes) return Buffer.allocUnsafe(length)
+  scratch ??= Buffer.allocUnsafe(scratchBytes)
+  return scratch.subarray(0, length)
 }
 
 function parseCommands(bytes: Uint8Array | undefined): readonly LocatedCommand[] {
