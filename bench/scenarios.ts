@@ -32,6 +32,7 @@ import { topics } from './scale/topics.ts'
 import type { Scenario } from './scenario.ts'
 import { sdk } from './sdk/scenario.ts'
 import { sql } from './sql/scenario.ts'
+import { onePartition } from './storage/one-partition.ts'
 import { storage } from './storage/scenario.ts'
 import { storageStart } from './storage/start.ts'
 import { streamAppends } from './streams/appends.ts'
@@ -90,5 +91,6 @@ export const scenarios: readonly Scenario[] = [
   sendMemory,
   storage,
   storageStart,
+  onePartition,
   kafkaLoglet,
 ]

@@ -58,7 +58,7 @@ describe('npm run bench', () => {
     (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
-    (name.startsWith('storage') && 'skip' in minio)
+    ((name.startsWith('storage') || name === 'one-partition') && 'skip' in minio)
   const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
   const ordered = standalone.toSorted(

@@ -237,6 +237,7 @@ describe('scenarios', () => {
       'jobs-bullmq',
       'kafka',
       'kafka-loglet',
+      'one-partition',
       'paper-move',
       'scale-keyed-subscribers',
       'sql-scan',
