@@ -36,7 +36,8 @@ async function fill({ client, openConnection }: Release, url: string, s3: FakeS3
   await admin.sealLog()
   await send(1, 'trimmed')
   const { tail } = await admin.describeLog()
-  await send(smallBlocks, 'merged')
+  // Their merged block is large enough to be grouped by partition.
+  await send(smallBlocks, 'merged '.repeat(10))
   await admin.sealLog()
   await until(() => s3.objects.get('log/metastore')?.includes('"isMerged":true'))
   await admin.trimLog(tail, { force: true })
