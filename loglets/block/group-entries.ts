@@ -30,8 +30,12 @@ export const noKey = 0
 const groupedFractionMin = 1 / 512
 /** Smaller pieces are copied, because the store pays for each buffer. */
 const copyBelowBytes = 4096
-/** Appends wait for the encoding, so it yields less often than background work. */
-const sliceLimits = { msMax: 4 }
+/**
+ * About 5 ms, if a pass over a piece or over `bytesPerCost` costs 1. Appends wait for the encoding, and each yield adds
+ * a whole event loop iteration to their latency. So most blocks take one slice, however busy the machine is.
+ */
+const sliceLimits = { msMax: Infinity, costMax: 16_384 }
+const bytesPerCost = 2048
 const noBytes = new Uint8Array()
 
 export const isWorthGrouping = (bytes: number, { blockBytes }: BlockStore): boolean =>
@@ -48,8 +52,9 @@ export async function groupEntries(
   const slicer = new TimeSlicer(clock, sliceLimits)
   const pieces = new PieceList()
   for (const entry of entries) {
-    pieces.add(split(entry), entryBytes(entry))
-    if (slicer.isOver) await slicer.next(signal)
+    const found = split(entry)
+    pieces.add(found, entryBytes(entry))
+    if (slicer.step(1 + found.length)) await slicer.next(signal)
   }
   const runs = [...pieces.runsByKey.values()].sort((a, b) => a.key - b.key)
   if (runs.filter(({ key }) => key !== noKey).length < 2) return undefined
@@ -59,13 +64,13 @@ export async function groupEntries(
   const entryCrcs = Buffer.allocUnsafe(crcBytes * entries.length)
   for (const [i, entry] of entries.entries()) {
     entryCrcs.writeUInt32BE(entryCrc(entry), crcBytes * i)
-    pieces.distribute(entry)
-    if (slicer.isOver) await slicer.next(signal)
+    const count = pieces.distribute(entry)
+    if (slicer.step(count + entryBytes(entry) / bytesPerCost)) await slicer.next(signal)
   }
   const runCrcs: number[] = []
   for (const run of runs) {
     runCrcs.push(entryCrc(run.finish()))
-    if (slicer.isOver) await slicer.next(signal)
+    if (slicer.step(entryBytes(run.buffers) / bytesPerCost)) await slicer.next(signal)
   }
   const directory = encodeDirectory({
     runKeys: runs.map(({ key }) => key),
@@ -96,8 +101,9 @@ class PieceList {
     if (at < bytes) this.addPiece(noKey, bytes - at)
   }
 
-  /** Writes the entry's pieces to their runs. */
-  distribute(entry: Entry): void {
+  /** Writes the entry's pieces to their runs, and returns their number. */
+  distribute(entry: Entry): number {
+    const first = this.next
     let left = 0
     for (const buffer of entry) {
       const { buffer: memory, byteOffset, length } = buffer
@@ -113,6 +119,7 @@ class PieceList {
         left -= bytes
       }
     }
+    return this.next - first
   }
 
   private addPiece(key: number, length: number): void {
