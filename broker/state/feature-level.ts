@@ -66,7 +66,7 @@ export const longRunLevel = 24
 export const shareLimitsLevel = 25
 /** Tokens that can read only some record keys. */
 export const readKeysLevel = 26
-/** Blocks on storage backends that are grouped by partition. */
+/** Blocks on S3 that are grouped by partition. */
 export const groupedBlocksLevel = 27
 
 /** A node and the feature level that it supports. */
