@@ -74,7 +74,7 @@ export const onePartition = scenario<Params, Result>({
   title: 'Reading one partition of many',
   params: {
     tiny: { partitions: 10, records: 40, rounds: 1, delayMs: 1, baseline: '' },
-    short: { partitions: 100, records: 2000, rounds: 3, delayMs: 50, baseline: '' },
+    short: { partitions: 100, records: 1500, rounds: 5, delayMs: 50, baseline: '' },
     full: { partitions: 100, records: 20_000, rounds: 5, delayMs: 50, baseline: '' },
   },
   seconds: p =>

@@ -762,6 +762,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'block-loglet',
   },
   {
+    name: 'blocks: a slice of a grouped block starts where its piece does',
+    file: 'loglets/block/directory.ts',
+    find: ` + from + copied - endBefore(pieceEnds, i)`,
+    replace: ``,
+    scenario: 'block-loglet',
+  },
+  {
+    name: 'blocks: the index omits the directory of a grouped block',
+    file: 'loglets/block/blocks.ts',
+    find: `, header.directoryBytes)`,
+    replace: `)`,
+    scenario: 'bucket',
+  },
+  {
     name: 'heads: a summary omits the sequence of its batch',
     file: 'broker/state/entry/batch-summary.ts',
     find: `  writer.u32(summary.baseSequence)`,

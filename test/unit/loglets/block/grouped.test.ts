@@ -249,7 +249,7 @@ describe('the requests for blocks with 50 keys', () => {
   /** `isGrouped` decides for each block. */
   async function measure(
     read: (loglet: Loglet) => Promise<unknown>,
-    isGrouped = (_: number) => true,
+    isGrouped: (block: number) => boolean = () => true,
   ) {
     let result = { get: 0, readBytes: 0, ms: 0 }
     await MeteredCluster.run(async cluster => {
