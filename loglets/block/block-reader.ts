@@ -6,6 +6,7 @@
 // Stores with small blocks are read in whole objects, because most of them do not support range reads. A grouped
 // block is one part too, because its entries are not contiguous; grouped-reader.ts reads smaller ranges of it.
 
+import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { setRecent } from '../../wire/lru.ts'
 import type { BlockStore, ByteRange } from './block-store.ts'
 import { headerBytes, isGroupedBlock } from './format.ts'
@@ -77,9 +78,12 @@ export class BlockReader {
   private readonly partBytes: number
   /** For each sequential reader: the part it should request next, and how many it has read in a row. */
   private readonly streams = new Map<string, number>()
+  /** Even a few slices may need a whole grouped block, so the caller's limits do not bound these downloads. */
+  private readonly groupedBytes: WeightedSemaphore
 
   constructor(options: BlockReaderOptions) {
     this.options = options
+    this.groupedBytes = new WeightedSemaphore(options.store.concurrency * options.store.blockBytes)
     this.partBytes =
       options.store.blockBytes <= wholeBytesMax ? Number.POSITIVE_INFINITY : partBytes
   }
@@ -100,10 +104,16 @@ export class BlockReader {
   /** All of a grouped block, which may be truncated; undefined if it is missing. */
   readGrouped(block: Block, readsAhead: boolean): Promise<Uint8Array | undefined> {
     const object = this.options.cache.get(this.cacheKey(block.block, 0), block.bytes, () =>
-      this.fetch(block.block, undefined),
+      this.fetchGrouped(block),
     )
     if (readsAhead) this.readAhead(block, 0, true)
     return object
+  }
+
+  /** Bypasses the part cache. Undefined if the block is missing, trimmed or removed. */
+  fetchGrouped(block: Block, range?: ByteRange): Promise<Uint8Array | undefined> {
+    const bytes = range === undefined ? block.bytes : range.to - range.from
+    return this.groupedBytes.run(bytes, () => this.fetch(block.block, range))
   }
 
   /** Whether all of a grouped block is cached or being loaded. */
@@ -201,7 +211,9 @@ export class BlockReader {
 
   private prefetchPart(block: Block, i: number): void {
     this.options.cache.prefetch(this.cacheKey(block.block, i), this.sizeOf(block, i), () =>
-      this.fetch(block.block, block.directoryBytes > 0 ? undefined : this.rangeOf(i)),
+      block.directoryBytes > 0
+        ? this.fetchGrouped(block)
+        : this.fetch(block.block, this.rangeOf(i)),
     )
   }
 
@@ -214,8 +226,10 @@ export class BlockReader {
       )
   }
 
-  /** Bypasses the part cache. Undefined if the block is missing, trimmed or removed. */
-  async fetch(block: number, range: ByteRange | undefined): Promise<Uint8Array | undefined> {
+  private async fetch(
+    block: number,
+    range: ByteRange | undefined,
+  ): Promise<Uint8Array | undefined> {
     const { marks, store, id } = this.options
     const found = await marks.withFreshMarkers(() => store.get(blockKey(id, block), range))
     const isFreed = marks.isGone || block < (marks.trim?.resumePoint.block ?? 0)

@@ -126,7 +126,7 @@ export class GroupedReader {
     const { cache, reader } = this.options
     const { directoryAt: from, crcsAt: to } = groupedLayout(block)
     const table = await cache.get(this.cacheKey(block, 'directory'), to - from, async () => {
-      const encoded = object?.subarray(from, to) ?? (await reader.fetch(block.block, { from, to }))
+      const encoded = object?.subarray(from, to) ?? (await reader.fetchGrouped(block, { from, to }))
       return encoded && Directory.decode(encoded, block.count)?.table
     })
     return table && new Directory(table)
@@ -185,7 +185,7 @@ export class GroupedReader {
     const { cache, reader } = this.options
     const { runsAt } = groupedLayout(block)
     for (const { from, to, runs } of ranges) {
-      const fetching = reader.fetch(block.block, { from: runsAt + from, to: runsAt + to })
+      const fetching = reader.fetchGrouped(block, { from: runsAt + from, to: runsAt + to })
       for (const run of runs) {
         const range = directory.rangeOf(run)
         cache.prefetch(this.cacheKey(block, run), lengthOf(range), async () => {

@@ -250,6 +250,7 @@ describe('the requests for blocks with 50 keys', () => {
   async function measure(
     read: (loglet: Loglet) => Promise<unknown>,
     isGrouped: (block: number) => boolean = () => true,
+    blockBytes = 8 << 20,
   ) {
     let result = { get: 0, readBytes: 0, ms: 0 }
     await MeteredCluster.run(async cluster => {
@@ -266,7 +267,7 @@ describe('the requests for blocks with 50 keys', () => {
       const reader = await cluster.addNode('n2', { isMember: false }).provider.open(id, params)
       await reader.checkTail()
       result = await cluster.measure(() => read(reader))
-    })
+    }, blockBytes)
     return result
   }
 
@@ -292,6 +293,15 @@ describe('the requests for blocks with 50 keys', () => {
     )
     expect(get).toBeLessThanOrEqual(10 * blocks)
     expect(readBytes).toBeLessThan(1.2 * bytes)
+  })
+
+  it('download at most eight full blocks at a time', async () => {
+    const readEach = (loglet: Loglet): Promise<unknown> =>
+      Promise.all(
+        range(blocks).map(i => loglet.readNext(position(i * perBlock), position(count), 1)),
+      )
+    const { ms } = await measure(readEach, () => true, 1.05 * (bytes / blocks))
+    expect(ms).toBeGreaterThanOrEqual((blocks / 8) * latencyMs)
   })
 
   it('fetch no grouped block whole for one key because its neighbors are not grouped', async () => {
