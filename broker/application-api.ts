@@ -59,7 +59,7 @@ export { unpackTrusted } from './state/trusted-frame.ts'
 // Reads and writes.
 
 export { GroupWatch } from './engine/group-watch.ts'
-export type { ProposalResult } from './engine/proposer.ts'
+export type { ProposalResult } from './engine/proposal.ts'
 export { readPage, readRange } from './engine/read/read-range.ts'
 export { afterCorrection } from './engine/time/after-correction.ts'
 export { acceptedOrThrow, proposeOrThrow, rejectionError } from './service/propose.ts'

@@ -13,7 +13,7 @@ import { StateView } from './core/state-view.ts'
 import type { BrokerOptions, BrokerSettings } from './engine/broker-options.ts'
 import type { LevelGate } from './engine/level-gate.ts'
 import type { LogDescription, SwitchResult } from './engine/log-operations.ts'
-import type { ProposalResult } from './engine/proposer.ts'
+import type { ProposalOutcome, ProposalResult } from './engine/proposal.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
 import type { ClockGuard } from './engine/time/clock-guard.ts'
 import type { VerifyResult } from './engine/verify-log.ts'
@@ -78,6 +78,12 @@ export class Broker extends StateView implements BrokerCore {
 
   propose(command: Command): Promise<ProposalResult> {
     return this.engine.propose(command)
+  }
+
+  proposeBatches(
+    commands: readonly (Command & { readonly type: 'produce' })[],
+  ): Promise<readonly ProposalOutcome[]> {
+    return this.engine.proposeBatches(commands)
   }
 
   get isOldest(): boolean {

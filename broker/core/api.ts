@@ -15,7 +15,10 @@ export type { StateView }
 
 /** Proposals, read barriers and time. A write's result comes from apply. */
 export interface EngineApi
-  extends Pick<Engine, 'settings' | 'levels' | 'clockGuard' | 'propose' | 'isOldest'>,
+  extends Pick<
+      Engine,
+      'settings' | 'levels' | 'clockGuard' | 'propose' | 'proposeBatches' | 'isOldest'
+    >,
     Pick<ReadBarrier, 'sync' | 'fresh'>,
     Pick<Lifecycle, 'setWithdrawal' | 'endSessions'> {
   readonly isReadOnly: boolean

@@ -23,7 +23,8 @@ import { LevelGate } from '../engine/level-gate.ts'
 import { LogOperations } from '../engine/log-operations.ts'
 import { MemberWatch } from '../engine/member-watch.ts'
 import { Persister } from '../engine/persister.ts'
-import { type ProposalResult, Proposer } from '../engine/proposer.ts'
+import type { ProposalOutcome, ProposalResult } from '../engine/proposal.ts'
+import { Proposer } from '../engine/proposer.ts'
 import { LiveBatches } from '../engine/read/live-batches.ts'
 import { Reader } from '../engine/read/reader.ts'
 import { nearTailMs, TailCache } from '../engine/read/tail-cache.ts'
@@ -281,19 +282,41 @@ export class Engine {
    * @throws THROTTLED, STORAGE_FULL, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect); OUTCOME_UNKNOWN
    */
   propose(command: Command): Promise<ProposalResult> {
-    const { readOnly } = this.options
-    if (readOnly?.allows(command) === false) return Promise.reject(readOnly.writeError())
-    const overload = storeBackpressure(this.persister, command)
-    if (overload !== undefined) return Promise.reject(overload)
-    this.logOperations.onProposal()
     try {
-      const marked = this.machine.applications.markInline(command)
-      const noSpace = this.space.gate.admit(marked)
-      if (noSpace !== undefined) return Promise.reject(noSpace)
-      return this.proposer.propose(this.levels.admit(marked))
+      this.beginProposal(command)
+      return this.proposer.propose(this.admit(command))
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  /** Like {@link propose} for each command, with one promise. It never rejects: an error is its command's outcome. */
+  proposeBatches(
+    commands: readonly (Command & { readonly type: 'produce' })[],
+  ): Promise<readonly ProposalOutcome[]> {
+    try {
+      // These checks treat all `produce` commands alike.
+      if (commands[0] !== undefined) this.beginProposal(commands[0])
+    } catch (error) {
+      return Promise.resolve(commands.map(() => error as Error))
+    }
+    return this.proposer.proposeAll(commands, this.admit)
+  }
+
+  private beginProposal(command: Command): void {
+    const { readOnly } = this.options
+    if (readOnly?.allows(command) === false) throw readOnly.writeError()
+    const overload = storeBackpressure(this.persister, command)
+    if (overload !== undefined) throw overload
+    this.logOperations.onProposal()
+  }
+
+  /** @returns the command in the form in which it is appended */
+  private readonly admit = (command: Command, now?: number): Command => {
+    const marked = this.machine.applications.markInline(command)
+    const noSpace = this.space.gate.admit(marked, now)
+    if (noSpace !== undefined) throw noSpace
+    return this.levels.admit(marked)
   }
 
   /** Size of the live batches, and of all untrimmed log entries. */

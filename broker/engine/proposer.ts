@@ -26,6 +26,14 @@ import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
 import { type AppendLimits, isPaced, nextEntryBytes, pacingMs } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
+import {
+  isDecision,
+  type OutcomeListener,
+  Proposal,
+  ProposalGroup,
+  type ProposalOutcome,
+  type ProposalResult,
+} from './proposal.ts'
 import { ResultQueue } from './result-queue.ts'
 import { isBacklog } from './unavailable.ts'
 
@@ -63,25 +71,6 @@ export interface ProposerOptions extends AppendLimits {
   readonly onFull?: ((cause: Error) => void) | undefined
   /** Called when an append finds its segment unavailable. Resolves when the append should be retried. */
   readonly onUnavailable: (segmentIndex: number, cause: Error) => Promise<void>
-}
-
-/** A reconfiguration that delayed a proposal. */
-export interface SealDelay {
-  /** Index of the sealed segment. */
-  readonly index: number
-  /** Time from the seal, or from the proposal if that came later, until the next segment accepted appends. */
-  readonly pauseMs: number
-}
-
-export type ProposalResult = Decision & { readonly sealedAndRetried?: SealDelay }
-
-interface Proposal {
-  readonly command: Command
-  readonly bytes: number
-  /** Arrival time on the monotonic clock, ms. */
-  readonly at: number
-  readonly resolve: (result: ProposalResult) => void
-  readonly reject: (error: Error) => void
 }
 
 interface InFlightEntry {
@@ -179,29 +168,30 @@ export class Proposer {
 
   propose(command: Command): Promise<ProposalResult> {
     return new Promise((resolve, reject) => {
-      if (this.ended !== undefined) {
-        reject(this.ended)
-        return
+      this.enqueue(command, this.options.clock.now(), {
+        settle: outcome => (isDecision(outcome) ? resolve(outcome) : reject(outcome)),
+      })
+    })
+  }
+
+  /**
+   * Proposes commands in order, and resolves when each has its own outcome. Never rejects. `admit` is called once the
+   * earlier commands are queued. It returns the command to propose, or throws the error to reject it with.
+   */
+  proposeAll(
+    commands: readonly Command[],
+    admit: (command: Command, now: number) => Command,
+  ): Promise<readonly ProposalOutcome[]> {
+    return new Promise(resolve => {
+      const group = new ProposalGroup(commands.length, resolve)
+      const now = this.options.clock.now()
+      for (let i = 0; i < commands.length; i++) {
+        try {
+          this.enqueue(admit(commands[i] as Command, now), now, group, i)
+        } catch (error) {
+          group.settle(error as Error, i)
+        }
       }
-      if (this.rejectingWith !== undefined) {
-        reject(this.rejectingWith)
-        return
-      }
-      const bytes = commandBytes(command)
-      const limit = this.options.backlogBytesMax
-      if (this.backlogBytes + bytes > limit && !('isUrgent' in command && command.isUrgent)) {
-        reject(
-          new LogloomError(
-            'THROTTLED',
-            `the broker's append backlog is ${this.backlogBytes} bytes, and the limit is ${limit} (backlogBytesMax)`,
-            { limit, actual: this.backlogBytes + bytes },
-          ),
-        )
-        return
-      }
-      this.queue.push({ command, bytes, at: this.options.clock.now(), resolve, reject })
-      this.queueBytes += bytes
-      this.scheduleFlush()
     })
   }
 
@@ -270,9 +260,9 @@ export class Proposer {
   rejectQueued(matches: (command: Command) => boolean, cause: Error): void {
     const rejected = this.queue.filter(({ command }) => matches(command))
     this.queue = this.queue.filter(({ command }) => !matches(command))
-    for (const { bytes, reject } of rejected) {
-      this.queueBytes -= bytes
-      reject(toProtocolError(cause))
+    for (const proposal of rejected) {
+      this.queueBytes -= proposal.bytes
+      proposal.reject(toProtocolError(cause))
     }
   }
 
@@ -299,6 +289,24 @@ export class Proposer {
     this.inFlightBytes = 0
     this.opened?.reject(error)
     this.wakeIdle()
+  }
+
+  /** @throws if the proposal is rejected without having been queued */
+  private enqueue(command: Command, at: number, listener: OutcomeListener, index = 0): void {
+    const error = this.ended ?? this.rejectingWith
+    if (error !== undefined) throw error
+    const bytes = commandBytes(command)
+    const limit = this.options.backlogBytesMax
+    if (this.backlogBytes + bytes > limit && !('isUrgent' in command && command.isUrgent)) {
+      throw new LogloomError(
+        'THROTTLED',
+        `the broker's append backlog is ${this.backlogBytes} bytes, and the limit is ${limit} (backlogBytesMax)`,
+        { limit, actual: this.backlogBytes + bytes },
+      )
+    }
+    this.queue.push(new Proposal(command, bytes, at, listener, index))
+    this.queueBytes += bytes
+    this.scheduleFlush()
   }
 
   private scheduleFlush(): void {
@@ -404,10 +412,14 @@ export class Proposer {
     const { onStage } = this.options
     if (onStage === undefined) return 0
     let produces = 0
-    for (const { command, at } of proposals) {
-      if (command.type !== 'produce' && command.type !== 'publish') continue
-      produces++
-      onStage('queue', now - at, 1)
+    let reported = 0
+    for (let i = 0; i < proposals.length; i++) {
+      const { command, at } = proposals[i] as Proposal
+      if (command.type === 'produce' || command.type === 'publish') produces++
+      // Proposals that arrived together are reported together.
+      if (produces === reported || proposals[i + 1]?.at === at) continue
+      onStage('queue', now - at, produces - reported)
+      reported = produces
     }
     return produces
   }

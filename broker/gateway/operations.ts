@@ -44,7 +44,7 @@ const sessionOperations: Record<string, SessionOperation> = {
     hasByteStrings: ({ records }) => records !== undefined,
   },
   fetch: { ...withParser(parsers.fetch, serviceOperations.fetch), hasByteStrings: hasFilter },
-  // The parser returns one `produce` request per batch, and the rest handles each of them.
+  // The parser returns one `produce` request per batch, which `runProduceMany` runs.
   produceMany: { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation,
   subscribe: {
     ...withParser(parseSubscribe, { api: 'fetch', rule: mayRead, handle: subscribe }),

@@ -1,8 +1,7 @@
 // `produceMany`: several `produce` requests in one frame (protocol.md 4.3).
 //
-// Each batch passes through the request pipeline by itself, in order. Permissions, admission control, lanes, quotas,
-// metrics and the log therefore treat it exactly like a `produce`, and one batch can fail while the others succeed. A
-// malformed request is rejected before any batch runs.
+// Permissions, admission control, lanes, quotas, metrics and the log treat each batch like a `produce`, so one batch can
+// fail while the others succeed. A malformed request is rejected before any batch runs.
 
 import { batchHeaderBytes } from '../../wire/batches/batch.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
@@ -63,8 +62,8 @@ function tooManyBatches(): LogloomError {
 }
 
 /**
- * Like `RequestPipeline.run`, for a request that is parsed by {@link parseProduceMany}. `operation` handles one batch.
- * Each batch counts as a request in flight on the connection.
+ * Like `RequestPipeline.run`, for a request that is parsed by {@link parseProduceMany}. Each batch counts as a
+ * request in flight on the connection.
  */
 export function runProduceMany<C extends Caller>(
   pipeline: RequestPipeline<C>,
@@ -82,20 +81,10 @@ export function runProduceMany<C extends Caller>(
     pipeline.run({ op, operation, parse: rethrow, bytes }, respond)
     return
   }
-  const outcomes = requests.map((): Outcome | undefined => undefined) as Outcome[]
-  let pending = requests.length
-  // The first batch also accounts for the rest of the frame, so that quotas are charged for every byte.
-  let restBytes = bytes
-  for (const { batch } of requests) restBytes -= batch.length
   inbound.onRequestStart(0, requests.length - 1)
-  requests.forEach((request, i) => {
-    const ownBytes = request.batch.length + (i === 0 ? restBytes : 0)
-    pipeline.run({ op, operation, parse: () => request, bytes: ownBytes }, outcome => {
-      outcomes[i] = outcome
-      if (--pending > 0) return
-      inbound.onRequestEnd(0, requests.length - 1)
-      respond(combine(outcomes))
-    })
+  pipeline.runProduces(op, requests, bytes, outcomes => {
+    inbound.onRequestEnd(0, requests.length - 1)
+    respond(combine(outcomes))
   })
 }
 

@@ -12,7 +12,7 @@ import type { MemberCaller } from '../service/caller.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { Memberships } from '../service/groups/memberships.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
-import { type LaneSlot, Lanes } from '../service/write/lanes.ts'
+import { type LaneSlot, Lanes, type LaneTarget } from '../service/write/lanes.ts'
 import { toAuthError } from './handshake.ts'
 import type { ClientInfo } from './hello.ts'
 import type { Output } from './output.ts'
@@ -116,9 +116,9 @@ export class Session implements MemberCaller, Receiver {
   }
 
   /** @throws LIMIT_EXCEEDED if the lane has too much in flight */
-  enterLane(lane: string): LaneSlot {
+  enterLane(producerId: number, target?: LaneTarget): LaneSlot {
     this.lanes ??= new Lanes()
-    return this.lanes.enter(lane)
+    return this.lanes.enter(producerId, target)
   }
 
   get memberships(): Memberships {

@@ -9,8 +9,9 @@ import { LogloomError } from '../../wire/errors.ts'
 import { at } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
+import type { ProposalOutcome } from '../engine/proposal.ts'
 import type { ServiceContext } from '../service/context.ts'
-import { type ProduceCommand, proposeRecords } from '../service/write/append.ts'
+import { type ProduceCommand, proposeBatches, proposeRecords } from '../service/write/append.ts'
 import type { Decision } from '../state/commands.ts'
 
 interface Batch {
@@ -37,18 +38,28 @@ export class FirstBatches {
     return this.tracked.size === 0
   }
 
-  /** Resolves once the batches can be passed to {@link propose}. */
+  /** Resolves once the batches can be passed to {@link proposeAll}. */
   async waitBefore(batches: readonly Batch[]): Promise<void> {
     await Promise.allSettled(
       batches.flatMap(batch => this.tracked.get(batchLane(batch))?.decision ?? []),
     )
   }
 
-  propose(context: ServiceContext, batch: Batch): Promise<Decision> {
+  /** Proposes the batches in order. Never rejects: an error is its batch's outcome. */
+  proposeAll(
+    context: ServiceContext,
+    batches: readonly Batch[],
+  ): Promise<readonly ProposalOutcome[]> {
+    const commands = batches.map(({ command }) => command)
+    if (this.isEmpty && !commands.some(isFirst)) return proposeBatches(context, commands)
+    return Promise.all(
+      batches.map(batch => this.propose(context, batch).catch((error: Error) => error)),
+    )
+  }
+
+  private propose(context: ServiceContext, batch: Batch): Promise<Decision> {
     const { command } = batch
-    const { baseSequence, kafka, producerId } = command.header
-    const isFirst = baseSequence === 0 && producerId !== 0 && kafka?.transactional !== true
-    if (isFirst) return this.track(batchLane(batch), proposeRecords(context, command))
+    if (isFirst(command)) return this.track(batchLane(batch), proposeRecords(context, command))
     const first = this.isEmpty ? undefined : this.tracked.get(batchLane(batch))
     if (first === undefined) return proposeRecords(context, command)
     // The client may resend the first batch to another broker, so the error must not last.
@@ -88,6 +99,9 @@ export class FirstBatches {
     return decision
   }
 }
+
+const isFirst = ({ header }: ProduceCommand): boolean =>
+  header.baseSequence === 0 && header.producerId !== 0 && header.kafka?.transactional !== true
 
 const batchLane = ({ command, topic }: Batch): string =>
   laneKey(command.header, topic, command.partition)

@@ -2,12 +2,11 @@
 
 import { corrupt } from '../../wire/batches/batch-body.ts'
 import { crc32c } from '../../wire/bytes/crc32c.ts'
-import { viewOf } from '../../wire/bytes/view.ts'
+import { getI32, getU32, readI64 } from '../../wire/bytes/u64.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import {
   at,
   attribute,
-  i64,
   kafkaCodecs,
   kafkaHeaderBytes,
   readKafkaHeader,
@@ -18,6 +17,7 @@ import { VarintReader } from '../../wire/kafka/kafka-records.ts'
 import { setMaxTimestamp, wrapInPlace } from '../batches/stored-batch.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import type { WritePolicy } from '../service/write/write-policy.ts'
+import { copyBelowBytes as entryCopyBelowBytes } from '../state/entry/entry-writer.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 /** Smaller batches are copied, because a view would retain the socket's whole read buffer. */
@@ -29,10 +29,11 @@ const copyBelowBytes = 16 << 10
  */
 const trustedFromMs = 1e12
 
-/** The remaining quota of record errors in the response, shared by all batches of a request. */
-export interface RecordErrors {
-  remaining: number
-}
+/** Maximum number of record errors in one response, in addition to the first of each batch. */
+const recordErrorsMax = 100_000
+
+/** The low byte of the attributes, which has all flags that are defined. */
+const flagsAt = at.attributes + 1
 
 /** An invalid record, by its index in the batch. */
 export interface RecordError {
@@ -55,93 +56,143 @@ export interface ProducedBatch {
   readonly header: StoredHeader
 }
 
-/**
- * `records` is a view of the request. The fields before it must already have been parsed, because their last bytes are
- * overwritten. Synchronous unless the records have to be decoded.
- * @throws INVALID_RECORD, BATCH_CORRUPT, ApiError, InvalidRecordsError
- */
-export function validateProduced(
-  records: Uint8Array | null,
-  policy: WritePolicy,
-  recordErrors: RecordErrors,
-): ProducedBatch | Promise<ProducedBatch> {
-  const { bytesMax, appendTime } = policy
-  const isAppendTime = appendTime !== undefined
-  if (records === null || records.length < kafkaHeaderBytes)
-    invalid(`${records?.length ?? 0} bytes are too few for a batch`)
-  const view = viewOf(records)
-  const magic = view.getInt8(at.magic)
+type RequestTopics = readonly {
+  readonly partitions: readonly { readonly records: Uint8Array | null }[]
+}[]
+
+/** Validates the batches of one request. */
+export class BatchValidator {
+  /** How many more record errors the response may have. */
+  private recordErrorsLeft = recordErrorsMax
+  /** Holds the batches that the entry writer copies again, so it is not retained longer than the request. */
+  private readonly copies: Uint8Array
+  private copiedBytes = 0
+
+  constructor(topics: RequestTopics) {
+    let bytes = 0
+    for (const { partitions } of topics) {
+      for (const { records } of partitions) {
+        const length = wrapperBytes + (records?.length ?? 0)
+        if (length < entryCopyBelowBytes) bytes += length
+      }
+    }
+    const { buffer, byteOffset } = Buffer.allocUnsafe(bytes)
+    this.copies = new Uint8Array(buffer, byteOffset, bytes)
+  }
+
+  /**
+   * Call once for a batch. `records` is a view of the request. The fields before it must already have been parsed,
+   * because their last bytes are overwritten. Synchronous unless the records have to be decoded.
+   * @throws INVALID_RECORD, BATCH_CORRUPT, ApiError, InvalidRecordsError
+   */
+  validate(
+    records: Uint8Array | null,
+    policy: WritePolicy,
+  ): ProducedBatch | Promise<ProducedBatch> {
+    if (records === null || records.length < kafkaHeaderBytes)
+      invalid(`${records?.length ?? 0} bytes are too few for a batch`)
+    const isCompressed = (checkHeader(records, policy) & attribute.codec) !== 0
+    const delta = isCompressed ? undefined : maxTimestampDelta(records, getI32(records, at.count))
+    const hasProducer = readI64(records, at.producerId) >= 0
+    const epoch = getI32(records, at.producerEpoch) >> 16
+    if (hasProducer && (getI32(records, at.baseSequence) < 0 || epoch < 0))
+      invalid('the batch has a producer id but no sequence or epoch')
+    const { appendTime } = policy
+    const isAppendTime = appendTime !== undefined
+    if (isAppendTime) records[flagsAt] = (records[flagsAt] as number) | attribute.logAppendTime
+    const base = readI64(records, at.baseTimestamp)
+    const declaredMax = readI64(records, at.maxTimestamp)
+    let batch = this.wrapForLog(records)
+    // Timestamp lookups rely on this field, which some producers leave at -1.
+    const max = appendTime ?? (delta === undefined ? declaredMax : base + delta)
+    if (isAppendTime || max !== declaredMax) batch = setMaxTimestamp(batch, max)
+    const header = readKafkaHeader(batch)
+    const isSuspect = isCompressed && !isAppendTime && (max < trustedFromMs || max < base)
+    if (!isSuspect && !policy.mustDecode(batch, header)) return { batch, header }
+    return this.checkRecords({ batch, header }, policy)
+  }
+
+  /**
+   * Wraps a large batch in place. The 8 bytes before it are always safe to overwrite: its length takes at least three,
+   * its partition index four, and tags or another length at least one more.
+   */
+  private wrapForLog(records: Uint8Array): Uint8Array {
+    const { length } = records
+    if (length >= copyBelowBytes) {
+      const { buffer, byteOffset } = records
+      const memory = Buffer.from(buffer, byteOffset - wrapperBytes, length + wrapperBytes)
+      return wrapInPlace(memory, wrapperBytes, length)
+    }
+    const isShared = wrapperBytes + length < entryCopyBelowBytes
+    const memory = isShared ? this.copies : Buffer.allocUnsafe(wrapperBytes + length)
+    const start = wrapperBytes + (isShared ? this.copiedBytes : 0)
+    if (isShared) this.copiedBytes = start + length
+    memory.set(records, start)
+    return wrapInPlace(memory, start, length)
+  }
+
+  /** Validates each record and corrects the batch's max timestamp. @throws InvalidRecordsError, BATCH_CORRUPT */
+  private async checkRecords(
+    unchecked: ProducedBatch,
+    policy: WritePolicy,
+  ): Promise<ProducedBatch> {
+    const errors: RecordError[] = []
+    let code: number = kafkaError.invalidRecord
+    let invalidCount = 0
+    const max = await policy.checkRecords(
+      unchecked.batch,
+      unchecked.header,
+      (batchIndex, field, message) => {
+        if (field === 'timestamp') code = kafkaError.invalidTimestamp
+        if (invalidCount++ === 0 || this.recordErrorsLeft-- > 0)
+          errors.push({ batchIndex, message })
+      },
+    )
+    const [first] = errors
+    if (first !== undefined) {
+      const more = invalidCount > 1 ? ` (${invalidCount} records are invalid)` : ''
+      throw new InvalidRecordsError(
+        code,
+        `record ${first.batchIndex}: ${first.message}${more}`,
+        errors,
+      )
+    }
+    if (max === unchecked.header.maxTimestamp) return unchecked
+    const batch = setMaxTimestamp(unchecked.batch, max)
+    const header = readKafkaHeader(batch)
+    policy.checkMaxTimestamp(header, max)
+    return { batch, header }
+  }
+}
+
+/** Checks the size, the CRC and the header fields that do not depend on the records. @returns the attributes */
+function checkHeader(records: Uint8Array, policy: WritePolicy): number {
+  const magic = getI32(records, at.magic) >> 24
   if (magic !== 2)
     invalid(`magic ${magic}: only batches of version 2 are accepted (Kafka 0.11 and later)`)
-  const length = view.getInt32(at.length) + 12
+  const length = getI32(records, at.length) + 12
   if (length < records.length) invalid('more than one batch for a partition')
   const actual = records.length + wrapperBytes
-  if (actual > bytesMax) {
+  if (actual > policy.bytesMax) {
     const { hint, message } = policy.tooLarge(actual)
     throw new ApiError(kafkaError.messageTooLarge, `${message}: ${hint}`)
   }
   if (length > records.length)
     invalid(`a batch of ${length} bytes is truncated to ${records.length}`)
-  if (view.getUint32(at.crc) !== crc32c(records.subarray(at.attributes)))
+  if (getU32(records, at.crc) !== crc32c(records.subarray(at.attributes)))
     corrupt('CRC-32C mismatch')
-  const attributes = view.getInt16(at.attributes)
+  const attributes = records[flagsAt] as number
   const codec = attributes & attribute.codec
   if (kafkaCodecs[codec] === undefined)
     throw new LogloomError('UNSUPPORTED_CODEC', `unknown codec ${codec}`)
   if ((attributes & attribute.control) !== 0) invalid('clients must not write control records')
   if ((attributes & attribute.logAppendTime) !== 0) invalid('clients must not set LogAppendTime')
-  if (i64(view, at.baseOffset) !== 0) invalid('the base offset of a batch must be 0')
-  if (view.getInt32(at.count) < 1) invalid('the batch has no records')
-  if (view.getInt32(at.count) !== view.getInt32(at.lastOffsetDelta) + 1)
+  if (readI64(records, at.baseOffset) !== 0) invalid('the base offset of a batch must be 0')
+  const count = getI32(records, at.count)
+  if (count < 1) invalid('the batch has no records')
+  if (count !== getI32(records, at.lastOffsetDelta) + 1)
     invalid('the record count does not match the last offset delta')
-  const delta = codec === 0 ? maxTimestampDelta(records, view.getInt32(at.count)) : undefined
-  const hasProducer = i64(view, at.producerId) >= 0
-  if (hasProducer && (view.getInt32(at.baseSequence) < 0 || view.getInt16(at.producerEpoch) < 0))
-    invalid('the batch has a producer id but no sequence or epoch')
-  if (isAppendTime) view.setInt16(at.attributes, attributes | attribute.logAppendTime)
-  const declared = { base: i64(view, at.baseTimestamp), max: i64(view, at.maxTimestamp) }
-  let batch = wrapForLog(records)
-  // Timestamp lookups rely on this field, which some producers leave at -1.
-  const max = appendTime ?? (delta === undefined ? declared.max : declared.base + delta)
-  if (isAppendTime || max !== declared.max) batch = setMaxTimestamp(batch, max)
-  const header = readKafkaHeader(batch)
-  const isSuspect =
-    delta === undefined && !isAppendTime && (max < trustedFromMs || max < declared.base)
-  if (!isSuspect && !policy.mustDecode(batch, header)) return { batch, header }
-  return checkRecords({ batch, header }, policy, recordErrors)
-}
-
-/** Validates each record and corrects the batch's max timestamp. @throws InvalidRecordsError, BATCH_CORRUPT */
-async function checkRecords(
-  unchecked: ProducedBatch,
-  policy: WritePolicy,
-  recordErrors: RecordErrors,
-): Promise<ProducedBatch> {
-  const errors: RecordError[] = []
-  let code: number = kafkaError.invalidRecord
-  let invalidCount = 0
-  const max = await policy.checkRecords(
-    unchecked.batch,
-    unchecked.header,
-    (batchIndex, field, message) => {
-      if (field === 'timestamp') code = kafkaError.invalidTimestamp
-      if (invalidCount++ === 0 || recordErrors.remaining-- > 0) errors.push({ batchIndex, message })
-    },
-  )
-  const [first] = errors
-  if (first !== undefined) {
-    const more = invalidCount > 1 ? ` (${invalidCount} records are invalid)` : ''
-    throw new InvalidRecordsError(
-      code,
-      `record ${first.batchIndex}: ${first.message}${more}`,
-      errors,
-    )
-  }
-  if (max === unchecked.header.maxTimestamp) return unchecked
-  const batch = setMaxTimestamp(unchecked.batch, max)
-  const header = readKafkaHeader(batch)
-  policy.checkMaxTimestamp(header, max)
-  return { batch, header }
+  return attributes
 }
 
 /** Attributes, timestamp, offset, key, value and headers take at least one byte each. */
@@ -169,21 +220,6 @@ function maxTimestampDelta(batch: Uint8Array, count: number): number {
 
 function lengthMismatch(): never {
   return invalid('the record lengths do not match the batch length')
-}
-
-/**
- * Wraps a large batch in place. The 8 bytes before it are always safe to overwrite: its length takes at least three,
- * its partition index four, and tags or another length at least one more.
- */
-function wrapForLog(records: Uint8Array): Uint8Array {
-  if (records.length >= copyBelowBytes) {
-    const { buffer, byteOffset, length } = records
-    const memory = Buffer.from(buffer, byteOffset - wrapperBytes, length + wrapperBytes)
-    return wrapInPlace(memory, wrapperBytes, length)
-  }
-  const memory = Buffer.allocUnsafe(records.length + wrapperBytes)
-  memory.set(records, wrapperBytes)
-  return wrapInPlace(memory, wrapperBytes, records.length)
 }
 
 function invalid(reason: string): never {

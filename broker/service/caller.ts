@@ -7,7 +7,7 @@ import type { ReadQuota } from '../load/read-quota.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { Memberships } from './groups/memberships.ts'
-import type { LaneSlot } from './write/lanes.ts'
+import type { LaneSlot, LaneTarget } from './write/lanes.ts'
 
 /** Send buffer memory reserved for a response. */
 export interface Reservation {
@@ -31,6 +31,18 @@ export interface Call extends Reservation {
   /** Set if the handler makes requests of its own, whose denials have already been reported. */
   reportsDenials?: boolean
 }
+
+/**
+ * Gets the reply or the error for one of several writes that share a {@link Call}. `now` is the monotonic time, and
+ * `isDecided` says whether the state machine has applied the write.
+ */
+export type OnResult = (
+  index: number,
+  reply: Frame | undefined,
+  error: unknown,
+  now: number,
+  isDecided: boolean,
+) => void
 
 /** Memory for one caller's responses. Large responses are built one at a time. */
 export interface ResponseBudget {
@@ -60,7 +72,7 @@ export interface Caller {
   /** Frees the slot of a waiting request that reserves memory for its response. @returns a function that retakes it */
   beginLongPoll?(): () => void
   /** @throws LIMIT_EXCEEDED if the lane has too much in flight */
-  enterLane(lane: string): LaneSlot
+  enterLane(producerId: number, target?: LaneTarget): LaneSlot
   /** Counts and logs an authorization failure, of a new request or of work in progress. */
   reportDenied(op: string, error: LogloomError): void
 }

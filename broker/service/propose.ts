@@ -1,7 +1,7 @@
 // Proposes commands to the log on behalf of a request.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { ProposalResult } from '../engine/proposer.ts'
+import type { ProposalResult } from '../engine/proposal.ts'
 import type { Command } from '../state/commands.ts'
 import type { Rejection } from '../state/decisions.ts'
 import type { ProducerIdentity } from '../state/producers/producer-identity.ts'
@@ -61,7 +61,7 @@ export async function runOnLane<T, R>(
   run: (producer: { readonly producer?: ProducerIdentity }, prepared: T) => Promise<R>,
 ): Promise<R> {
   if (producer === undefined) return run({}, await prepare())
-  const slot = caller.enterLane(`${producer.id}/command`)
+  const slot = caller.enterLane(producer.id)
   try {
     const ownerCheck = checkProducerOwner(broker, caller, producer.id)
     if (ownerCheck !== undefined) await ownerCheck

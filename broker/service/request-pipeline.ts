@@ -11,14 +11,18 @@ import type { Account } from '../load/account.ts'
 import { beginWrite, endWrite } from '../load/client-writes.ts'
 import { requestOverheadBytes } from '../load/memory-budget.ts'
 import { type LaneBatch, ShedLanes } from '../load/shed-lanes.ts'
+import type { Api } from '../load/stats.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import { clusterName } from '../security/grant.ts'
 import { identityOf } from '../security/principal.ts'
 import type { ApplicationContext } from './application-context.ts'
 import { auditLine, isAudited, type Subject } from './audit.ts'
-import type { Call, Caller } from './caller.ts'
+import type { Call, Caller, OnResult } from './caller.ts'
 import type { ServiceContext } from './context.ts'
 import type { Operation } from './operations.ts'
+import { mayProduce } from './permissions.ts'
+import type { ProduceRequest } from './requests.ts'
+import { produceAll } from './write/produce.ts'
 
 export interface IncomingRequest<R, C extends Caller> {
   /** Name of the operation, for logs. */
@@ -58,37 +62,24 @@ export class RequestPipeline<C extends Caller> {
     respond: (outcome: Outcome) => void,
   ): void {
     const { api } = operation
-    const { context, account, caller } = this
-    const { accounts, budget } = context.load
-    const heldBytes = bytes + requestOverheadBytes
-    accounts.refresh(account)
-    account.acquire(bytes)
-    budget.add('requests', heldBytes)
+    const { context, caller } = this
+    const call = this.newCall()
+    this.hold(bytes)
     const { clock } = context.broker
     const start = clock.now()
-    const call: Call = { parkedMs: 0, reservedBytes: 0, readBytes: 0, quota: account.readQuota }
     let isAdmitted = false
     let audit: ReturnType<typeof this.auditOf>
     const done = (reply: Frame | undefined, cause: unknown): void => {
-      account.release(bytes)
-      budget.add('requests', -heldBytes)
-      const throttleMs =
-        account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(isAdmitted ? bytes : 0, call)
-      const error = cause === undefined ? undefined : toClientError(context, cause, op)
-      if (error?.code !== 'AUTHORIZATION_FAILED') audit?.(error, reply)
-      else if (call.reportsDenials !== true) caller.reportDenied(op, error)
       const ms = clock.now() - start - call.parkedMs
-      context.stats.request(api, error?.code ?? 'ok', ms / 1000)
-      context.stats.operation(op, error?.code ?? 'ok')
-      const hasFailed = error !== undefined || call.hasFailed === true
-      if (isAdmitted) endWrite(context, account, bytes, ms, hasFailed)
-      respond({ reply, error, throttleMs })
+      const outcome = this.complete(op, api, call, bytes, isAdmitted, ms, reply, cause)
+      if (outcome.error?.code !== 'AUTHORIZATION_FAILED') audit?.(outcome.error, reply)
+      respond(outcome)
       if (call.decidedAt !== undefined)
         context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000)
       caller.output.release(call)
     }
     try {
-      if (caller.isClosing) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
+      if (caller.isClosing) throw shuttingDown()
       if (api === 'admin') audit = this.auditOf(op, {})
       const { clusterPermission } = operation
       if (clusterPermission !== undefined)
@@ -110,6 +101,94 @@ export class RequestPipeline<C extends Caller> {
     } catch (error) {
       done(undefined, error)
     }
+  }
+
+  /**
+   * Like {@link run} with the `produce` operation for each request, except that they share one response. Each is
+   * admitted, charged and counted by itself. `bytes` is their total size as received.
+   */
+  runProduces(
+    op: string,
+    requests: readonly ProduceRequest[],
+    bytes: number,
+    respond: (outcomes: readonly Outcome[]) => void,
+  ): void {
+    const { context, caller } = this
+    const { clock } = context.broker
+    const call = this.newCall()
+    const start = clock.now()
+    const outcomes = new Array<Outcome>(requests.length)
+    // The first batch also accounts for the rest of the frame, so that quotas are charged for every byte.
+    const restBytes = requests.reduce((rest, { batch }) => rest - batch.length, bytes)
+    const bytesAt = (i: number): number =>
+      (requests[i] as ProduceRequest).batch.length + (i === 0 ? restBytes : 0)
+    const admitted: ProduceRequest[] = []
+    const indexes: number[] = []
+    let authorizedTopic: string | undefined
+    requests.forEach((request, i) => {
+      this.hold(bytesAt(i))
+      try {
+        if (caller.isClosing) throw shuttingDown()
+        if (caller.access !== undefined && request.topic !== authorizedTopic)
+          mayProduce(caller.access, request)
+        authorizedTopic = request.topic
+        this.admit(request, bytesAt(i))
+        admitted.push(request)
+        indexes.push(i)
+      } catch (error) {
+        outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), false, 0, undefined, error)
+      }
+    })
+    let pending = admitted.length
+    let decided = 0
+    const onResult: OnResult = (index, reply, error, now, isDecided) => {
+      const i = indexes[index] as number
+      outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), true, now - start, reply, error)
+      if (isDecided) decided++
+      if (--pending > 0) return
+      respond(outcomes)
+      if (call.decidedAt !== undefined)
+        context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000, decided)
+    }
+    if (pending === 0) respond(outcomes)
+    else produceAll(context, admitted, caller, call, onResult)
+  }
+
+  private newCall(): Call {
+    this.context.load.accounts.refresh(this.account)
+    return { parkedMs: 0, reservedBytes: 0, readBytes: 0, quota: this.account.readQuota }
+  }
+
+  /** Counts a request's memory until {@link complete}. */
+  private hold(bytes: number): void {
+    this.account.acquire(bytes)
+    this.context.load.budget.add('requests', bytes + requestOverheadBytes)
+  }
+
+  /** Releases what a request holds, charges it and counts it. It has failed if there is a `cause`. */
+  private complete(
+    op: string,
+    api: Api,
+    call: Call,
+    bytes: number,
+    isAdmitted: boolean,
+    ms: number,
+    reply: Frame | undefined,
+    cause: unknown,
+  ): Outcome {
+    const { context, account } = this
+    account.release(bytes)
+    context.load.budget.add('requests', -(bytes + requestOverheadBytes))
+    const throttleMs =
+      account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(isAdmitted ? bytes : 0, call)
+    const error = cause === undefined ? undefined : toClientError(context, cause, op)
+    if (error?.code === 'AUTHORIZATION_FAILED' && call.reportsDenials !== true)
+      this.caller.reportDenied(op, error)
+    context.stats.request(api, error?.code ?? 'ok', ms / 1000)
+    context.stats.operation(op, error?.code ?? 'ok')
+    const hasFailed = error !== undefined || call.hasFailed === true
+    if (isAdmitted) endWrite(context, account, bytes, ms, hasFailed)
+    return { reply, error, throttleMs }
   }
 
   /** Admits a write, or rejects it before it has any effect. @throws THROTTLED, OUT_OF_ORDER_SEQUENCE */
@@ -154,6 +233,9 @@ export class RequestPipeline<C extends Caller> {
       this.context.onAudit({ ...identity, ...auditLine(this.context, op, subject, error, reply) })
   }
 }
+
+const shuttingDown = (): LogloomError =>
+  new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
 
 /** Charges an amount to a quota. @returns the throttle time in ms */
 export function chargeQuota(

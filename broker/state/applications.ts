@@ -206,25 +206,35 @@ export class Applications {
 
   /** Opens the batches of owned topics; the result has holes for the others. Has no side effects. */
   openBatches(
-    { inline }: { readonly inline?: true },
+    command: { readonly inline?: true },
     batches: readonly Pick<PartitionBatch<SummarizedBatch>, 'topicId' | 'batch'>[],
   ): readonly (OpenedBatch | undefined)[] | Rejection {
-    const all: OpenedBatch[] = []
-    for (const [i, { topicId, batch }] of batches.entries()) {
-      const topic = this.deps.topics.byId.get(topicId)
-      const owner = topic && this.ownerOf(topic)
-      if (topic === undefined || owner === undefined || batch.length === 0) continue
-      // Decided by the flag, because the proposer has the records even if other brokers do not.
-      if (inline !== true)
-        return rejected('INVALID_RECORD', `a batch for ${topic.name} must be inline`, { topicId })
-      const opened = owner.open(topic, batch as Uint8Array)
-      if ((opened as Partial<Rejection> | undefined)?.ok === false) return opened as Rejection
-      all[i] = (baseOffset, context) => {
-        this.hasChanges = true
-        owner.appended(topic, baseOffset, opened, context)
-      }
+    const all: (OpenedBatch | undefined)[] = []
+    for (const batch of batches) {
+      const opened = this.openBatch(command, batch)
+      if (typeof opened === 'object') return opened
+      all.push(opened)
     }
     return all
+  }
+
+  /** Like {@link openBatches}, for one batch. */
+  openBatch(
+    command: { readonly inline?: true },
+    { topicId, batch }: Pick<PartitionBatch<SummarizedBatch>, 'topicId' | 'batch'>,
+  ): OpenedBatch | Rejection | undefined {
+    const topic = this.deps.topics.byId.get(topicId)
+    const owner = topic && this.ownerOf(topic)
+    if (topic === undefined || owner === undefined || batch.length === 0) return undefined
+    // Decided by the flag, because the proposer has the records even if other brokers do not.
+    if (command.inline !== true)
+      return rejected('INVALID_RECORD', `a batch for ${topic.name} must be inline`, { topicId })
+    const opened = owner.open(topic, batch as Uint8Array)
+    if ((opened as Partial<Rejection> | undefined)?.ok === false) return opened as Rejection
+    return (baseOffset, context) => {
+      this.hasChanges = true
+      owner.appended(topic, baseOffset, opened, context)
+    }
   }
 
   /** The offset from which the partition's records must be kept; Infinity if all may be deleted. */

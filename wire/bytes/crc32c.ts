@@ -3,6 +3,8 @@
 import { nativeCrcFor } from './native-crc.ts'
 
 const polynomial = 0x82f6_3b78
+/** Below this size, JavaScript is faster than a native call. */
+const nativeBytesMin = 128
 
 /** Slicing-by-8 tables: `tables[256 * n + b]` is the CRC of byte `b` followed by `n` zeros. */
 const tables = makeTables()
@@ -22,7 +24,7 @@ function makeTables(): Uint32Array {
 }
 
 export function crc32c(bytes: Uint8Array, seed = 0): number {
-  const native = nativeCrcFor(bytes.length)
+  const native = nativeCrcFor(bytes.length, nativeBytesMin)
   return native === undefined ? portableCrc32c(bytes, seed) : native.crc32c(bytes, seed)
 }
 

@@ -11,7 +11,7 @@ export interface NativeCrc {
   readonly crc32c: Crc
 }
 
-/** Below this size, the call overhead outweighs the gain. */
+/** Below this size, the call overhead outweighs the gain over zlib. */
 const nativeBytesMin = 512
 
 let loaded: { readonly native: NativeCrc | undefined } | undefined
@@ -20,8 +20,8 @@ let loaded: { readonly native: NativeCrc | undefined } | undefined
  * Returns the native implementation, or undefined if the caller should use its fallback for this length. The package is
  * loaded lazily, so short CLI commands never load it.
  */
-export function nativeCrcFor(length: number): NativeCrc | undefined {
-  if (length < nativeBytesMin) return undefined
+export function nativeCrcFor(length: number, bytesMin = nativeBytesMin): NativeCrc | undefined {
+  if (length < bytesMin) return undefined
   loaded ??= { native: loadVerified(requireAddon) }
   return loaded.native
 }

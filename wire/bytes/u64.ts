@@ -21,6 +21,16 @@ export function getU32(bytes: Uint8Array, at: number): number {
   return high * 2 ** 16 + (((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number))
 }
 
+export function getI32(bytes: Uint8Array, at: number): number {
+  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16)
+  return high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number)
+}
+
+/** Exact up to 2^53 in either direction. */
+export function readI64(bytes: Uint8Array, at: number): number {
+  return getI32(bytes, at) * 2 ** 32 + getU32(bytes, at + 4)
+}
+
 export function putU64(bytes: Uint8Array, at: number, value: number): void {
   putU32(bytes, at, Math.floor(value / 2 ** 32))
   putU32(bytes, at + 4, value)

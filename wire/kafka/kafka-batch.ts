@@ -10,7 +10,7 @@
 import type { BatchHeader } from '../batches/batch.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { crc32 } from '../bytes/crc32.ts'
-import { getU32, getU64 } from '../bytes/u64.ts'
+import { getI32, getU32, getU64, readI64 } from '../bytes/u64.ts'
 import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from './batch-format.ts'
 
 export { isKafkaBatch, type KafkaCodec, kafkaCodecs, kafkaVersion } from './batch-format.ts'
@@ -70,21 +70,21 @@ export function kafkaCodecOf(stored: Uint8Array): KafkaCodec {
 export function readKafkaHeader(stored: Uint8Array): StoredHeader {
   const bytes = stored.length - wrapperBytes
   if (bytes < kafkaHeaderBytes) corrupt(`${bytes} bytes are too few for a Kafka batch header`)
-  const view = new DataView(stored.buffer, stored.byteOffset + wrapperBytes, bytes)
-  if (view.getInt8(at.magic) !== 2) corrupt(`magic ${view.getInt8(at.magic)} is not 2`)
-  if (view.getInt32(at.length) !== bytes - 12)
-    corrupt(`batch length is ${view.getInt32(at.length)}, but ${bytes - 12} bytes follow`)
-  const attributes = view.getInt16(at.attributes)
+  const magic = int32At(stored, at.magic) >> 24
+  if (magic !== 2) corrupt(`magic ${magic} is not 2`)
+  const length = int32At(stored, at.length)
+  if (length !== bytes - 12) corrupt(`batch length is ${length}, but ${bytes - 12} bytes follow`)
+  const attributes = int32At(stored, at.attributes) >> 16
   const codec = kafkaCodecs[attributes & attribute.codec]
   if (codec === undefined) corrupt(`unknown codec ${attributes & attribute.codec}`)
-  const count = view.getInt32(at.count)
-  const span = view.getInt32(at.lastOffsetDelta) + 1
+  const count = int32At(stored, at.count)
+  const span = int32At(stored, at.lastOffsetDelta) + 1
   if (count < 1 || span < count) corrupt(`${count} records in ${span} offsets`)
-  const producerId = i64(view, at.producerId)
+  const producerId = int64At(stored, at.producerId)
   const hasProducer = producerId >= 0
   const appendTime = (attributes & attribute.logAppendTime) !== 0
-  const latest = Math.max(0, i64(view, at.maxTimestamp))
-  const baseTimestamp = appendTime ? latest : Math.max(0, i64(view, at.baseTimestamp))
+  const latest = Math.max(0, int64At(stored, at.maxTimestamp))
+  const baseTimestamp = appendTime ? latest : Math.max(0, int64At(stored, at.baseTimestamp))
   return {
     codec,
     keyed: false,
@@ -94,11 +94,15 @@ export function readKafkaHeader(stored: Uint8Array): StoredHeader {
     maxTimestamp: Math.max(baseTimestamp, latest),
     // Logloom uses 0 for batches without a producer.
     producerId: hasProducer ? producerId : 0,
-    producerEpoch: hasProducer ? view.getInt16(at.producerEpoch) : 0,
-    baseSequence: hasProducer ? view.getInt32(at.baseSequence) : 0,
+    producerEpoch: hasProducer ? int32At(stored, at.producerEpoch) >> 16 : 0,
+    baseSequence: hasProducer ? int32At(stored, at.baseSequence) : 0,
     kafka: { appendTime, transactional: (attributes & attribute.transactional) !== 0 },
   }
 }
+
+/** Reads a field of a stored batch. A DataView would cost more than parsing the whole header. */
+const int32At = (stored: Uint8Array, field: number): number => getI32(stored, wrapperBytes + field)
+const int64At = (stored: Uint8Array, field: number): number => readI64(stored, wrapperBytes + field)
 
 /** Checks the header and the CRC-32, which also covers the batch's own CRC-32C. @throws BATCH_CORRUPT */
 export function verifyKafkaBatch(stored: Uint8Array): StoredHeader {

@@ -65,7 +65,8 @@ export class VarintReader {
 
   constructor(bytes: Uint8Array, fail: (reason: string) => never) {
     // Buffer.subarray is slower than Uint8Array.subarray.
-    this.bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
+    const isPlain = bytes.constructor === Uint8Array
+    this.bytes = isPlain ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
     this.fail = fail
   }
 

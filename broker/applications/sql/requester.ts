@@ -95,7 +95,7 @@ function innerCaller(
     output: responseBudgetOf(context.load.budget),
     onClosing: fn => outer.onClosing(fn),
     onReauthorize: () => () => {},
-    enterLane: lane => lanes.enter(lane),
+    enterLane: (producerId, target) => lanes.enter(producerId, target),
     reportDenied,
   }
 }

@@ -106,9 +106,9 @@ export class SpaceGate {
     this.measuredAt = Number.NEGATIVE_INFINITY
   }
 
-  /** Returns STORAGE_FULL if the command must not be appended. */
-  admit(command: Command): LogloomError | undefined {
-    const available = this.available()
+  /** Returns STORAGE_FULL if the command must not be appended. `now` saves reading the clock. */
+  admit(command: Command, now?: number): LogloomError | undefined {
+    const available = this.available(now)
     if (this.measured === undefined) this.usedHeadroom = 0
     const isEssential =
       command.type === 'application' ? command.freesSpace === true : essential.has(command.type)
@@ -218,9 +218,9 @@ export class SpaceGate {
   }
 
   /** The last measurement, less what was applied since. */
-  private available(): number {
-    const { appliedBytes, clock, measure } = this.options
-    const [now, bytes] = [clock.now(), appliedBytes()]
+  private available(now = this.options.clock.now()): number {
+    const { appliedBytes, measure } = this.options
+    const bytes = appliedBytes()
     const hasGrown = bytes - this.measuredBytes > (this.measured?.watermark ?? Infinity) / 16
     if (hasGrown || now - this.measuredAt >= measureIntervalMs) {
       this.measured = measure()

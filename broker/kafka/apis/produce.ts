@@ -1,29 +1,24 @@
 // Produce: each batch is one command. A request's batches are appended together, but are rejected individually.
 //
-// A request often has a hundred batches of one record each, so a batch is validated without promises unless it has to
-// wait: for the broker to catch up, or for its records to be decoded.
+// A request often has a hundred batches of one record each, so the batches of a topic share its policy and one promise.
+// A batch gets a promise of its own only if it has to wait: for the broker to catch up, or for its records to be decoded.
 
 import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
+import { isDecision, type ProposalOutcome } from '../../engine/proposal.ts'
 import { requireWrite } from '../../security/record-key.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { prepareBatch, type TopicServiceHooks } from '../../service/topic-hooks.ts'
 import { type ProduceCommand, produceCommand } from '../../service/write/append.ts'
 import { WritePolicy } from '../../service/write/write-policy.ts'
-import type { Decision } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ensureProducerOwner } from '../expired-producer.ts'
-import {
-  InvalidRecordsError,
-  type ProducedBatch,
-  type RecordErrors,
-  validateProduced,
-} from '../produced-batch.ts'
+import { BatchValidator, InvalidRecordsError, type ProducedBatch } from '../produced-batch.ts'
 
 type Request = RequestOf<typeof api>
 type Topic = Request['topics'][number]
@@ -34,8 +29,6 @@ type PartitionResult = TopicResult['partitions'][number]
 const abortableSince = 11
 /** From this version, producing adds the partition to the transaction implicitly (KIP-890). */
 const implicitAddSince = 12
-/** Maximum number of record errors in one response, in addition to the first of each batch. */
-const recordErrorsMax = 100_000
 
 /** A validated batch, ready to be proposed. */
 interface ValidBatch {
@@ -49,6 +42,19 @@ interface ValidBatch {
 
 /** A validated batch, or the error response for an invalid one. */
 type Prepared = ValidBatch | PartitionResult
+
+/** What the batches of a request share. */
+interface Scope {
+  readonly validator: BatchValidator
+  /** The policy of the last topic that the caller may write to. */
+  policy: WritePolicy | undefined
+}
+
+interface ProposedTopic {
+  readonly prepared: readonly Prepared[]
+  /** One for each valid batch. */
+  readonly outcomes: Promise<readonly ProposalOutcome[]>
+}
 
 export const produce = defineHandler({
   api,
@@ -82,37 +88,38 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
     release = resolve
   })
   caller.lastProduce = proposed
-  let results: (PartitionResult | Promise<PartitionResult>)[][]
-  const recordErrors = { remaining: recordErrorsMax }
+  let topics: readonly ProposedTopic[]
+  const scope: Scope = { validator: new BatchValidator(request.topics), policy: undefined }
   try {
     const prepared = await allSliced(request.topics, ({ name, partitions }) =>
-      allSliced(partitions, partition => prepare(ctx, request, name, partition, recordErrors)),
+      allSliced(partitions, partition => prepare(ctx, request, name, partition, scope)),
     )
     if (previous !== undefined) await previous
     if (!caller.firstBatches.isEmpty) {
-      await caller.firstBatches.waitBefore(prepared.flat().filter(each => 'command' in each))
+      await caller.firstBatches.waitBefore(prepared.flat().filter(isValid))
     }
-    results = await mapSliced(prepared, partitions =>
-      partitions.some(each => 'command' in each && each.hooks !== undefined)
-        ? appendOwned(ctx, partitions)
-        : partitions.map(each => ('command' in each ? append(ctx, each) : each)),
-    )
+    topics = await mapSliced(prepared, partitions => proposeTopic(ctx, partitions))
   } finally {
     release()
     if (caller.lastProduce === proposed) caller.lastProduce = undefined
   }
-  return ctx.large.withoutPermit(collect(ctx, request, results))
+  return ctx.large.withoutPermit(collect(ctx, request, topics))
 }
 
 function collect(
-  { call, context }: RequestContext,
+  ctx: RequestContext,
   { topics }: Request,
-  results: readonly (readonly (PartitionResult | Promise<PartitionResult>)[])[],
+  proposed: readonly ProposedTopic[],
 ): Promise<readonly TopicResult[]> {
   return allSliced([...topics.entries()], async ([i, { name }]) => {
-    const partitions = await allSliced(results[i] ?? [], result => result)
+    const { prepared, outcomes: pending } = proposed[i] as ProposedTopic
+    const outcomes = await pending
+    let next = 0
+    const partitions = await allSliced(prepared, each =>
+      isValid(each) ? outcomeResult(ctx, each, outcomes[next++] as ProposalOutcome) : each,
+    )
     if (partitions.some(({ errorCode }) => errorCode === 0)) {
-      call.decidedAt = context.broker.clock.now()
+      ctx.call.decidedAt = ctx.context.broker.clock.now()
     }
     return { name, partitions }
   })
@@ -123,7 +130,7 @@ function prepare(
   { acks }: Request,
   name: string,
   partition: Partition,
-  recordErrors: RecordErrors,
+  scope: Scope,
 ): Prepared | Promise<Prepared> {
   const { index } = partition
   if (acks !== 0 && acks !== 1 && acks !== -1)
@@ -132,27 +139,32 @@ function prepare(
       kafkaError.invalidRequiredAcks,
       `invalid acks ${acks}: use -1, 0 or 1`,
     )
-  try {
-    requireWrite(ctx.caller.access, name)
-  } catch (error) {
-    return failureResult(ctx, index, error, -1)
+  let topic = scope.policy?.topic
+  if (topic?.name !== name) {
+    try {
+      requireWrite(ctx.caller.access, name)
+    } catch (error) {
+      return failureResult(ctx, index, error, -1)
+    }
+    topic = ctx.context.broker.topicByName(name)
   }
-  const topic = ctx.context.broker.topicByName(name)
   return topic?.partitions[index] === undefined
-    ? validateAfterCatchUp(ctx, name, partition, recordErrors)
-    : validate(ctx, topic, partition, recordErrors)
+    ? validateAfterCatchUp(ctx, name, partition, scope)
+    : validate(ctx, topic, partition, scope)
 }
 
 async function validateAfterCatchUp(
   ctx: RequestContext,
   name: string,
   partition: Partition,
-  recordErrors: RecordErrors,
+  scope: Scope,
 ): Promise<Prepared> {
   try {
     const topic = await ctx.topics.find(name)
     await ctx.topics.findPartition(topic, partition.index)
-    return await validate(ctx, topic, partition, recordErrors)
+    // Settings and permissions may have changed too.
+    scope.policy = undefined
+    return await validate(ctx, topic, partition, scope)
   } catch (error) {
     ctx.caller.firstBatches.refuse(name, partition.index, partition.records, error)
     return failureResult(ctx, partition.index, error, -1)
@@ -164,24 +176,18 @@ function validate(
   ctx: RequestContext,
   topic: TopicState,
   { index, records }: Partition,
-  recordErrors: RecordErrors,
+  scope: Scope,
 ): Prepared | Promise<Prepared> {
   const { start } = ctx.context.topics.partition(topic, index)
   try {
-    const policy = new WritePolicy(ctx.context, topic, ctx.caller.access, 'kafka')
-    const { hooks, appendTime: logAppendTimeMs = -1 } = policy
-    const accept = ({ batch, header }: ProducedBatch): ValidBatch | Promise<ValidBatch> => {
-      const { producerEpoch, producerId } = header
-      const command = produceCommand(topic.id, index, batch, header)
-      if (ctx.version >= implicitAddSince && header.kafka?.transactional === true)
-        command.joins = true
-      const accepted = { command, topic: topic.name, hooks, start, logAppendTimeMs }
-      const check =
-        producerId === 0 ? undefined : ensureProducerOwner(ctx, producerId, producerEpoch)
-      return check === undefined ? accepted : check.then(() => accepted)
-    }
-    const checked = validateProduced(records, policy, recordErrors)
-    const valid = checked instanceof Promise ? checked.then(accept) : accept(checked)
+    if (scope.policy?.topic !== topic)
+      scope.policy = new WritePolicy(ctx.context, topic, ctx.caller.access, 'kafka')
+    const { policy } = scope
+    const checked = scope.validator.validate(records, policy)
+    const valid =
+      checked instanceof Promise
+        ? checked.then(batch => accept(ctx, policy, index, start, batch))
+        : accept(ctx, policy, index, start, checked)
     if (!(valid instanceof Promise)) return valid
     return valid.catch(error => {
       ctx.caller.firstBatches.refuse(topic.name, index, records, error)
@@ -192,50 +198,67 @@ function validate(
   }
 }
 
+/** Builds the command for a valid batch. @throws like {@link ensureProducerOwner} */
+function accept(
+  ctx: RequestContext,
+  { topic, hooks, appendTime: logAppendTimeMs = -1 }: WritePolicy,
+  index: number,
+  start: number,
+  { batch, header }: ProducedBatch,
+): ValidBatch | Promise<ValidBatch> {
+  const { producerEpoch, producerId } = header
+  const command = produceCommand(topic.id, index, batch, header)
+  if (ctx.version >= implicitAddSince && header.kafka?.transactional === true) command.joins = true
+  const accepted = { command, topic: topic.name, hooks, start, logAppendTimeMs }
+  const check = producerId === 0 ? undefined : ensureProducerOwner(ctx, producerId, producerEpoch)
+  return check === undefined ? accepted : check.then(() => accepted)
+}
+
+function isValid(prepared: Prepared): prepared is ValidBatch {
+  return 'command' in prepared
+}
+
+function proposeTopic(
+  ctx: RequestContext,
+  prepared: readonly Prepared[],
+): ProposedTopic | Promise<ProposedTopic> {
+  const batches = prepared.filter(isValid)
+  if (batches.some(({ hooks }) => hooks !== undefined)) return proposeOwned(ctx, prepared, batches)
+  return { prepared, outcomes: ctx.caller.firstBatches.proposeAll(ctx.context, batches) }
+}
+
 /**
  * Prepares and proposes the batches of an application's topic one at a time. This keeps their order, and a connection
  * holds only one decompressed batch that is not yet counted in the proposer's backlog.
  */
-async function appendOwned(
-  ctx: RequestContext,
-  partitions: readonly Prepared[],
-): Promise<(PartitionResult | Promise<PartitionResult>)[]> {
-  const results: (PartitionResult | Promise<PartitionResult>)[] = []
-  for (const each of partitions) {
-    if (!('command' in each)) {
-      results.push(each)
-      continue
-    }
+async function proposeOwned(
+  { caller: { firstBatches }, context }: RequestContext,
+  prepared: readonly Prepared[],
+  batches: readonly ValidBatch[],
+): Promise<ProposedTopic> {
+  const proposed: Promise<readonly ProposalOutcome[]>[] = []
+  for (const { command, hooks, topic } of batches) {
     try {
       await yieldIfNeeded()
-      const { command, hooks } = each
-      results.push(
-        append(ctx, { ...each, command: hooks ? await prepareBatch(hooks, command) : command }),
-      )
+      const batch = { topic, command: hooks ? await prepareBatch(hooks, command) : command }
+      proposed.push(firstBatches.proposeAll(context, [batch]))
     } catch (error) {
-      const { batch, partition } = each.command
-      ctx.caller.firstBatches.refuse(each.topic, partition, batch.subarray(wrapperBytes), error)
-      results.push(appendFailure(ctx, each, error))
+      firstBatches.refuse(topic, command.partition, command.batch.subarray(wrapperBytes), error)
+      proposed.push(Promise.resolve([error as Error]))
     }
   }
-  return results
+  return { prepared, outcomes: Promise.all(proposed).then(all => all.flat()) }
 }
 
-function append(ctx: RequestContext, batch: ValidBatch): Promise<PartitionResult> {
-  return ctx.caller.firstBatches.propose(ctx.context, batch).then(
-    decision => decisionResult(ctx, batch, decision),
-    error => appendFailure(ctx, batch, error),
-  )
-}
-
-function decisionResult(
+function outcomeResult(
   ctx: RequestContext,
   batch: ValidBatch,
-  decision: Decision,
+  outcome: ProposalOutcome,
 ): PartitionResult {
-  if (!decision.ok) return appendFailure(ctx, batch, rejectionError(decision))
+  if (!isDecision(outcome)) return appendFailure(ctx, batch, outcome)
+  if (!outcome.ok) return appendFailure(ctx, batch, rejectionError(outcome))
   const { command, logAppendTimeMs, start } = batch
-  const baseOffset = decision.offsets?.[0]?.offset ?? 0
+  const baseOffset = outcome.offsets?.[0]?.offset ?? 0
   return {
     index: command.partition,
     errorCode: 0,

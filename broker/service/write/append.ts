@@ -2,10 +2,11 @@
 // The records of a client MUST have passed its `WritePolicy`.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { ProposalResult } from '../../engine/proposer.ts'
+import { isDecision, type ProposalOutcome, type ProposalResult } from '../../engine/proposal.ts'
 import type { ApplicationCommand, Command, PartitionBatch } from '../../state/commands.ts'
 import type { Rejection } from '../../state/decisions.ts'
 import type { ApplicationContext } from '../application-context.ts'
+import type { ServiceContext } from '../context.ts'
 
 /** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
 export type Mutable<T> = { -readonly [K in keyof T]: T[K] }
@@ -66,12 +67,31 @@ export function proposeRecords(
     if (!decision.ok || decision.duplicate === true) return
     const all = command.type === 'produce' ? [command] : command.batches
     const appended = write?.action?.appended?.(decision.result ?? {}).concat(write.batches ?? [])
-    for (const { topicId, header, batch } of appended ?? all) {
-      const name = broker.topicById(topicId)?.name
-      if (name !== undefined) stats.produced(name, header.count, batch.length)
-    }
+    for (const batch of appended ?? all) countBatch(broker, stats, batch)
   }
   // The caller handles the error. It awaits the proposal itself, so counting does not delay its response.
   proposed.then(count, () => {})
   return proposed
+}
+
+/** Like {@link proposeRecords} for each command, with one promise. An error is its command's outcome. */
+export async function proposeBatches(
+  { broker, stats }: ServiceContext,
+  commands: readonly ProduceCommand[],
+): Promise<readonly ProposalOutcome[]> {
+  const outcomes = await broker.proposeBatches(commands)
+  outcomes.forEach((outcome, i) => {
+    const isAppended = isDecision(outcome) && outcome.ok && outcome.duplicate !== true
+    if (isAppended) countBatch(broker, stats, commands[i] as ProduceCommand)
+  })
+  return outcomes
+}
+
+function countBatch(
+  broker: Target['broker'],
+  stats: ApplicationContext['stats'],
+  { topicId, header, batch }: PartitionBatch,
+): void {
+  const name = broker.topicById(topicId)?.name
+  if (name !== undefined) stats.produced(name, header.count, batch.length)
 }

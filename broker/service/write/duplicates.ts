@@ -6,7 +6,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { ProposalResult } from '../../engine/proposer.ts'
+import type { ProposalResult } from '../../engine/proposal.ts'
 import type { PartitionOffset } from '../../state/commands.ts'
 import type { ServiceContext } from '../context.ts'
 

@@ -3,6 +3,7 @@
 // and be rejected as out of order.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 
 /** A request's slot in its lane. */
@@ -22,20 +23,29 @@ export const noLane: LaneSlot = {
   release: () => {},
 }
 
+/** A partition's state, or undefined for the producer's command lane. */
+export type LaneTarget = object | undefined
+
 interface Lane {
+  readonly producerId: number
+  readonly target: LaneTarget
   inFlight: number
-  /** Requests that are not proposed yet, oldest first. */
-  readonly preparing: Slot[]
+  /** The newest in a list of the requests that are not proposed yet. */
+  last: Slot | undefined
 }
 
+/** By producer id and target. */
+type LaneIndex = Map<number, Map<LaneTarget, Lane>>
+
 export class Lanes {
-  private lanes = new Map<string, Lane>()
+  private index: LaneIndex = new Map()
 
   /** @throws LIMIT_EXCEEDED */
-  enter(name: string): LaneSlot {
+  enter(producerId: number, target?: LaneTarget): LaneSlot {
     // A long-lived Map would keep finished requests alive until the next major GC (in-flight-map.ts).
-    if (this.lanes.size === 0) this.lanes = new Map()
-    let lane = this.lanes.get(name)
+    if (this.index.size === 0) this.index = new Map()
+    const lanes = getOrInsert(this.index, producerId, newLanes)
+    let lane = lanes.get(target)
     const limit = wireLimits.producerInFlightMax
     if (lane !== undefined && lane.inFlight >= limit)
       throw new LogloomError(
@@ -44,45 +54,54 @@ export class Lanes {
         { limit, actual: lane.inFlight + 1 },
       )
     if (lane === undefined) {
-      lane = { inFlight: 0, preparing: [] }
-      this.lanes.set(name, lane)
+      lane = { producerId, target, inFlight: 0, last: undefined }
+      lanes.set(target, lane)
     }
-    lane.inFlight++
-    const slot = new Slot(this.lanes, name, lane)
-    lane.preparing.push(slot)
-    return slot
+    return new Slot(this.index, lane)
   }
 }
 
+const newLanes = (): Map<LaneTarget, Lane> => new Map()
+
 class Slot implements LaneSlot {
-  private readonly lanes: Map<string, Lane>
-  private readonly name: string
+  private readonly index: LaneIndex
   private readonly lane: Lane
+  private previous: Slot | undefined
+  private next: Slot | undefined
   private wake: (() => void) | undefined
 
-  constructor(lanes: Map<string, Lane>, name: string, lane: Lane) {
-    this.lanes = lanes
-    this.name = name
+  constructor(index: LaneIndex, lane: Lane) {
+    this.index = index
     this.lane = lane
+    this.previous = lane.last
+    if (lane.last !== undefined) lane.last.next = this
+    lane.last = this
+    lane.inFlight++
   }
 
   waitForPredecessors(): Promise<void> | undefined {
-    if (this.lane.preparing[0] === this) return undefined
+    if (this.previous === undefined) return undefined
     return new Promise(resolve => {
       this.wake = resolve
     })
   }
 
   markProposed(): void {
-    const { preparing } = this.lane
-    const at = preparing.indexOf(this)
-    if (at < 0) return
-    preparing.splice(at, 1)
-    if (at === 0) preparing[0]?.wake?.()
+    const { lane, previous, next } = this
+    if (lane.last === this) lane.last = previous
+    if (next !== undefined) next.previous = previous
+    if (previous === undefined) next?.wake?.()
+    else previous.next = next
+    this.previous = undefined
+    this.next = undefined
   }
 
   release(): void {
     this.markProposed()
-    if (--this.lane.inFlight === 0) this.lanes.delete(this.name)
+    const { index, lane } = this
+    if (--lane.inFlight > 0) return
+    const lanes = index.get(lane.producerId)
+    if (lanes?.size === 1) index.delete(lane.producerId)
+    else lanes?.delete(lane.target)
   }
 }

@@ -2,76 +2,180 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import type { ProposalResult } from '../../engine/proposer.ts'
-import type { TopicState } from '../../state/topics/topics.ts'
-import type { Call, Caller } from '../caller.ts'
+import { isDecision, type ProposalOutcome, type ProposalResult } from '../../engine/proposal.ts'
+import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
+import type { Call, Caller, OnResult } from '../caller.ts'
 import type { ServiceContext } from '../context.ts'
-import { acceptedOrThrow } from '../propose.ts'
+import { acceptedOrThrow, rejectionError } from '../propose.ts'
 import type { ProduceRequest } from '../requests.ts'
 import { prepareBatch } from '../topic-hooks.ts'
-import { type Mutable, produceCommand, proposeRecords } from './append.ts'
+import {
+  type Mutable,
+  type ProduceCommand,
+  produceCommand,
+  proposeBatches,
+  proposeRecords,
+} from './append.ts'
+import { type LaneSlot, noLane } from './lanes.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { WritePolicy } from './write-policy.ts'
+
+type ProduceResponse = ServiceResponse<'produce'>
+type Prepared = ProduceCommand | Promise<ProduceCommand>
 
 export function produce(
   context: ServiceContext,
   request: ProduceRequest,
   caller: Caller,
   call: Call,
-): Promise<ServiceResponse<'produce'>> {
-  const topic = context.topics.find(
-    request.topic,
-    request.autoCreate === false ? undefined : caller,
-  )
-  return topic instanceof Promise
-    ? topic.then(found => produceTo(context, request, caller, call, found))
-    : produceTo(context, request, caller, call, topic)
+): Promise<ProduceResponse> {
+  const write = new BatchWrite(context, caller, request)
+  return write.propose(write.prepare(), call)
 }
 
-async function produceTo(
+/**
+ * Like {@link produce} for each request, in order. Consecutive batches for a topic share its policy, and those whose
+ * checks do not have to wait share a promise.
+ */
+export function produceAll(
   context: ServiceContext,
-  { partition, batch, expect, partitions }: ProduceRequest,
+  requests: readonly ProduceRequest[],
   caller: Caller,
   call: Call,
-  topic: TopicState,
-): Promise<ServiceResponse<'produce'>> {
-  if (topic.partitions[partition] === undefined)
-    await context.topics.findPartition(topic, partition)
-  const policy = new WritePolicy(context, topic, caller.access)
-  const header = policy.checkHeader(batch)
-  const { producerId } = header
-  const slot =
-    producerId === 0 ? undefined : caller.enterLane(`${producerId}/${topic.id}/${partition}`)
-  try {
-    const bodyCheck = policy.checkBody(batch, header)
-    if (bodyCheck !== undefined) await bodyCheck
-    const ownerCheck =
-      producerId === 0 ? undefined : checkProducerOwner(context.broker, caller, producerId)
-    if (ownerCheck !== undefined) await ownerCheck
-    const command = produceCommand(topic.id, partition, batch, header)
-    if (expect !== undefined) command.expect = expect
-    if (partitions !== undefined) command.partitions = checkPartitions(context, partitions)
-    const predecessors = slot?.waitForPredecessors()
-    if (predecessors !== undefined) await predecessors
-    const prepared = policy.hooks === undefined ? command : prepareBatch(policy.hooks, command)
-    const proposed = proposeRecords(
-      context,
-      prepared instanceof Promise ? await prepared : prepared,
-    )
-    slot?.markProposed()
-    const decision = await proposed
-    call.decidedAt = context.broker.clock.now()
-    const accepted = acceptedOrThrow(decision)
-    const response: Mutable<ServiceResponse<'produce'>> = {
-      offset: accepted.offsets?.[0]?.offset ?? 0,
-      lsn: accepted.lsn,
-      timestamp: accepted.timestamp,
+  onResult: OnResult,
+): void {
+  const { clock } = context.broker
+  const ready: { readonly write: BatchWrite; readonly index: number }[] = []
+  const commands: ProduceCommand[] = []
+  let policy: WritePolicy | undefined
+  requests.forEach((request, index) => {
+    const write = new BatchWrite(context, caller, request)
+    const prepared = write.prepare(policy)
+    policy = write.policy
+    if (prepared instanceof Promise) {
+      write.propose(prepared, call).then(
+        response => onResult(index, response, undefined, clock.now(), write.isDecided),
+        error =>
+          onResult(index, undefined, error ?? new Error('unknown'), clock.now(), write.isDecided),
+      )
+      return
     }
-    if (accepted.duplicate === true) response.duplicate = true
-    return Object.assign(response, sealedAndRetried(accepted))
-  } finally {
-    slot?.release()
+    // The batches that this unblocks continue in a later microtask, and so are proposed after it.
+    write.slot.markProposed()
+    ready.push({ write, index })
+    commands.push(prepared)
+  })
+  if (commands.length === 0) return
+  void proposeBatches(context, commands).then(outcomes => {
+    const now = clock.now()
+    call.decidedAt = now
+    ready.forEach(({ write, index }, i) => {
+      const outcome = outcomes[i] as ProposalOutcome
+      write.slot.release()
+      if (!isDecision(outcome)) onResult(index, undefined, outcome, now, false)
+      else if (outcome.ok) onResult(index, toResponse(outcome), undefined, now, true)
+      else onResult(index, undefined, rejectionError(outcome), now, true)
+    })
+  })
+}
+
+/** One batch on its way to the log. Each step continues with the next, and returns a promise only if it has to wait. */
+class BatchWrite {
+  policy: WritePolicy | undefined
+  slot: LaneSlot = noLane
+  isDecided = false
+  private readonly context: ServiceContext
+  private readonly caller: Caller
+  private readonly request: ProduceRequest
+
+  constructor(context: ServiceContext, caller: Caller, request: ProduceRequest) {
+    this.context = context
+    this.caller = caller
+    this.request = request
   }
+
+  /** Checks the batch and builds its command. `known` is reused if it is the topic's policy. Never throws. */
+  prepare(known?: WritePolicy): Prepared {
+    const { topic: name, autoCreate } = this.request
+    try {
+      if (known?.topic.name === name) return this.findPartition(known.topic, known)
+      const topic = this.context.topics.find(name, autoCreate === false ? undefined : this.caller)
+      return topic instanceof Promise
+        ? topic.then(found => this.findPartition(found))
+        : this.findPartition(topic)
+    } catch (error) {
+      this.slot.release()
+      this.slot = noLane
+      return Promise.reject(error)
+    }
+  }
+
+  /** Proposes the batch by itself. */
+  async propose(prepared: Prepared, call: Call): Promise<ProduceResponse> {
+    try {
+      const command = prepared instanceof Promise ? await prepared : prepared
+      const proposed = proposeRecords(this.context, command)
+      this.slot.markProposed()
+      const decision = await proposed
+      this.isDecided = true
+      call.decidedAt = this.context.broker.clock.now()
+      return toResponse(acceptedOrThrow(decision))
+    } finally {
+      this.slot.release()
+    }
+  }
+
+  private findPartition(topic: TopicState, policy?: WritePolicy): Prepared {
+    const partition = this.context.topics.findPartition(topic, this.request.partition)
+    return partition instanceof Promise
+      ? partition.then(found => this.checkBatch(topic, found))
+      : this.checkBatch(topic, partition, policy)
+  }
+
+  private checkBatch(
+    topic: TopicState,
+    partition: PartitionState,
+    policy = new WritePolicy(this.context, topic, this.caller.access),
+  ): Prepared {
+    this.policy = policy
+    const { batch } = this.request
+    const header = policy.checkHeader(batch)
+    if (header.producerId !== 0) this.slot = this.caller.enterLane(header.producerId, partition)
+    const command = produceCommand(topic.id, partition.partition, batch, header)
+    const wait = policy.checkBody(batch, header)
+    return wait?.then(() => this.checkOwner(command)) ?? this.checkOwner(command)
+  }
+
+  private checkOwner(command: ProduceCommand): Prepared {
+    const { producerId } = command.header
+    const { broker } = this.context
+    const wait = producerId === 0 ? undefined : checkProducerOwner(broker, this.caller, producerId)
+    return wait?.then(() => this.addConditions(command)) ?? this.addConditions(command)
+  }
+
+  private addConditions(command: ProduceCommand): Prepared {
+    const { expect, partitions } = this.request
+    if (expect !== undefined) command.expect = expect
+    if (partitions !== undefined) command.partitions = checkPartitions(this.context, partitions)
+    const wait = this.slot.waitForPredecessors()
+    return wait?.then(() => this.runHooks(command)) ?? this.runHooks(command)
+  }
+
+  private runHooks(command: ProduceCommand): Prepared {
+    const hooks = this.policy?.hooks
+    return hooks === undefined ? command : prepareBatch(hooks, command)
+  }
+}
+
+function toResponse(accepted: ProposalResult & { ok: true }): ProduceResponse {
+  const response: Mutable<ProduceResponse> = {
+    offset: accepted.offsets?.[0]?.offset ?? 0,
+    lsn: accepted.lsn,
+    timestamp: accepted.timestamp,
+  }
+  if (accepted.duplicate === true) response.duplicate = true
+  const delay = sealedAndRetried(accepted)
+  return delay === undefined ? response : Object.assign(response, delay)
 }
 
 /** Validates a partition count. @throws INVALID_PARTITIONS */

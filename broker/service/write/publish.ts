@@ -8,7 +8,7 @@ import { partitionForKey } from '../../../wire/batches/partitioner.ts'
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
-import type { ProposalResult } from '../../engine/proposer.ts'
+import type { ProposalResult } from '../../engine/proposal.ts'
 import type {
   Conditions,
   Expectation,
@@ -97,7 +97,7 @@ export async function publishWith(
 ): Promise<Published> {
   const { producer } = request
   if (producer === undefined) return publishInSlot(context, request, caller, noLane, add)
-  const slot = caller.enterLane(`${producer.id}/command`)
+  const slot = caller.enterLane(producer.id)
   try {
     const ownerCheck = checkProducerOwner(context.broker, caller, producer.id)
     if (ownerCheck !== undefined) await ownerCheck

@@ -32,39 +32,48 @@ const column = {
 } as const satisfies Record<keyof IndexEntry, number>
 const columns = 9
 
+/** A longer list moves off the heap, where no GC copies it. For a shorter one, that allocation would cost more. */
+const heapLengthMax = 8 * columns
+
 /** Entries of one partition, in offset order. */
 export class IndexEntries {
-  private readonly rows: number[]
+  private rows: number[] | Float64Array
+  /** The used length of `rows`. */
+  private length: number
 
-  constructor(rows: number[] = []) {
+  constructor(rows: number[] | Float64Array = []) {
     this.rows = rows
+    this.length = rows.length
   }
 
   get size(): number {
-    return this.rows.length / columns
+    return this.length / columns
   }
 
   /** The base offset of the first entry. */
   get first(): number | undefined {
-    return this.rows.length === 0 ? undefined : this.baseOf(0)
+    return this.length === 0 ? undefined : this.baseOf(0)
   }
 
   push(entry: IndexEntry): void {
+    const at = this.length
+    if (at === this.rows.length && (at >= heapLengthMax || !Array.isArray(this.rows))) this.grow()
     const { rows } = this
-    // V8 inlines a push of one value, but boxes the arguments of a longer one.
-    rows.push(entry.base)
-    rows.push(entry.span)
-    rows.push(entry.count)
-    rows.push(entry.lsn)
-    rows.push(entry.start)
-    rows.push(entry.length)
-    rows.push(entry.effectLsn)
-    rows.push(entry.timestamp)
-    rows.push(entry.maxTimestamp)
+    rows[at + column.base] = entry.base
+    rows[at + column.span] = entry.span
+    rows[at + column.count] = entry.count
+    rows[at + column.lsn] = entry.lsn
+    rows[at + column.start] = entry.start
+    rows[at + column.length] = entry.length
+    rows[at + column.effectLsn] = entry.effectLsn
+    rows[at + column.timestamp] = entry.timestamp
+    rows[at + column.maxTimestamp] = entry.maxTimestamp
+    this.length = at + columns
   }
 
   slice(from: number, to = this.size): IndexEntries {
-    return new IndexEntries(this.rows.slice(from * columns, to * columns))
+    const end = Math.min(to * columns, this.length)
+    return new IndexEntries(from * columns < end ? this.rows.slice(from * columns, end) : [])
   }
 
   /** Index of the last entry that starts at or before `offset`; -1 if there is none. */
@@ -125,6 +134,12 @@ export class IndexEntries {
   /** The entries `[from, to)`. */
   *entries(from = 0, to = this.size): Generator<IndexEntry> {
     for (let i = from; i < to; i++) yield this.entryOf(i)
+  }
+
+  private grow(): void {
+    const grown = new Float64Array(Math.max(2 * this.length, 4 * heapLengthMax))
+    grown.set(this.rows)
+    this.rows = grown
   }
 
   private field(i: number, at: number): number {

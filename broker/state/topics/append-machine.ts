@@ -44,9 +44,9 @@ export class AppendMachine {
       this.checkExists(command) ??
       (offset === undefined ? undefined : this.checkExpected({ topicId, partition, offset }))
     if (rejection !== undefined) return rejection
-    const opened = this.deps.applications.openBatches(command, [command])
-    if ('ok' in opened) return opened
-    const offsets = [this.appendBatch(command, batchStarts[0] as number, opened[0], context)]
+    const opened = this.deps.applications.openBatch(command, command)
+    if (typeof opened === 'object') return opened
+    const offsets = [this.appendBatch(command, batchStarts[0] as number, opened, context)]
     return { ok: true, lsn: context.effectLsn, timestamp: context.time, offsets }
   }
 

@@ -24,6 +24,7 @@ export class KafkaReader {
   private readonly bytes: Uint8Array
   private readonly view: DataView
   private readonly elementsMax: number
+  private plain: Uint8Array | undefined
   private at = 0
   /** Number of elements declared so far. */
   elements = 0
@@ -102,6 +103,15 @@ export class KafkaReader {
   data(): Uint8Array | null {
     const length = this.flexible ? this.uvarint() - 1 : this.int32()
     return length < 0 ? null : this.take(length)
+  }
+
+  /** Like {@link data}, but never a Buffer, whose views take twice as long to create. */
+  plainData(): Uint8Array | null {
+    const length = this.flexible ? this.uvarint() - 1 : this.int32()
+    if (length < 0) return null
+    this.plain ??= new Uint8Array(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length)
+    const start = this.advance(length)
+    return this.plain.subarray(start, start + length)
   }
 
   /** Number of elements, or -1 for null. */

@@ -104,7 +104,7 @@ export const records: Type<Uint8Array, readonly Uint8Array[]> = {
 }
 /** The batches of a Produce request, written as one buffer or as chunks. */
 export const nullableRecords: Type<Uint8Array | null, Uint8Array | readonly Uint8Array[] | null> = {
-  read: reader => reader.data(),
+  read: reader => reader.plainData(),
   write: (writer, value) =>
     value === null || value instanceof Uint8Array
       ? writer.data(value)
