@@ -12,6 +12,7 @@ import { getU32, putU32, putU64, readU64 } from '../../../wire/bytes/u64.ts'
 import { VarintReader, VarintWriter } from '../../../wire/bytes/varint-buffer.ts'
 import { rowBytes, rowCopy } from '../store/row-bytes.ts'
 import { endOf, type IndexEntry } from '../topics/topics.ts'
+import { emptyEntry, type ReusedEntry } from './index-entries.ts'
 
 /** An encoded row, and the base offset for its key. */
 export type IndexRow = readonly [base: number, value: Uint8Array]
@@ -31,10 +32,10 @@ export function isBlock(value: Uint8Array): boolean {
   return value[0] === blockMarker[0]
 }
 
-/** Packs entries, which must be in offset order, into full blocks. */
+/** Packs entries, which must be in offset order, into full blocks. An entry may be reused for the next. */
 export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow> {
   let base = 0
-  let previous: IndexEntry | undefined
+  let previous: ReusedEntry | undefined
   for (const entry of entries) {
     const { length } = writer
     if (previous !== undefined) writeEntry(entry, previous)
@@ -43,9 +44,9 @@ export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow
       base = entry.base
       writer.truncate()
       writer.raw(blockMarker)
-      writeEntry(entry, origin(base))
+      previous = emptyEntry(base)
+      writeEntry(entry, previous)
     }
-    previous = entry
   }
   if (previous !== undefined) yield [base, rowCopy(writer.bytes)]
 }
@@ -129,22 +130,8 @@ export function copyEntry(entry: IndexEntry): IndexEntry {
   return { base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp }
 }
 
-/** The predecessor of a block's first entry. */
-function origin(base: number): IndexEntry {
-  return {
-    base,
-    span: 0,
-    count: 0,
-    lsn: 0,
-    start: 0,
-    length: 0,
-    effectLsn: 0,
-    timestamp: 0,
-    maxTimestamp: 0,
-  }
-}
-
-function writeEntry(entry: IndexEntry, previous: IndexEntry): void {
+/** Writes the differences, and copies the entry into `previous`. */
+function writeEntry(entry: IndexEntry, previous: ReusedEntry): void {
   const { count, effectLsn, lsn, span } = entry
   const hole = entry.base - endOf(previous)
   writer.unsigned(
@@ -161,6 +148,13 @@ function writeEntry(entry: IndexEntry, previous: IndexEntry): void {
   writer.signed(entry.length - previous.length)
   writer.signed(safeTime(entry.timestamp) - safeTime(previous.timestamp))
   writer.signed(safeTime(entry.maxTimestamp) - safeTime(previous.maxTimestamp))
+  previous.base = entry.base
+  previous.span = span
+  previous.lsn = lsn
+  previous.effectLsn = effectLsn
+  previous.length = entry.length
+  previous.timestamp = entry.timestamp
+  previous.maxTimestamp = entry.maxTimestamp
 }
 
 /** A Kafka producer can send any int64 as a timestamp. */

@@ -5,10 +5,10 @@
 import type { Steps } from '../steps.ts'
 import { baseOfKey, batchKey } from '../store/keys.ts'
 import type { StateStore, StoreOp, StorePair } from '../store/store.ts'
-import { type IndexEntry, type PartitionState, unchanged } from '../topics/topics.ts'
+import { endOf, type IndexEntry, type PartitionState, unchanged } from '../topics/topics.ts'
 import { current, dropRecent, entriesOf, rowsUpTo } from './batch-index.ts'
-import { encodeBlocks, encodeSingles, type IndexRow } from './index-block.ts'
-import type { IndexEntries } from './index-entries.ts'
+import { encodeBlocks, encodeSingles, type IndexRow, IndexRowReader } from './index-block.ts'
+import { emptyEntry, type IndexEntries } from './index-entries.ts'
 
 /** A snapshot of one partition's changes. Apply can continue while it is encoded and stored. */
 export class IndexCommit {
@@ -69,16 +69,19 @@ export class IndexCommit {
     if (changed.size === 0) partition.changed = unchanged
   }
 
-  /** The current versions of the live entries in `rows`, and of the first `added` new ones. */
+  /** The current versions of the live entries in `rows` and the first `added` new ones. Each is valid until the next. */
   private *entries(rows: readonly StorePair[], added: number): Generator<IndexEntry> {
-    for (let n = 0; n <= rows.length; n++) {
-      const row = rows[n]
-      const entries = row === undefined ? this.recent : entriesOf([row])
-      const count = row === undefined ? added : entries.size
-      for (let i = entries.endingAfter(this.start); i < count; i++) {
-        const entry = current(this.changed, entries.entryOf(i))
+    const { changed, recent, start } = this
+    for (const [key, value] of rows) {
+      for (const reader = new IndexRowReader(baseOfKey(key), value); reader.next(); ) {
+        const entry = endOf(reader) > start ? current(changed, reader) : undefined
         if (entry !== undefined) yield entry
       }
+    }
+    const reused = emptyEntry()
+    for (let i = recent.endingAfter(start); i < added; i++) {
+      const entry = current(changed, recent.entryOf(i, reused))
+      if (entry !== undefined) yield entry
     }
   }
 

@@ -19,6 +19,23 @@ export interface IndexEntry {
   readonly maxTimestamp: number
 }
 
+/** An entry that is overwritten for each batch. A new one would take 240 bytes, because V8 boxes its numbers. */
+export type ReusedEntry = { -readonly [K in keyof IndexEntry]: number }
+
+export function emptyEntry(base = 0): ReusedEntry {
+  return {
+    base,
+    span: 0,
+    count: 0,
+    lsn: 0,
+    start: 0,
+    length: 0,
+    effectLsn: 0,
+    timestamp: 0,
+    maxTimestamp: 0,
+  }
+}
+
 const column = {
   base: 0,
   span: 1,
@@ -117,18 +134,19 @@ export class IndexEntries {
     return this.field(i, column.length)
   }
 
-  entryOf(i: number): IndexEntry {
-    return {
-      base: this.baseOf(i),
-      span: this.field(i, column.span),
-      count: this.countOf(i),
-      lsn: this.lsnOf(i),
-      start: this.startOf(i),
-      length: this.lengthOf(i),
-      effectLsn: this.field(i, column.effectLsn),
-      timestamp: this.field(i, column.timestamp),
-      maxTimestamp: this.field(i, column.maxTimestamp),
-    }
+  entryOf(i: number, into = emptyEntry()): IndexEntry {
+    const { rows } = this
+    const at = i * columns
+    into.base = rows[at + column.base] as number
+    into.span = rows[at + column.span] as number
+    into.count = rows[at + column.count] as number
+    into.lsn = rows[at + column.lsn] as number
+    into.start = rows[at + column.start] as number
+    into.length = rows[at + column.length] as number
+    into.effectLsn = rows[at + column.effectLsn] as number
+    into.timestamp = rows[at + column.timestamp] as number
+    into.maxTimestamp = rows[at + column.maxTimestamp] as number
+    return into
   }
 
   /** The entries `[from, to)`. */

@@ -19,6 +19,7 @@ import {
 } from '../decisions.ts'
 import type { SummarizedBatch } from '../entry/batch-summary.ts'
 import { isShareGroupName } from '../group-kind.ts'
+import { emptyEntry } from '../index/index-entries.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TransactionMachine } from '../transactions/transaction-machine.ts'
 import type { PartitionState } from './topics.ts'
@@ -31,6 +32,7 @@ export interface AppendDependencies extends StateParts {
 
 export class AppendMachine {
   private readonly deps: AppendDependencies
+  private readonly entry = emptyEntry()
 
   constructor(deps: AppendDependencies) {
     this.deps = deps
@@ -94,17 +96,17 @@ export class AppendMachine {
     const state = topics.partition(topicId, partition) as PartitionState
     const base = state.next
     transactions.addBatch(header, state, time)
-    topics.append(state, {
-      base,
-      span: header.span,
-      count: header.count,
-      lsn: entryLsn,
-      start,
-      length: batch.length,
-      effectLsn,
-      timestamp: time,
-      maxTimestamp: Math.max(state.maxTimestamp, header.maxTimestamp),
-    })
+    const { entry } = this
+    entry.base = base
+    entry.span = header.span
+    entry.count = header.count
+    entry.lsn = entryLsn
+    entry.start = start
+    entry.length = batch.length
+    entry.effectLsn = effectLsn
+    entry.timestamp = time
+    entry.maxTimestamp = Math.max(state.maxTimestamp, header.maxTimestamp)
+    topics.append(state, entry)
     touched.add(state)
     opened?.(base, context)
     return { topicId, partition, offset: base }

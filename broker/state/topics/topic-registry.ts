@@ -58,6 +58,7 @@ export class TopicRegistry {
   private readonly dirtyPartitions = new Set<PartitionState>()
   /** Those of `dirtyPartitions` whose start has advanced. */
   private readonly trimmedPartitions = new Set<PartitionState>()
+  private nextCommit = 1
   private deletions: StoreOp[] = []
   private readonly store: StateStore
   private readonly isCompact: () => boolean
@@ -236,7 +237,7 @@ export class TopicRegistry {
     }
   }
 
-  /** Adds a batch at the partition's end. */
+  /** Adds a batch at the partition's end. The entry is copied. */
   append(partition: PartitionState, entry: IndexEntry): void {
     partition.recent.push(entry)
     this.indexChanges++
@@ -246,6 +247,9 @@ export class TopicRegistry {
     this.bytes += entry.length
     this.addLocation(partition, entry)
     partition.maxTimestamp = entry.maxTimestamp
+    // A lookup in a set of many partitions would miss the CPU's caches.
+    if (partition.appendCommit === this.nextCommit) return
+    partition.appendCommit = this.nextCommit
     this.dirtyPartitions.add(partition)
   }
 
@@ -382,6 +386,7 @@ export class TopicRegistry {
       yield
     }
     this.dirtyPartitions.clear()
+    this.nextCommit++
     this.trimmedPartitions.clear()
     const { index, store } = this
     const isCompact = this.isCompact()
