@@ -119,7 +119,7 @@ export class Connection {
 
   /** The remaining time for which the broker has stopped reading from this connection to enforce a quota, or 0. */
   get throttledMs(): number {
-    return Math.max(0, this.#throttledUntilMs - this.clock.nowMs())
+    return this.wasThrottled ? Math.max(0, this.#throttledUntilMs - this.clock.nowMs()) : 0
   }
 
   /** True once a quota has paused the current link. */

@@ -5,8 +5,7 @@
 // reports when a batch is full; the caller decides when to send it.
 
 import { crc32 } from '../bytes/crc32.ts'
-import { setU64 } from '../bytes/u64.ts'
-import { viewOf } from '../bytes/view.ts'
+import { putU32, putU64 } from '../bytes/u64.ts'
 import { invalidRequest, LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
 
@@ -60,7 +59,6 @@ const noProducer: BatchProducer = { producerId: 0, producerEpoch: 0, baseSequenc
 export class BatchBuilder {
   private readonly options: BatchBuilderOptions
   private buffer: Uint8Array<ArrayBuffer>
-  private view: DataView
   private at = bodyStart
   private records = 0
   private baseTimestamp = 0
@@ -72,7 +70,6 @@ export class BatchBuilder {
   constructor(options: BatchBuilderOptions) {
     this.options = options
     this.buffer = options.memory ?? new Uint8Array(Math.min(options.bytesMax, 4096) + bodyStart)
-    this.view = viewOf(this.buffer)
   }
 
   get count(): number {
@@ -137,34 +134,27 @@ export class BatchBuilder {
    * @throws INVALID_REQUEST if there are no records; NUMBER_OUT_OF_RANGE
    */
   build(producer: BatchProducer = noProducer, span?: number): Uint8Array {
-    const { view, records } = this
+    const { buffer, records } = this
     if (records === 0) throw invalidRequest('a batch must have at least one record')
     // Use the shortest array header, directly before the first record.
-    const headerSize = records < 16 ? 1 : records < 65_536 ? 3 : 5
-    const start = 5 - headerSize
+    const start = records < 16 ? 4 : records < 65_536 ? 2 : 0
     const arrayAt = batchHeaderBytes + start
-    if (headerSize === 1) view.setUint8(arrayAt, 0x90 | records)
-    else if (headerSize === 3) {
-      view.setUint8(arrayAt, 0xdc)
-      view.setUint16(arrayAt + 1, records)
-    } else {
-      view.setUint8(arrayAt, 0xdd)
-      view.setUint32(arrayAt + 1, records)
-    }
+    // The bytes that a short header does not need are overwritten below.
+    putU32(buffer, bodyStart - 4, records)
+    buffer[arrayAt] = start === 4 ? 0x90 | records : start === 2 ? 0xdc : 0xdd
     const bodyLength = this.at - arrayAt
-    this.buffer.fill(0, start, start + batchHeaderBytes)
-    view.setUint8(start, 0xb1)
-    view.setUint8(start + 1, 1)
-    view.setUint8(start + 9, (this.sparse ? 1 : 0) | (this.keyed ? 2 : 0))
-    view.setUint32(start + 12, bodyLength)
-    view.setUint32(start + 16, records)
-    view.setUint32(start + 20, this.sparse ? (span ?? this.lastDelta + 1) : records)
-    view.setUint32(start + 24, bodyLength)
-    writeProducer(view, start, producer)
-    setU64(view, start + 32, this.baseTimestamp)
-    setU64(view, start + 40, this.maxTimestamp)
-    view.setUint32(start + 4, crc32(this.buffer.subarray(start + 8, this.at)))
-    return this.buffer.subarray(start, this.at)
+    putU32(buffer, start, 0xb101_0000)
+    putU32(buffer, start + 8, ((this.sparse ? 1 : 0) | (this.keyed ? 2 : 0)) << 16)
+    putU32(buffer, start + 12, bodyLength)
+    putU32(buffer, start + 16, records)
+    putU32(buffer, start + 20, this.sparse ? (span ?? this.lastDelta + 1) : records)
+    putU32(buffer, start + 24, bodyLength)
+    writeProducer(buffer, start, producer)
+    putU64(buffer, start + 32, this.baseTimestamp)
+    putU64(buffer, start + 40, this.maxTimestamp)
+    putU32(buffer, start + 60, 0)
+    putU32(buffer, start + 4, crc32(buffer.subarray(start + 8, this.at)))
+    return buffer.subarray(start, this.at)
   }
 
   /** Grows the buffer to fit the worst-case encoding of this record. */
@@ -176,7 +166,6 @@ export class BatchBuilder {
     const grown = new Uint8Array(Math.max(this.buffer.length * 2, this.at + need))
     grown.set(this.buffer.subarray(0, this.at))
     this.buffer = grown
-    this.view = new DataView(grown.buffer)
   }
 
   private bytesField(value: Uint8Array | string | null | undefined): void {
@@ -195,13 +184,10 @@ export class BatchBuilder {
   /** Writes a length-prefixed UTF-8 string. The 8-, 16- and 32-bit type tags are `type`, `type + 1` and `type + 2`. */
   private text(value: string, type: 0xc4 | 0xd9): void {
     if (value.length < 64 && this.ascii(value, type)) return
-    const headerSize = value.length * 3 < 256 ? 2 : value.length * 3 < 65_536 ? 3 : 5
-    const { written } = utf8.encodeInto(value, this.buffer.subarray(this.at + headerSize))
-    this.buffer[this.at] = type + (headerSize === 2 ? 0 : headerSize === 3 ? 1 : 2)
-    if (headerSize === 2) this.buffer[this.at + 1] = written
-    else if (headerSize === 3) this.view.setUint16(this.at + 1, written)
-    else this.view.setUint32(this.at + 1, written)
-    this.at += headerSize + written
+    const lengthBytes = value.length * 3 < 256 ? 1 : value.length * 3 < 65_536 ? 2 : 4
+    const { written } = utf8.encodeInto(value, this.buffer.subarray(this.at + 1 + lengthBytes))
+    this.tagged(type + (lengthBytes >> 1), written, lengthBytes)
+    this.at += written
   }
 
   /** Writes short ASCII text without leaving JavaScript; returns false if the text is not ASCII. */
@@ -227,11 +213,7 @@ export class BatchBuilder {
     }
     const items = pairs.length * 2
     if (items < 16) this.buffer[this.at++] = 0x90 | items
-    else {
-      this.buffer[this.at] = 0xdd
-      this.view.setUint32(this.at + 1, items)
-      this.at += 5
-    }
+    else this.tagged(0xdd, items, 4)
     for (const [name, value] of pairs) {
       this.text(name, 0xd9)
       this.bytesField(value)
@@ -239,47 +221,39 @@ export class BatchBuilder {
   }
 
   private lengthHeader(length: number, type: number): void {
-    if (length < 256) {
-      this.buffer[this.at++] = type
-      this.buffer[this.at++] = length
-    } else if (length < 65_536) {
-      this.buffer[this.at++] = type + 1
-      this.view.setUint16(this.at, length)
-      this.at += 2
-    } else {
-      this.buffer[this.at++] = type + 2
-      this.view.setUint32(this.at, length)
-      this.at += 4
-    }
+    if (length < 256) this.tagged(type, length, 1)
+    else if (length < 65_536) this.tagged(type + 1, length, 2)
+    else this.tagged(type + 2, length, 4)
   }
 
   private uint(value: number): void {
     if (value < 128) this.buffer[this.at++] = value
-    else if (value < 65_536) {
-      this.buffer[this.at] = 0xcd
-      this.view.setUint16(this.at + 1, value)
-      this.at += 3
-    } else if (value < 2 ** 32) {
-      this.buffer[this.at] = 0xce
-      this.view.setUint32(this.at + 1, value)
-      this.at += 5
-    } else {
+    else if (value < 65_536) this.tagged(0xcd, value, 2)
+    else if (value < 2 ** 32) this.tagged(0xce, value, 4)
+    else {
       this.buffer[this.at] = 0xcf
-      setU64(this.view, this.at + 1, value)
+      putU64(this.buffer, this.at + 1, value)
       this.at += 9
     }
+  }
+
+  /** Writes a type tag and a big-endian integer of up to four bytes. A DataView would be slow to create. */
+  private tagged(type: number, value: number, bytes: number): void {
+    const { buffer } = this
+    buffer[this.at++] = type
+    for (let shift = 8 * bytes - 8; shift >= 0; shift -= 8) buffer[this.at++] = value >>> shift
   }
 }
 
 /** Writes the producer's fields into the header at `start`. @throws NUMBER_OUT_OF_RANGE */
-export function writeProducer(view: DataView, start: number, producer: BatchProducer): void {
+export function writeProducer(batch: Uint8Array, start: number, producer: BatchProducer): void {
   const { producerId, producerEpoch, baseSequence } = producer
   checkRange('producerId', producerId, Number.MAX_SAFE_INTEGER)
   checkRange('producerEpoch', producerEpoch, 2 ** 32 - 1)
   checkRange('baseSequence', baseSequence, 2 ** 31 - 1)
-  view.setUint32(start + 28, baseSequence)
-  setU64(view, start + 48, producerId)
-  view.setUint32(start + 56, producerEpoch)
+  putU32(batch, start + 28, baseSequence)
+  putU64(batch, start + 48, producerId)
+  putU32(batch, start + 56, producerEpoch)
 }
 
 function checkRange(field: string, value: number, max: number): void {

@@ -106,7 +106,7 @@ export function stampProducer(batch: Uint8Array, producer: BatchProducer): void 
   const view = viewOf(batch)
   const head = batch.subarray(8, batchHeaderBytes)
   const before = crc32(head)
-  writeProducer(view, 0, producer)
+  writeProducer(batch, 0, producer)
   // CRCs are linear: a change in the header changes the CRC in the same way, whatever follows.
   const change = (before ^ crc32(head)) >>> 0
   view.setUint32(4, combineCrc(change, view.getUint32(4), batch.length - batchHeaderBytes))
