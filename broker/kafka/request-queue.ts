@@ -11,12 +11,14 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import {
   isLargeResponse,
   type RequestHeader,
+  type RequestOf,
   readLargeRequest,
   readRequest,
   writeLargeResponse,
   writeResponse,
 } from '../../wire/kafka/codec/api.ts'
 import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
+import type { produce } from '../../wire/kafka/messages/records.ts'
 import { type InboundFlow } from '../gateway/inbound.ts'
 import type { Output } from '../gateway/output.ts'
 import { readQuota } from '../load/read-quota.ts'
@@ -31,6 +33,7 @@ import type { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
 import { kafkaCodeOf } from './errors.ts'
 import { LargeRequest } from './large-request.ts'
+import { ProducerPacer, pacedSoftware } from './producer-pacer.ts'
 import { TopicResolver } from './topic-resolver.ts'
 
 const producesMax = 16
@@ -84,6 +87,7 @@ export class RequestQueue {
   private readonly slots: ResponseSlot[] = []
   /** Shared by all small requests. */
   private readonly smallRequest: LargeRequest
+  private pacer: ProducerPacer | undefined
   private producing = 0
   private running = 0
   /** True while a write waits for admission or a large request is being parsed. Later requests must wait. */
@@ -356,10 +360,11 @@ export class RequestQueue {
       this.respond(slot, [])
       return undefined
     }
-    const body = throttleMs > 0 ? { ...(response as object), throttleTimeMs: throttleMs } : response
+    const throttleTimeMs = Math.max(throttleMs, error ? 0 : this.pauseMs(request, parsed))
+    const body = throttleTimeMs > 0 ? { ...(response as object), throttleTimeMs } : response
     const { throttleTimeMs: backoffMs = 0 } = body as { throttleTimeMs?: number }
     // Mute the connection for the throttle time that the handler set.
-    if (backoffMs > 0 && throttleMs === 0) this.inbound.mute(backoffMs)
+    if (backoffMs > 0 && throttleTimeMs === 0) this.inbound.mute(backoffMs)
     // A broker bug: close this connection and keep serving the others.
     const failed = (cause: unknown): void => {
       this.context.onInternalError(cause, `kafka ${handler.api.name}`)
@@ -378,6 +383,16 @@ export class RequestQueue {
       failed(cause)
     }
     return undefined
+  }
+
+  /** The throttle time that a Produce response gets to let the client's batches fill. It is not enforced. */
+  private pauseMs({ bytes, handler }: QueuedRequest, parsed: unknown): number {
+    if (handler.category !== 'produce' || this.caller.software !== pacedSoftware) return 0
+    const { topics } = parsed as RequestOf<typeof produce>
+    const batches = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+    const now = this.clock.now()
+    this.pacer ??= new ProducerPacer(now)
+    return this.pacer.onResponse(batches, bytes.length, now)
   }
 
   /** Spreads large responses over time slices: many can be ready together, as when many groups finish joining. */
