@@ -22,7 +22,7 @@ import { type BrokerHealth, summarizeHealth } from './host/health.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
 import type { TieringState } from './maintenance/tiering/tiering.ts'
 import type { SnapshotImage } from './snapshot/image.ts'
-import type { Command } from './state/commands.ts'
+import type { BatchCommand, Command } from './state/commands.ts'
 import { delaysLevel, lowestLevel } from './state/feature-level.ts'
 import { unfinishedRecordsMax } from './state/share/share-partition.ts'
 import type { TopicState } from './state/topics/topics.ts'
@@ -80,9 +80,7 @@ export class Broker extends StateView implements BrokerCore {
     return this.engine.propose(command)
   }
 
-  proposeBatches(
-    commands: readonly (Command & { readonly type: 'produce' })[],
-  ): Promise<readonly ProposalOutcome[]> {
+  proposeBatches(commands: readonly BatchCommand[]): Promise<readonly ProposalOutcome[]> {
     return this.engine.proposeBatches(commands)
   }
 

@@ -38,7 +38,7 @@ import { clockTask } from '../engine/time/clock-task.ts'
 import { BackgroundTasks } from '../host/background-tasks.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
-import type { Command } from '../state/commands.ts'
+import type { BatchCommand, Command } from '../state/commands.ts'
 import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from '../state/entry/entry.ts'
 import {
   batchesRebalances,
@@ -291,9 +291,7 @@ export class Engine {
   }
 
   /** Like {@link propose} for each command, with one promise. It never rejects: an error is its command's outcome. */
-  proposeBatches(
-    commands: readonly (Command & { readonly type: 'produce' })[],
-  ): Promise<readonly ProposalOutcome[]> {
+  proposeBatches(commands: readonly BatchCommand[]): Promise<readonly ProposalOutcome[]> {
     try {
       // These checks treat all `produce` commands alike.
       if (commands[0] !== undefined) this.beginProposal(commands[0])

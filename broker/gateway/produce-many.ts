@@ -1,7 +1,7 @@
 // `produceMany`: several `produce` requests in one frame (protocol.md 4.3).
 //
-// Permissions, admission control, lanes, quotas, metrics and the log treat each batch like a `produce`, so one batch can
-// fail while the others succeed. A malformed request is rejected before any batch runs.
+// Permissions, admission control, lanes, quotas, metrics and the log treat each batch like a `produce`, so one batch
+// can fail while the others succeed. A malformed request is rejected before any batch runs.
 
 import { batchHeaderBytes } from '../../wire/batches/batch.ts'
 import { viewOf } from '../../wire/bytes/view.ts'

@@ -274,3 +274,6 @@ export interface ParsedEntry {
   /** The bytes from which this can be parsed again: the head, or the whole entry if it has none. */
   readonly head: readonly Uint8Array[]
 }
+
+/** The command that appends one batch. */
+export type BatchCommand = Extract<Command, { type: 'produce' }>

@@ -22,6 +22,16 @@ it('only the paths of write-rules.test.ts and the canary propose single batches'
   ])
 })
 
+it('only the same paths propose several batches at once', () => {
+  expect(filesWith(/\bproposeBatches\(/)).toEqual([
+    'broker/broker.ts',
+    'broker/core/engine.ts',
+    'broker/kafka/first-batches.ts',
+    'broker/service/write/append.ts',
+    'broker/service/write/produce.ts',
+  ])
+})
+
 it('jobs do not import tables', () => {
   const jobs = [...sourceFiles('broker/applications/jobs'), ...sourceFiles('client/jobs')]
   expect(jobs).not.toEqual([])

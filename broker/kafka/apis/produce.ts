@@ -1,7 +1,7 @@
 // Produce: each batch is one command. A request's batches are appended together, but are rejected individually.
 //
 // A request often has a hundred batches of one record each, so the batches of a topic share its policy and one promise.
-// A batch gets a promise of its own only if it has to wait: for the broker to catch up, or for its records to be decoded.
+// A batch gets its own only if it has to wait: for the broker to catch up, or for its records to be decoded.
 
 import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'

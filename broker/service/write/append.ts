@@ -3,14 +3,19 @@
 
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { isDecision, type ProposalOutcome, type ProposalResult } from '../../engine/proposal.ts'
-import type { ApplicationCommand, Command, PartitionBatch } from '../../state/commands.ts'
+import type {
+  ApplicationCommand,
+  BatchCommand,
+  Command,
+  PartitionBatch,
+} from '../../state/commands.ts'
 import type { Rejection } from '../../state/decisions.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import type { ServiceContext } from '../context.ts'
 
 /** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
 export type Mutable<T> = { -readonly [K in keyof T]: T[K] }
-export type ProduceCommand = Mutable<Extract<Command, { type: 'produce' }>>
+export type ProduceCommand = Mutable<BatchCommand>
 type PublishCommand = Extract<Command, { type: 'publish' }>
 
 /** Without `stats`, nothing is counted. */

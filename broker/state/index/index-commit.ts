@@ -69,7 +69,7 @@ export class IndexCommit {
     if (changed.size === 0) partition.changed = unchanged
   }
 
-  /** The current versions of the live entries in `rows` and the first `added` new ones. Each is valid until the next. */
+  /** The live entries in `rows` and the first `added` new ones, as they are now. Each is valid until the next. */
   private *entries(rows: readonly StorePair[], added: number): Generator<IndexEntry> {
     const { changed, recent, start } = this
     for (const [key, value] of rows) {
