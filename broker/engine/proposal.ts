@@ -52,12 +52,11 @@ export class Proposal {
 
 /** Collects the outcomes of `count` proposals, which may settle in any order. */
 export class ProposalGroup implements OutcomeListener {
-  private readonly outcomes: ProposalOutcome[]
+  private readonly outcomes: ProposalOutcome[] = []
   private readonly onSettled: (outcomes: readonly ProposalOutcome[]) => void
   private pending: number
 
   constructor(count: number, onSettled: (outcomes: readonly ProposalOutcome[]) => void) {
-    this.outcomes = new Array<ProposalOutcome>(count)
     this.onSettled = onSettled
     this.pending = count
     if (count === 0) onSettled(this.outcomes)

@@ -117,7 +117,7 @@ export class RequestPipeline<C extends Caller> {
     const { clock } = context.broker
     const call = this.newCall()
     const start = clock.now()
-    const outcomes = new Array<Outcome>(requests.length)
+    const outcomes: Outcome[] = []
     // The first batch also accounts for the rest of the frame, so that quotas are charged for every byte.
     const restBytes = requests.reduce((rest, { batch }) => rest - batch.length, bytes)
     const bytesAt = (i: number): number =>
