@@ -58,7 +58,6 @@ export class TopicRegistry {
   private readonly dirtyPartitions = new Set<PartitionState>()
   /** Those of `dirtyPartitions` whose start has advanced. */
   private readonly trimmedPartitions = new Set<PartitionState>()
-  private nextCommit = 1
   private deletions: StoreOp[] = []
   private readonly store: StateStore
   private readonly isCompact: () => boolean
@@ -247,9 +246,6 @@ export class TopicRegistry {
     this.bytes += entry.length
     this.addLocation(partition, entry)
     partition.maxTimestamp = entry.maxTimestamp
-    // A lookup in a set of many partitions would miss the CPU's caches.
-    if (partition.appendCommit === this.nextCommit) return
-    partition.appendCommit = this.nextCommit
     this.dirtyPartitions.add(partition)
   }
 
@@ -386,7 +382,6 @@ export class TopicRegistry {
       yield
     }
     this.dirtyPartitions.clear()
-    this.nextCommit++
     this.trimmedPartitions.clear()
     const { index, store } = this
     const isCompact = this.isCompact()

@@ -73,8 +73,6 @@ export interface PartitionState extends TopicIdPartition {
   transactions?: PartitionTransactions
   /** Increases whenever an index entry is removed or changed. Not part of the replicated state. */
   changes: number
-  /** The number of the commit that stores its latest batch. Not part of the replicated state. */
-  appendCommit: number
   /** Index entries that the store does not have yet. */
   recent: IndexEntries
   /** Replacements for entries in `recent` or the store, by base offset; undefined if the entry is gone. */
@@ -169,7 +167,6 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     movedTo: 0,
     trimmedAt: 0,
     changes: 0,
-    appendCommit: 0,
     compaction: uncompacted,
     compacting: undefined,
     historyFrom: 0,
