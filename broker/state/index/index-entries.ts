@@ -72,10 +72,29 @@ export class IndexEntries {
     return this.length === 0 ? undefined : this.baseOf(0)
   }
 
+  /** Each kind of array has its own code, because V8 would call its runtime for a store that sees both. */
   push(entry: IndexEntry): void {
-    const at = this.length
-    if (at === this.rows.length && (at >= heapLengthMax || !Array.isArray(this.rows))) this.grow()
-    const { rows } = this
+    const { length: at } = this
+    let { rows } = this
+    this.length = at + columns
+    if (Array.isArray(rows) && at < heapLengthMax) {
+      // V8 inlines a push of one value, but boxes the arguments of a longer one.
+      rows.push(entry.base)
+      rows.push(entry.span)
+      rows.push(entry.count)
+      rows.push(entry.lsn)
+      rows.push(entry.start)
+      rows.push(entry.length)
+      rows.push(entry.effectLsn)
+      rows.push(entry.timestamp)
+      rows.push(entry.maxTimestamp)
+      return
+    }
+    if (at === rows.length) {
+      rows = new Float64Array(Math.max(2 * at, 4 * heapLengthMax))
+      rows.set(this.rows)
+      this.rows = rows
+    }
     rows[at + column.base] = entry.base
     rows[at + column.span] = entry.span
     rows[at + column.count] = entry.count
@@ -85,7 +104,6 @@ export class IndexEntries {
     rows[at + column.effectLsn] = entry.effectLsn
     rows[at + column.timestamp] = entry.timestamp
     rows[at + column.maxTimestamp] = entry.maxTimestamp
-    this.length = at + columns
   }
 
   slice(from: number, to = this.size): IndexEntries {
@@ -152,12 +170,6 @@ export class IndexEntries {
   /** The entries `[from, to)`. */
   *entries(from = 0, to = this.size): Generator<IndexEntry> {
     for (let i = from; i < to; i++) yield this.entryOf(i)
-  }
-
-  private grow(): void {
-    const grown = new Float64Array(Math.max(2 * this.length, 4 * heapLengthMax))
-    grown.set(this.rows)
-    this.rows = grown
   }
 
   private field(i: number, at: number): number {
