@@ -13,7 +13,7 @@ import { StateView } from './core/state-view.ts'
 import type { BrokerOptions, BrokerSettings } from './engine/broker-options.ts'
 import type { LevelGate } from './engine/level-gate.ts'
 import type { LogDescription, SwitchResult } from './engine/log-operations.ts'
-import type { ProposalResult } from './engine/proposer.ts'
+import type { ProposalOutcome, ProposalResult } from './engine/proposal.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
 import type { ClockGuard } from './engine/time/clock-guard.ts'
 import type { VerifyResult } from './engine/verify-log.ts'
@@ -22,7 +22,7 @@ import { type BrokerHealth, summarizeHealth } from './host/health.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
 import type { TieringState } from './maintenance/tiering/tiering.ts'
 import type { SnapshotImage } from './snapshot/image.ts'
-import type { Command } from './state/commands.ts'
+import type { BatchCommand, Command } from './state/commands.ts'
 import { delaysLevel, lowestLevel } from './state/feature-level.ts'
 import { unfinishedRecordsMax } from './state/share/share-partition.ts'
 import type { TopicState } from './state/topics/topics.ts'
@@ -78,6 +78,10 @@ export class Broker extends StateView implements BrokerCore {
 
   propose(command: Command): Promise<ProposalResult> {
     return this.engine.propose(command)
+  }
+
+  proposeBatches(commands: readonly BatchCommand[]): Promise<readonly ProposalOutcome[]> {
+    return this.engine.proposeBatches(commands)
   }
 
   get isOldest(): boolean {

@@ -19,6 +19,23 @@ export interface IndexEntry {
   readonly maxTimestamp: number
 }
 
+/** An entry that is overwritten for each batch. A new one would take 240 bytes, because V8 boxes its numbers. */
+export type ReusedEntry = { -readonly [K in keyof IndexEntry]: number }
+
+export function emptyEntry(base = 0): ReusedEntry {
+  return {
+    base,
+    span: 0,
+    count: 0,
+    lsn: 0,
+    start: 0,
+    length: 0,
+    effectLsn: 0,
+    timestamp: 0,
+    maxTimestamp: 0,
+  }
+}
+
 const column = {
   base: 0,
   span: 1,
@@ -32,39 +49,66 @@ const column = {
 } as const satisfies Record<keyof IndexEntry, number>
 const columns = 9
 
+/** A longer list moves off the heap, where no GC copies it. For a shorter one, that allocation would cost more. */
+const heapLengthMax = 8 * columns
+
 /** Entries of one partition, in offset order. */
 export class IndexEntries {
-  private readonly rows: number[]
+  private rows: number[] | Float64Array
+  /** The used length of `rows`. */
+  private length: number
 
-  constructor(rows: number[] = []) {
+  constructor(rows: number[] | Float64Array = []) {
     this.rows = rows
+    this.length = rows.length
   }
 
   get size(): number {
-    return this.rows.length / columns
+    return this.length / columns
   }
 
   /** The base offset of the first entry. */
   get first(): number | undefined {
-    return this.rows.length === 0 ? undefined : this.baseOf(0)
+    return this.length === 0 ? undefined : this.baseOf(0)
   }
 
+  /** Each kind of array has its own code, because V8 would call its runtime for a store that sees both. */
   push(entry: IndexEntry): void {
-    const { rows } = this
-    // V8 inlines a push of one value, but boxes the arguments of a longer one.
-    rows.push(entry.base)
-    rows.push(entry.span)
-    rows.push(entry.count)
-    rows.push(entry.lsn)
-    rows.push(entry.start)
-    rows.push(entry.length)
-    rows.push(entry.effectLsn)
-    rows.push(entry.timestamp)
-    rows.push(entry.maxTimestamp)
+    const { length: at } = this
+    let { rows } = this
+    this.length = at + columns
+    if (Array.isArray(rows) && at < heapLengthMax) {
+      // V8 inlines a push of one value, but boxes the arguments of a longer one.
+      rows.push(entry.base)
+      rows.push(entry.span)
+      rows.push(entry.count)
+      rows.push(entry.lsn)
+      rows.push(entry.start)
+      rows.push(entry.length)
+      rows.push(entry.effectLsn)
+      rows.push(entry.timestamp)
+      rows.push(entry.maxTimestamp)
+      return
+    }
+    if (at === rows.length) {
+      rows = new Float64Array(Math.max(2 * at, 4 * heapLengthMax))
+      rows.set(this.rows)
+      this.rows = rows
+    }
+    rows[at + column.base] = entry.base
+    rows[at + column.span] = entry.span
+    rows[at + column.count] = entry.count
+    rows[at + column.lsn] = entry.lsn
+    rows[at + column.start] = entry.start
+    rows[at + column.length] = entry.length
+    rows[at + column.effectLsn] = entry.effectLsn
+    rows[at + column.timestamp] = entry.timestamp
+    rows[at + column.maxTimestamp] = entry.maxTimestamp
   }
 
   slice(from: number, to = this.size): IndexEntries {
-    return new IndexEntries(this.rows.slice(from * columns, to * columns))
+    const end = Math.min(to * columns, this.length)
+    return new IndexEntries(from * columns < end ? this.rows.slice(from * columns, end) : [])
   }
 
   /** Index of the last entry that starts at or before `offset`; -1 if there is none. */
@@ -108,18 +152,19 @@ export class IndexEntries {
     return this.field(i, column.length)
   }
 
-  entryOf(i: number): IndexEntry {
-    return {
-      base: this.baseOf(i),
-      span: this.field(i, column.span),
-      count: this.countOf(i),
-      lsn: this.lsnOf(i),
-      start: this.startOf(i),
-      length: this.lengthOf(i),
-      effectLsn: this.field(i, column.effectLsn),
-      timestamp: this.field(i, column.timestamp),
-      maxTimestamp: this.field(i, column.maxTimestamp),
-    }
+  entryOf(i: number, into = emptyEntry()): IndexEntry {
+    const { rows } = this
+    const at = i * columns
+    into.base = rows[at + column.base] as number
+    into.span = rows[at + column.span] as number
+    into.count = rows[at + column.count] as number
+    into.lsn = rows[at + column.lsn] as number
+    into.start = rows[at + column.start] as number
+    into.length = rows[at + column.length] as number
+    into.effectLsn = rows[at + column.effectLsn] as number
+    into.timestamp = rows[at + column.timestamp] as number
+    into.maxTimestamp = rows[at + column.maxTimestamp] as number
+    return into
   }
 
   /** The entries `[from, to)`. */

@@ -236,7 +236,7 @@ export class TopicRegistry {
     }
   }
 
-  /** Adds a batch at the partition's end. */
+  /** Adds a batch at the partition's end. The entry is copied. */
   append(partition: PartitionState, entry: IndexEntry): void {
     partition.recent.push(entry)
     this.indexChanges++
