@@ -18,6 +18,7 @@ import { NetError, RemoteError, type Stream } from '../ports/net.ts'
 import { type CancelTimer, runAfter } from '../ports/timers.ts'
 import { countField, NativeError, verbs } from './messages.ts'
 import type { LogletContext } from './quorum.ts'
+import { type SentEntries, SentEntryTracker } from './sent-entries.ts'
 import type { Sequencer } from './sequencer.ts'
 import { decodeAppendError } from './sequencers.ts'
 import { type AppendMessage, decodeResults, encodeAppend } from './stream-messages.ts'
@@ -26,6 +27,8 @@ export interface AppendClientOptions {
   readonly context: LogletContext
   /** The sequencer, when it runs in this process. */
   readonly sequencer: Sequencer | undefined
+  /** Those of this process, if the loglet has a replica here. */
+  readonly sentEntries: SentEntries | undefined
   /** Identifies this client to the sequencer; unique per process and loglet. */
   readonly client: string
   /** Called before the append resolves. */
@@ -52,6 +55,7 @@ export class AppendClient {
   isSequencerSealed = false
   private readonly options: AppendClientOptions
   private readonly inFlight = new InFlightMap<InFlight>()
+  private readonly sent: SentEntryTracker | undefined
   private nextRequest = 0
   private stream: Stream | undefined
   /**
@@ -64,12 +68,14 @@ export class AppendClient {
 
   constructor(options: AppendClientOptions) {
     this.options = options
+    this.sent = options.sentEntries && new SentEntryTracker(options.sentEntries)
   }
 
   append(entry: Entry, limit: Position | undefined): Promise<Position | Conflict> {
     return new Promise((resolve, reject) => {
-      const { context, sequencer } = this.options
-      const request = this.nextRequest++
+      const { context, sequencer, sentEntries } = this.options
+      const request = sentEntries?.nextRequest() ?? this.nextRequest
+      this.nextRequest = request + 1
       const sentAt = context.clock.now()
       // Only with nothing in flight, because the stream could overtake requests.
       if (this.inFlight.size === 0 && sequencer === undefined) this.stream ??= this.openStream()
@@ -78,7 +84,9 @@ export class AppendClient {
       if (this.stream === undefined) {
         const settle = (outcome: Position | Conflict | Error): void => this.settle(request, outcome)
         ;(sequencer?.append(entry, limit) ?? this.sendRequest(message)).then(settle, settle)
-      } else if (!this.stream.send(encodeAppend(message))) {
+      } else if (this.stream.send(encodeAppend(message))) {
+        this.sent?.onSent(request, entry)
+      } else {
         const { node } = context.placement.sequencer
         const text = `the send buffer for ${node}, the sequencer of loglet ${context.id}, is full`
         this.settle(request, new LogletRefusedError('backlog', text))
@@ -89,11 +97,11 @@ export class AppendClient {
 
   /** Rejects the appends in flight, whose outcome is unknown. A later append opens a new stream. */
   reset(error: Error): void {
-    this.stream?.close()
-    this.stream = undefined
+    this.closeStream()
     this.cancelStallCheck?.()
     this.cancelStallCheck = undefined
     this.cancelIdleCheck?.()
+    for (const request of this.inFlight.keys()) this.sent?.onFailed(request)
     const appends = this.inFlight.values()
     this.inFlight.clear()
     for (const { reject } of appends) reject(error)
@@ -104,8 +112,10 @@ export class AppendClient {
     if (outcome instanceof LogletSealedError) this.isSequencerSealed = true
     if (append === undefined) return
     this.inFlight.delete(request)
-    if (outcome instanceof Error) return append.reject(outcome)
     const { context, sequencer, onAppended } = this.options
+    if (typeof outcome !== 'number') this.sent?.onFailed(request)
+    else this.sent?.onCommitted(request, outcome, context.localReplica?.()?.next ?? 0)
+    if (outcome instanceof Error) return append.reject(outcome)
     if (sequencer === undefined)
       context.timeouts.observe(context.placement.sequencer.node, append.sentAt)
     if (typeof outcome === 'number') onAppended(outcome, append.entry)
@@ -125,17 +135,23 @@ export class AppendClient {
       this.options.onTail(knownTail)
     }
     const onEnd = (error: Error): void => this.reset(this.unavailableError(error))
-    const stream = net.openStream(node, verbs.append, { id, incarnation }, { onMessage, onEnd })
+    const fields = { id, incarnation, origin: this.options.sentEntries?.incarnation }
+    const stream = net.openStream(node, verbs.append, fields, { onMessage, onEnd })
     if (stream !== undefined) this.closeWhenIdle()
     return stream
+  }
+
+  private closeStream(): void {
+    this.stream?.close()
+    this.stream = undefined
+    this.sent?.dropBelow(Number.POSITIVE_INFINITY)
   }
 
   private closeWhenIdle(): void {
     const { nextRequest } = this
     const check = (): void => {
       if (this.nextRequest > nextRequest || this.inFlight.size > 0) return this.closeWhenIdle()
-      this.stream?.close()
-      this.stream = undefined
+      this.closeStream()
     }
     const { clock } = this.options.context
     this.cancelIdleCheck = runAfter(clock, streamIdleMs, check, { unref: true })

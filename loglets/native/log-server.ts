@@ -20,6 +20,7 @@ import {
 import type { Replica } from './replica.ts'
 import { type LinkListener, type ReplicaLink, serveStreamLink } from './replica-link.ts'
 import { ReplicaStore, type ReplicaStoreOptions } from './replica-store.ts'
+import { SentEntries } from './sent-entries.ts'
 import { SharedTimeouts } from './shared-timeouts.ts'
 import { StoreSession } from './store-session.ts'
 
@@ -34,6 +35,8 @@ export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOpti
 
 /** What the sequencers and clients in a log server's process call directly, instead of through the Net. */
 export interface LocalServer {
+  /** Undefined for a log server without an incarnation. */
+  readonly sentEntries: SentEntries | undefined
   /** The replica, if it is open. */
   findReplica(id: string, store: string): Replica | undefined
   /** `request` is that of the `log.store` stream. @throws {NativeError} */
@@ -45,6 +48,7 @@ const waitMsMax = 5000
 const fullMs = 10_000
 
 export class LogServer implements LocalServer {
+  readonly sentEntries: SentEntries | undefined
   private readonly repair: RepairService
   private readonly options: LogServerOptions
   private readonly replicas: ReplicaStore
@@ -57,6 +61,8 @@ export class LogServer implements LocalServer {
 
   constructor(options: LogServerOptions) {
     this.options = options
+    const { incarnation } = options
+    this.sentEntries = incarnation === undefined ? undefined : new SentEntries(incarnation)
     this.replicas = new ReplicaStore(options)
     this.repair = new RepairService(options, this.replicas, id => this.markCorrupt(id))
     this.timeouts = new SharedTimeouts(options.clock, this.closing.signal)
@@ -65,9 +71,10 @@ export class LogServer implements LocalServer {
     this.unregisters = [
       serve(verbs.create, request => this.create(request)),
       serve(verbs.store, request => this.storeEntries(request)),
-      options.net.handleStream(verbs.store, (_, request, stream) =>
-        serveStreamLink(stream, listener => this.openLink(request, listener)),
-      ),
+      options.net.handleStream(verbs.store, (_, request, stream) => {
+        const sent = request.references === true ? this.sentEntries : undefined
+        return serveStreamLink(stream, sent, listener => this.openLink(request, listener))
+      }),
       serve(verbs.seal, request => this.seal(request)),
       serve(verbs.tail, async request => stateMessage((await this.replica(request)).state)),
       serve(verbs.wait, request => this.wait(request)),

@@ -55,6 +55,8 @@ export const nativeErrors = {
   refused: 'LOGLET_REFUSED',
   /** A slice extends past its entry. */
   outOfRange: 'OUT_OF_RANGE',
+  /** The log server's process no longer has the entry that a store refers to. */
+  unknownReference: 'UNKNOWN_REFERENCE',
 } as const
 
 /** An error with a code that reaches the caller of a verb. */

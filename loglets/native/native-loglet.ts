@@ -91,6 +91,7 @@ export class NativeLoglet implements Loglet {
     this.appends = new AppendClient({
       ...options,
       context: this.context,
+      sentEntries: this.localStore === undefined ? undefined : options.localServer?.sentEntries,
       onAppended: (at, entry) => {
         if (this.followed === undefined) this.heads?.add(at, entry)
         this.commit(at + 1)

@@ -4,14 +4,21 @@
 // A link is pipelined, its acks are cumulative, and its first failure ends it.
 
 import { setMaxListeners } from 'node:events'
-import { type Net, NetError, type Stream, type StreamListener } from '../ports/net.ts'
+import type { Entry } from '../contract.ts'
+import { entryBytes } from '../entry-size.ts'
+import { type Net, NetError, type NodeId, type Stream, type StreamListener } from '../ports/net.ts'
 import { NativeError, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
+import type { SentEntries } from './sent-entries.ts'
 import {
   decodeAck,
+  decodeOffer,
   decodeStore,
+  type EntryReference,
   encodeAck,
+  encodeOffer,
   encodeStore,
+  isReference,
   type StoreMessage,
 } from './stream-messages.ts'
 
@@ -36,13 +43,31 @@ export interface LinkTarget extends LogServerId {
   readonly incarnation: string
 }
 
+/** The sender of an append from another node. */
+export interface Origin {
+  readonly node: NodeId
+  /** Only if that process keeps the entry under the number `request` (sent-entries.ts). */
+  readonly incarnation?: string | undefined
+  readonly request: number
+}
+
+/** What a stream link needs from its sequencer. */
+export interface OriginSource {
+  readonly next: number
+  /** The origin of a retained position; undefined for an append of this process. */
+  originAt(at: number): Origin | undefined
+}
+
 /** Undefined if there is no stream to that node. */
 export function openStreamLink(
   net: Net,
   { node, ...request }: LinkTarget,
   listener: LinkListener,
+  source: OriginSource,
 ): ReplicaLink | undefined {
   let isOpen = true
+  // Entries from before the offer are sent whole, because a reference to one may have ended the previous link.
+  let offer: { readonly incarnation: string; readonly from: number } | undefined
   const close = (): void => {
     isOpen = false
     stream?.close()
@@ -52,13 +77,23 @@ export function openStreamLink(
     close()
     listener.onFailure(error)
   }
-  const stream = net.openStream(node, verbs.store, request, {
-    onMessage: bytes => listener.onStored(decodeAck(bytes)),
-    onEnd: fail,
-  })
+  const onMessage = (bytes: Buffer): void => {
+    const incarnation = decodeOffer(bytes)
+    if (incarnation === undefined) listener.onStored(decodeAck(bytes))
+    else offer = { incarnation, from: source.next }
+  }
+  const fields = { ...request, references: true }
+  const stream = net.openStream(node, verbs.store, fields, { onMessage, onEnd: fail })
   if (stream === undefined) return undefined
-  const store = (message: StoreMessage): void => {
-    if (stream.send(encodeStore(message))) return
+  const referTo = (entry: Entry, at: number): EntryReference | undefined => {
+    if (offer === undefined || at < offer.from) return undefined
+    const origin = source.originAt(at)
+    if (origin?.node !== node || origin.incarnation !== offer.incarnation) return undefined
+    return { request: origin.request, bytes: entryBytes(entry) }
+  }
+  const store = ({ at, knownTail, entries: whole }: StoreMessage): void => {
+    const entries = whole.map((entry, i) => referTo(entry, at + i) ?? entry)
+    if (stream.send(encodeStore({ at, knownTail, entries }))) return
     // The next message must not follow the missing one.
     stream.close()
     queueMicrotask(() => fail(new NetError('UNREACHABLE', `the send buffer for ${node} is full`)))
@@ -66,9 +101,10 @@ export function openStreamLink(
   return { store, close }
 }
 
-/** The log server's end of {@link openStreamLink}. */
+/** The log server's end of {@link openStreamLink}. With `sent`, it offers to resolve references. */
 export function serveStreamLink(
   stream: Stream,
+  sent: SentEntries | undefined,
   open: (listener: LinkListener) => ReplicaLink,
 ): StreamListener {
   const link = open({
@@ -76,7 +112,18 @@ export function serveStreamLink(
     onStored: tail => void stream.send(encodeAck(tail)),
     onFailure: error => stream.close(error),
   })
-  return { onMessage: bytes => link.store(decodeStore(bytes)), onEnd: () => link.close() }
+  // If the offer does not fit, the sequencer sends whole entries.
+  if (sent !== undefined) stream.send(encodeOffer(sent.incarnation))
+  const resolve = (entry: Entry | EntryReference): Entry => {
+    if (!isReference(entry)) return entry
+    if (sent === undefined) throw new NativeError('INVALID_REQUEST', 'references were not offered')
+    return sent.resolve(entry)
+  }
+  const onMessage = (bytes: Buffer): void => {
+    const { at, knownTail, entries } = decodeStore(bytes)
+    link.store({ at, knownTail, entries: entries.map(resolve) })
+  }
+  return { onMessage, onEnd: () => link.close() }
 }
 
 /** One request per message. Unlike a stream, it also makes the node connect. */

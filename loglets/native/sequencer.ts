@@ -22,6 +22,7 @@ import type { NodeId } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { runSoon } from '../ports/timers.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
+import type { Origin } from './replica-link.ts'
 import { ServerStream, type ServerStreamPorts, type StreamSource } from './server-stream.ts'
 
 export interface SequencerOptions extends ServerStreamPorts {
@@ -36,6 +37,7 @@ export interface SequencerOptions extends ServerStreamPorts {
 interface RetainedEntry extends PendingAppend {
   /** Arrival time by the monotonic clock, ms. */
   readonly at: number
+  readonly origin: Origin | undefined
 }
 
 /** Bytes of entries that may wait for a quorum; further appends are refused. */
@@ -84,7 +86,7 @@ export class Sequencer implements StreamSource {
   /**
    * See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends.
    */
-  append(entry: Entry, limit: number | undefined, origin?: NodeId): Promise<Position | Conflict> {
+  append(entry: Entry, limit: number | undefined, origin?: Origin): Promise<Position | Conflict> {
     if (this.ended !== undefined) return Promise.reject(this.ended)
     if (limit !== undefined && this.next >= limit)
       return Promise.resolve({ next: position(this.next) })
@@ -104,7 +106,7 @@ export class Sequencer implements StreamSource {
         ),
       )
     return new Promise((resolve, reject) => {
-      this.retained.push({ at: this.clock.now(), entry, bytes, resolve, reject })
+      this.retained.push({ at: this.clock.now(), origin, entry, bytes, resolve, reject })
       this.waitingBytes += bytes
       if (origin === undefined) this.sendAfterTick()
       else this.sendAfterPoll()
@@ -128,6 +130,10 @@ export class Sequencer implements StreamSource {
       bytes += retained.bytes
     }
     return entries
+  }
+
+  originAt(at: number): Origin | undefined {
+    return this.retained[at - this.base]?.origin
   }
 
   onStored(): void {

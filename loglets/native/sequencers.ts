@@ -80,9 +80,10 @@ export class Sequencers {
         const result = await this.serve(from, request)
         return typeof result === 'number' ? { position: result } : { next: result.next }
       }),
-      net.handleStream(verbs.append, (from, request, stream) =>
-        serveAppends(this.runningFor(request).sequencer, from, stream),
-      ),
+      net.handleStream(verbs.append, (from, request, stream) => {
+        const origin = request.origin === undefined ? undefined : stringField(request, 'origin')
+        return serveAppends(this.runningFor(request).sequencer, from, origin, stream)
+      }),
     ]
   }
 
@@ -180,7 +181,8 @@ export class Sequencers {
       settled: countField(request, 'settled'),
     }
     const limit = request.limit === undefined ? undefined : countField(request, 'limit')
-    const append = (entry: Entry) => running.sequencer.append(entry, limit, from)
+    const origin = { node: from, request: number }
+    const append = (entry: Entry) => running.sequencer.append(entry, limit, origin)
     const done = running.requests.run(numbered, () =>
       appendForPeer({ append }, parseEntry(request.entry)),
     )
@@ -195,7 +197,12 @@ const createTimeoutMs = 3000
 const startedMax = 1_000_000
 
 /** The sequencer's end of a `log.append` stream. The results of one commit share a message. */
-function serveAppends(sequencer: Sequencer, from: NodeId, stream: Stream): StreamListener {
+function serveAppends(
+  sequencer: Sequencer,
+  from: NodeId,
+  incarnation: string | undefined,
+  stream: Stream,
+): StreamListener {
   let results: AppendResult[] = []
   const flush = (): void => {
     const { knownTail } = sequencer
@@ -210,7 +217,7 @@ function serveAppends(sequencer: Sequencer, from: NodeId, stream: Stream): Strea
   return {
     onMessage: bytes => {
       const { request, limit, entry } = decodeAppend(bytes)
-      sequencer.append(entry, limit, from).then(
+      sequencer.append(entry, limit, { node: from, incarnation, request }).then(
         outcome => respond({ request, outcome }),
         (error: LogletError) => respond({ request, outcome: encodeAppendError(error) }),
       )

@@ -19,18 +19,18 @@ import type { LogServerId } from './placement.ts'
 import {
   type LinkListener,
   type LinkTarget,
+  type OriginSource,
   openRequestLink,
   openStreamLink,
   type ReplicaLink,
 } from './replica-link.ts'
 
 /** What a stream needs from its sequencer. */
-export interface StreamSource {
+export interface StreamSource extends OriginSource {
   readonly id: string
   readonly incarnation: string
   /** First position that is still retained. */
   readonly base: number
-  readonly next: number
   readonly knownTail: number
   /** Entries from `at`, up to about `bytesMax` bytes, and at least one if there is any. */
   take(at: number, bytesMax: number): readonly Entry[]
@@ -147,7 +147,7 @@ export class ServerStream implements LinkListener {
       direct =
         this.server.node === net.self
           ? localServer?.openLink({ ...this.target }, this)
-          : openStreamLink(net, this.target, this)
+          : openStreamLink(net, this.target, this, this.source)
     } catch (error) {
       this.onFailure(error as Error)
       return undefined

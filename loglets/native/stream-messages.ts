@@ -1,11 +1,14 @@
 // The messages of the native loglet's two streams (protocol.md 9.3). All numbers are big-endian.
 //
-// `log.store`, opened by a sequencer with { id, store, incarnation }:
+// `log.store`, opened by a sequencer with { id, store, incarnation, references? }:
 //
 //   store    u48 position   u48 knownTail   u32 count   count × u32 length   the entries …
+//              With bit 31 of its length set, an entry is replaced by a reference: u48 request
 //   ack      u48 tail: everything that was sent below it is durable
+//   offer    u48 0   the server's incarnation in UTF-8: it resolves references (sent-entries.ts). Only with `references`
 //
-// `log.append`, opened by a client with { id, incarnation }:
+// `log.append`, opened by a client with { id, incarnation, origin? }. `origin` is the client's incarnation, if it keeps
+// its entries for references:
 //
 //   append   u48 request   u48 limit + 1, or 0 without a limit   the entry …
 //   results  u48 knownTail, then for each result: u48 request   u8 kind   and by kind
@@ -17,11 +20,18 @@ import { type Conflict, type Entry, type Position, position } from '../contract.
 import { entryBytes } from '../entry-size.ts'
 import { NativeError } from './messages.ts'
 
-export interface StoreMessage {
+/** Stands for the entry of an append that came from the receiver's process. */
+export interface EntryReference {
+  readonly request: number
+  /** The length of the entry. */
+  readonly bytes: number
+}
+
+export interface StoreMessage<T = Entry> {
   /** Position of the first entry. */
   readonly at: number
   readonly knownTail: number
-  readonly entries: readonly Entry[]
+  readonly entries: readonly T[]
 }
 
 export interface AppendMessage {
@@ -45,41 +55,65 @@ const storeEntriesMax = 8192
 const errorCharsMax = 1000
 const u48 = 6
 const storeHeaderBytes = 2 * u48 + 4
+const referenceBit = 2 ** 31
 const resultKinds = { committed: 0, conflict: 1, error: 2 } as const
 
-export function encodeStore({ at, knownTail, entries }: StoreMessage): readonly Uint8Array[] {
+export function isReference(entry: Entry | EntryReference): entry is EntryReference {
+  return !Array.isArray(entry)
+}
+
+export function encodeStore(message: StoreMessage<Entry | EntryReference>): readonly Uint8Array[] {
+  const { at, knownTail, entries } = message
   const header = Buffer.allocUnsafe(storeHeaderBytes + 4 * entries.length)
   header.writeUIntBE(at, 0, u48)
   header.writeUIntBE(knownTail, u48, u48)
   let offset = header.writeUInt32BE(entries.length, 2 * u48)
   const chunks: Uint8Array[] = [header]
   for (const entry of entries) {
-    offset = header.writeUInt32BE(entryBytes(entry), offset)
-    for (const buffer of entry) chunks.push(buffer)
+    if (isReference(entry)) {
+      offset = header.writeUInt32BE(referenceBit + entry.bytes, offset)
+      chunks.push(encodeU48(entry.request))
+    } else {
+      offset = header.writeUInt32BE(entryBytes(entry), offset)
+      for (const buffer of entry) chunks.push(buffer)
+    }
   }
   return chunks
 }
 
 /** @throws {NativeError} */
-export function decodeStore(bytes: Buffer): StoreMessage {
+export function decodeStore(bytes: Buffer): StoreMessage<Entry | EntryReference> {
   const count = readUint(bytes, 2 * u48, 4)
   if (count > storeEntriesMax) throw malformed(`${count} entries exceed ${storeEntriesMax}`)
-  const entries: Entry[] = []
+  const entries: (Entry | EntryReference)[] = []
   let offset = storeHeaderBytes + 4 * count
   for (let i = 0; i < count; i++) {
     const length = readUint(bytes, storeHeaderBytes + 4 * i, 4)
     if (length === 0) throw malformed('an entry is empty')
-    entries.push([bytes.subarray(offset, offset + length)])
-    offset += length
+    if (length >= referenceBit) {
+      entries.push({ request: readUint(bytes, offset, u48), bytes: length - referenceBit })
+      offset += u48
+    } else {
+      entries.push([bytes.subarray(offset, offset + length)])
+      offset += length
+    }
   }
   requireEnd(bytes, offset)
   return { at: readUint(bytes, 0, u48), knownTail: readUint(bytes, u48, u48), entries }
 }
 
 export function encodeAck(tail: number): readonly Uint8Array[] {
-  const bytes = Buffer.allocUnsafe(u48)
-  bytes.writeUIntBE(tail, 0, u48)
-  return [bytes]
+  return [encodeU48(tail)]
+}
+
+export function encodeOffer(incarnation: string): readonly Uint8Array[] {
+  return [encodeU48(0), Buffer.from(incarnation)]
+}
+
+/** The incarnation, or undefined if the message is not an offer. */
+export function decodeOffer(bytes: Buffer): string | undefined {
+  const isOffer = bytes.length > u48 && readUint(bytes, 0, u48) === 0
+  return isOffer ? bytes.toString('utf8', u48) : undefined
 }
 
 /** @throws {NativeError} */
@@ -107,9 +141,7 @@ export function decodeAppend(bytes: Buffer): AppendMessage {
 }
 
 export function encodeResults({ knownTail, results }: ResultsMessage): readonly Uint8Array[] {
-  const header = Buffer.allocUnsafe(u48)
-  header.writeUIntBE(knownTail, 0, u48)
-  return [header, ...results.map(encodeResult)]
+  return [encodeU48(knownTail), ...results.map(encodeResult)]
 }
 
 function encodeResult({ request, outcome }: AppendResult): Buffer {
@@ -157,6 +189,12 @@ export function decodeResults(bytes: Buffer): ResultsMessage {
   }
   requireEnd(bytes, offset)
   return { knownTail, results }
+}
+
+function encodeU48(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(u48)
+  bytes.writeUIntBE(value, 0, u48)
+  return bytes
 }
 
 function readUint(bytes: Buffer, offset: number, length: number): number {

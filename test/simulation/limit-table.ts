@@ -37,6 +37,7 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'read.batches': { values: [1, 3], reachedIn: 'records' },
   'repair.changes': { values: [1], reachedIn: 'operator' },
   'replica.headCacheBytes': { values: [100, 2000], reachedIn: 'brokers' },
+  'replica.sentEntryBytes': { values: [0, 1000], reachedIn: 'cluster' },
   'replica.unindexedBytes': { values: [100, 5000], reachedIn: 'operator' },
   'rows.leafEntries': { values: [2, 4], reachedIn: 'tables' },
   'streams.count': { values: [3, 4], reachedIn: 'streams', only: ['streams'] },

@@ -338,11 +338,10 @@ export class SimCluster {
       boot,
       onFatal: fail,
     })
+    const incarnation = `${node.id}-${node.incarnation}`
     const server = { net, disk, clock: process, store: storeOf(node), root: 'loglets', files }
-    const localServer = new LogServer(server)
-    const sequencers = new Sequencers(net, process, `${node.id}-${node.incarnation}`, {
-      localServer,
-    })
+    const localServer = new LogServer({ ...server, incarnation })
+    const sequencers = new Sequencers(net, process, incarnation, { localServer })
     const members: Members = () =>
       this.nodes
         .filter(

@@ -65,6 +65,9 @@ export class TestCluster {
     const net = this.net.endpoint(node)
     const disk = new SimDisk()
     const localServer: LocalServer = {
+      get sentEntries() {
+        return made.server.sentEntries
+      },
       findReplica: (id, store) => made.server.findReplica(id, store),
       openLink: (request, listener) => made.server.openLink(request, listener),
     }
@@ -91,7 +94,10 @@ export class TestCluster {
   }
 }
 
+let servers = 0
+
 function serverOf(net: Net, disk: SimDisk, boot = 'first boot'): LogServer {
   const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot })
-  return new LogServer({ net, disk, clock: nodeClock, store: 'disk', root: 'loglets', files })
+  const storage = { disk, store: 'disk', root: 'loglets', files }
+  return new LogServer({ net, clock: nodeClock, incarnation: `server-${servers++}`, ...storage })
 }
