@@ -119,11 +119,11 @@ export function serveStreamLink(
     if (sent === undefined) throw new NativeError('INVALID_REQUEST', 'references were not offered')
     return sent.resolve(entry)
   }
-  const onMessage = (bytes: Buffer): void => {
-    const { at, knownTail, entries } = decodeStore(bytes)
+  const onChunks = (chunks: readonly Buffer[]): void => {
+    const { at, knownTail, entries } = decodeStore(chunks)
     link.store({ at, knownTail, entries: entries.map(resolve) })
   }
-  return { onMessage, onEnd: () => link.close() }
+  return { onChunks, onMessage: bytes => onChunks([bytes]), onEnd: () => link.close() }
 }
 
 /** One request per message. Unlike a stream, it also makes the node connect. */

@@ -214,14 +214,16 @@ function serveAppends(
   const respond = (result: AppendResult): void => {
     if (results.push(result) === 1) queueMicrotask(flush)
   }
+  const onChunks = (chunks: readonly Buffer[]): void => {
+    const { request, limit, entry } = decodeAppend(chunks)
+    sequencer.append(entry, limit, { node: from, incarnation, request }).then(
+      outcome => respond({ request, outcome }),
+      (error: LogletError) => respond({ request, outcome: encodeAppendError(error) }),
+    )
+  }
   return {
-    onMessage: bytes => {
-      const { request, limit, entry } = decodeAppend(bytes)
-      sequencer.append(entry, limit, { node: from, incarnation, request }).then(
-        outcome => respond({ request, outcome }),
-        (error: LogletError) => respond({ request, outcome: encodeAppendError(error) }),
-      )
-    },
+    onChunks,
+    onMessage: bytes => onChunks([bytes]),
     // The last results may be lost.
     onEnd: () => sequencer.onTailSent(from, 0),
   }

@@ -16,6 +16,7 @@
 //
 // A store without entries is a commit notice. Entries are encoded without a copy, and decoded as views.
 
+import { ChunkReader, joinChunks } from '../../wire/bytes/chunk-reader.ts'
 import { type Conflict, type Entry, type Position, position } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
 import { NativeError } from './messages.ts'
@@ -82,24 +83,23 @@ export function encodeStore(message: StoreMessage<Entry | EntryReference>): read
 }
 
 /** @throws {NativeError} */
-export function decodeStore(bytes: Buffer): StoreMessage<Entry | EntryReference> {
-  const count = readUint(bytes, 2 * u48, 4)
+export function decodeStore(chunks: readonly Buffer[]): StoreMessage<Entry | EntryReference> {
+  const input = new ChunkReader(chunks)
+  const header = joinChunks(readViews(input, storeHeaderBytes))
+  const count = readUint(header, 2 * u48, 4)
   if (count > storeEntriesMax) throw malformed(`${count} entries exceed ${storeEntriesMax}`)
+  const lengths = joinChunks(readViews(input, 4 * count))
   const entries: (Entry | EntryReference)[] = []
-  let offset = storeHeaderBytes + 4 * count
   for (let i = 0; i < count; i++) {
-    const length = readUint(bytes, storeHeaderBytes + 4 * i, 4)
+    const length = readUint(lengths, 4 * i, 4)
     if (length === 0) throw malformed('an entry is empty')
     if (length >= referenceBit) {
-      entries.push({ request: readUint(bytes, offset, u48), bytes: length - referenceBit })
-      offset += u48
-    } else {
-      entries.push([bytes.subarray(offset, offset + length)])
-      offset += length
-    }
+      const request = readUint(joinChunks(readViews(input, u48)), 0, u48)
+      entries.push({ request, bytes: length - referenceBit })
+    } else entries.push(readViews(input, length))
   }
-  requireEnd(bytes, offset)
-  return { at: readUint(bytes, 0, u48), knownTail: readUint(bytes, u48, u48), entries }
+  if (input.remaining > 0) throw malformed(`${input.remaining} bytes follow its entries`)
+  return { at: readUint(header, 0, u48), knownTail: readUint(header, u48, u48), entries }
 }
 
 export function encodeAck(tail: number): readonly Uint8Array[] {
@@ -130,13 +130,15 @@ export function encodeAppend({ request, limit, entry }: AppendMessage): readonly
 }
 
 /** @throws {NativeError} */
-export function decodeAppend(bytes: Buffer): AppendMessage {
-  if (bytes.length <= 2 * u48) throw malformed('an entry is empty')
-  const limit = readUint(bytes, u48, u48)
+export function decodeAppend(chunks: readonly Buffer[]): AppendMessage {
+  const input = new ChunkReader(chunks)
+  if (input.remaining <= 2 * u48) throw malformed('an entry is empty')
+  const header = input.bytes(2 * u48)
+  const limit = readUint(header, u48, u48)
   return {
-    request: readUint(bytes, 0, u48),
+    request: readUint(header, 0, u48),
     limit: limit === 0 ? undefined : limit - 1,
-    entry: [bytes.subarray(2 * u48)],
+    entry: input.views(input.remaining),
   }
 }
 
@@ -195,6 +197,11 @@ function encodeU48(value: number): Buffer {
   const bytes = Buffer.allocUnsafe(u48)
   bytes.writeUIntBE(value, 0, u48)
   return bytes
+}
+
+function readViews(input: ChunkReader, length: number): readonly Buffer[] {
+  if (length > input.remaining) throw malformed(`${length - input.remaining} bytes are missing`)
+  return input.views(length)
 }
 
 function readUint(bytes: Buffer, offset: number, length: number): number {

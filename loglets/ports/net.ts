@@ -52,6 +52,8 @@ export interface Stream {
 export interface StreamListener {
   /** The listener owns the bytes. If it throws, the stream ends on both sides. */
   onMessage(bytes: Buffer): void
+  /** If present, it may be called instead of `onMessage`, with a message in the chunks in which it was read. */
+  onChunks?(chunks: readonly Buffer[]): void
   /** The last call. The other end may have received any prefix of the messages. */
   onEnd(error: NetError | RemoteError): void
 }

@@ -90,7 +90,10 @@ class StreamEnd implements Stream {
   private receive(bytes: Buffer): void {
     if (!this.isOpen) return
     try {
-      this.listener?.onMessage(bytes)
+      // The boundary moves through the headers with the length of the message.
+      const at = bytes.length % 41
+      if (this.listener?.onChunks === undefined) this.listener?.onMessage(bytes)
+      else this.listener.onChunks([bytes.subarray(0, at), bytes.subarray(at)])
     } catch (error) {
       const wasOpen = this.isOpen
       this.close(error)

@@ -6,11 +6,12 @@
 //      ▲                    │
 //      └── while paused: the rest of the chunk is unshifted
 //
-// The gate buffers nothing. Deferred bytes go back into the stream, so its end event follows them, and they are dropped
-// if it is destroyed. The gate reads only frame headers (RFC 6455, 5.2) and leaves their validation to ws. A chunk in
-// the middle of a large frame passes unchanged.
+// Deferred bytes go back into the stream, so its end event follows them, and they are dropped if it is destroyed. The
+// gate reads only frame headers (RFC 6455, 5.2) and leaves their validation to ws. A chunk in the middle of a large
+// frame passes unchanged. The gate buffers nothing, except for an owner that receives large frames as chunks.
 
 import type { Duplex } from 'node:stream'
+import { ChunkedFrame, type ChunkReceiver } from './chunked-frame.ts'
 
 /** Frames that ws parses in one step, which takes about 0.1 ms. */
 export const framesPerSlice = 256
@@ -22,6 +23,8 @@ type Deliver = (slice: Uint8Array) => void
 export class FrameGate {
   /** Called with the number of bytes that were forwarded or dropped. */
   onBytes: (bytes: number) => void = () => {}
+  /** On a server: gets large messages instead of ws, in order with the others. */
+  receiver: ChunkReceiver | undefined
   private readonly stream: Duplex
   private readonly deliver: Deliver
   private readonly boundaries = new FrameBoundaries()
@@ -30,6 +33,8 @@ export class FrameGate {
   private isDropping = false
   /** All further input is dropped. */
   private isEnded = false
+  /** The current frame, while it is collected for the receiver. */
+  private frame: ChunkedFrame | undefined
 
   /** Replaces the single data listener that ws has on `stream`, before any data arrives. */
   constructor(stream: Duplex) {
@@ -48,6 +53,11 @@ export class FrameGate {
       stream.off('data', take)
       if (stream.readableLength > 0) stream.read(stream.readableLength)
     })
+  }
+
+  /** Bytes of an incomplete frame that ws has not seen. */
+  get collectedBytes(): number {
+    return this.frame?.bytes ?? 0
   }
 
   /** From now on, forwards only the peer's close frame. */
@@ -82,13 +92,40 @@ export class FrameGate {
   /** @returns the end of the forwarded range */
   private forward(chunk: Uint8Array, from: number): number {
     const { boundaries } = this
+    if (this.isForReceiver(chunk, from)) this.frame = new ChunkedFrame()
+    if (this.frame !== undefined) return this.collect(this.frame, chunk as Buffer, from)
     let at = from
     let frames = this.isCloseOnly ? framesPerSlice - 1 : 0
     do at = boundaries.next(chunk, at)
-    while (at < chunk.length && ++frames < framesPerSlice && !boundaries.isClosed)
+    while (
+      at < chunk.length &&
+      ++frames < framesPerSlice &&
+      !boundaries.isClosed &&
+      !this.isForReceiver(chunk, at)
+    )
     // ws reads nothing after a close frame.
     this.isEnded ||= boundaries.isClosed
     this.deliver(at - from === chunk.length ? chunk : chunk.subarray(from, at))
+    return at
+  }
+
+  private isForReceiver(chunk: Uint8Array, at: number): boolean {
+    const { boundaries, receiver } = this
+    if (receiver === undefined || !boundaries.isAtBoundary || boundaries.isFragmented) return false
+    return ChunkedFrame.beginsAt(chunk, at, receiver.bytesMax)
+  }
+
+  /** @returns the end of the frame, or of the chunk */
+  private collect(frame: ChunkedFrame, chunk: Buffer, from: number): number {
+    const at = this.boundaries.next(chunk, from)
+    frame.add(at - from === chunk.length ? chunk : chunk.subarray(from, at))
+    if (this.boundaries.isAtBoundary) {
+      this.frame = undefined
+      this.receiver?.onChunks(frame.payload)
+    } else if (frame.hasSmallChunks) {
+      this.frame = undefined
+      for (const each of frame.chunks) this.deliver(each)
+    }
     return at
   }
 
@@ -110,6 +147,8 @@ export class FrameGate {
 export class FrameBoundaries {
   /** True once a complete close frame has arrived. */
   isClosed = false
+  /** True between the first and the last fragment of a message. */
+  isFragmented = false
   /** Remaining bytes of the current frame after its header. */
   private payloadRemaining = 0
   /** The part of an incomplete header received so far. */
@@ -157,6 +196,8 @@ export class FrameBoundaries {
 
   private begin(bytes: Uint8Array, at: number): void {
     this.isClose = opcodeOf(bytes, at) === closeOpcode
+    // Control frames, from the close opcode on, may come between fragments.
+    if (opcodeOf(bytes, at) < closeOpcode) this.isFragmented = (bytes[at] as number) < 0x80
     const short = (bytes[at + 1] as number) & 0x7f
     if (short < 126) this.payloadRemaining = short
     else {

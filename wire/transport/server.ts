@@ -5,6 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { type SharedMessage, writeBinary } from './binary-frame.ts'
+import type { ChunkReceiver } from './chunked-frame.ts'
 import { FrameGate } from './frame-gate.ts'
 import { closeReason, type FrameSocket } from './socket.ts'
 
@@ -33,6 +34,8 @@ export interface ServerSocket extends FrameSocket {
   discardInput(): void
   /** Raises the size limit of this connection's messages, once the peer is trusted. */
   raiseMessageLimit?(bytesMax: number): void
+  /** From now on, a client's large messages may go to `receiver` without a copy, instead of to `onMessage`. */
+  receiveChunks?(receiver: ChunkReceiver): void
   readonly remoteAddress: string
   readonly remotePort: number
   /** Bytes received of an incomplete message. */
@@ -188,9 +191,13 @@ export class WsStreamSocket implements ServerSocket {
     receiver._maxPayload = bytesMax
   }
 
+  receiveChunks(receiver: ChunkReceiver): void {
+    if (!this.isClient) this.gate.receiver = receiver
+  }
+
   get partialBytes(): number {
-    const { receiver } = this
-    return (receiver?._bufferedBytes ?? 0) + (receiver?._messageLength ?? 0)
+    const { gate, receiver } = this
+    return gate.collectedBytes + (receiver?._bufferedBytes ?? 0) + (receiver?._messageLength ?? 0)
   }
 
   send(bytes: Uint8Array): void {

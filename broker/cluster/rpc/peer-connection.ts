@@ -5,12 +5,13 @@
 // sides send pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as
 // alive.
 
+import { ChunkReader, joinChunks } from '../../../wire/bytes/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
 import { type Peer, streamProtocol } from './handshake.ts'
 import { streamHeaderBytes, streamIdOf } from './messages.ts'
-import { corkedBytesMax, peerGuardLimits } from './peer-limits.ts'
+import { corkedBytesMax, peerFrameBytesMax, peerGuardLimits } from './peer-limits.ts'
 
 /** Time between the close frame and dropping the socket, so that the other side learns the reason. */
 const closeGraceMs = 100
@@ -18,7 +19,7 @@ const closeGraceMs = 100
 export class PeerConnection {
   readonly peer: Peer
   onFrame: (frame: Frame, bytes: number) => void = () => {}
-  onStreamMessage: (stream: number, payload: Buffer) => void = () => {}
+  onStreamMessage: (stream: number, payload: readonly Buffer[]) => void = () => {}
   /** Called once, when the connection can no longer be used. */
   onEnd: (reason: string) => void = () => {}
   onDrain: () => void = () => {}
@@ -42,7 +43,11 @@ export class PeerConnection {
     })
     socket.onClose = (code, reason) =>
       this.finish(`closed with ${code}${reason === '' ? '' : ` (${reason})`}`)
-    socket.onMessage = bytes => this.receive(bytes as Buffer)
+    socket.onMessage = bytes => this.receive([bytes as Buffer])
+    socket.receiveChunks?.({
+      bytesMax: peerFrameBytesMax,
+      onChunks: chunks => this.receive(chunks),
+    })
     socket.onText = () => this.end('BAD_FRAME: text message')
     socket.onDrain = () => this.onDrain()
   }
@@ -125,12 +130,16 @@ export class PeerConnection {
     setTimeout(() => this.socket.terminate(), closeGraceMs).unref()
   }
 
-  private receive(bytes: Buffer): void {
+  private receive(chunks: readonly Buffer[]): void {
     if (this.ended) return
     try {
-      const stream = this.hasStreams ? streamIdOf(bytes) : undefined
-      if (stream === undefined) this.onFrame(unpackFrame(bytes, peerGuardLimits), bytes.length)
-      else this.onStreamMessage(stream, bytes.subarray(streamHeaderBytes))
+      const input = new ChunkReader(chunks)
+      const start = input.bytes(Math.min(input.remaining, streamHeaderBytes))
+      const stream = this.hasStreams ? streamIdOf(start) : undefined
+      if (stream === undefined) {
+        const bytes = joinChunks(chunks)
+        this.onFrame(unpackFrame(bytes, peerGuardLimits), bytes.length)
+      } else this.onStreamMessage(stream, input.views(input.remaining))
     } catch (error) {
       if (!(error instanceof LogloomError)) throw error
       this.end(`BAD_FRAME: ${error.message}`)

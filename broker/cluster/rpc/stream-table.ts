@@ -12,6 +12,7 @@ import {
   type StreamHandler,
   type StreamListener,
 } from '../../../loglets/ports/net.ts'
+import { joinChunks } from '../../../wire/bytes/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { map, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
@@ -122,10 +123,11 @@ export class StreamTable {
     }
   }
 
-  private deliver(id: number, payload: Buffer): void {
+  private deliver(id: number, payload: readonly Buffer[]): void {
     const listener = this.streams.get(id)?.listener
     try {
-      listener?.onMessage(payload)
+      if (listener?.onChunks !== undefined) listener.onChunks(payload)
+      else listener?.onMessage(joinChunks(payload))
     } catch (error) {
       const isOpen = this.streams.has(id)
       this.close(id, error)

@@ -17,11 +17,17 @@ import { must, rejectedWith, type Target } from '../target.ts'
 
 const codes = new Set(['INVALID_REQUEST'])
 
+/** Three chunks, whose boundaries depend on the last byte. */
+function split(bytes: Buffer): readonly Buffer[] {
+  const at = (bytes.at(-1) ?? 0) % 32
+  return [bytes.subarray(0, at), bytes.subarray(at, 2 * at), bytes.subarray(2 * at)]
+}
+
 /** Undefined if the message has an error text, whose invalid UTF-8 is replaced. */
 const roundTrips: readonly ((bytes: Buffer) => readonly Uint8Array[] | undefined)[] = [
-  bytes => encodeStore(decodeStore(bytes)),
+  bytes => encodeStore(decodeStore(split(bytes))),
   bytes => encodeAck(decodeAck(bytes)),
-  bytes => encodeAppend(decodeAppend(bytes)),
+  bytes => encodeAppend(decodeAppend(split(bytes))),
   bytes => {
     const message = decodeResults(bytes)
     const outcomes = message.results.map(({ outcome }) => outcome)
@@ -40,6 +46,7 @@ export const peerStreams: Target = {
   seeds: () => [
     input(0, encodeStore({ at: 7, knownTail: 5, entries: [entry, [new Uint8Array(300)], entry] })),
     input(0, encodeStore({ at: 2 ** 48 - 1, knownTail: 2 ** 48 - 1, entries: [] })),
+    input(0, encodeStore({ at: 7, knownTail: 5, entries: [{ request: 2, bytes: 300 }, entry] })),
     input(1, encodeAck(2 ** 32)),
     input(2, encodeAppend({ request: 3, limit: undefined, entry })),
     input(2, encodeAppend({ request: 4, limit: 0, entry })),

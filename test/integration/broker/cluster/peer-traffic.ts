@@ -15,7 +15,7 @@ export interface PeerTraffic {
 }
 
 interface Receiver {
-  receive: (this: PeerConnection, bytes: Buffer) => void
+  receive: (this: PeerConnection, chunks: readonly Buffer[]) => void
   send: (this: PeerConnection, bytes: Uint8Array) => void
   sendNow: (this: PeerConnection, chunks: readonly Uint8Array[]) => void
 }
@@ -34,12 +34,13 @@ export async function measureTraffic(work: () => Promise<void>): Promise<PeerTra
     add(traffic.received, this.peer.node, entryBytes(chunks))
     sendNow.call(this, chunks)
   }
-  prototype.receive = function (bytes) {
+  prototype.receive = function (chunks) {
+    const bytes = Buffer.concat(chunks)
     add(traffic.sent, this.peer.node, bytes.length)
     const { verb } =
       streamIdOf(bytes) === undefined ? unpackFrame(bytes, peerGuardLimits) : { verb: 'stream' }
     if (typeof verb === 'string') add(traffic.requests, verb, 1)
-    receive.call(this, bytes)
+    receive.call(this, chunks)
   }
   try {
     await work()
