@@ -12,8 +12,10 @@ const largeRequestBytes = 2 << 20
 const requestsPerCheck = 256
 /** Size of the length field. */
 const headBytes = 4
-/** Initial buffer size for a partially received request. */
+/** A request gets a buffer of its declared length once this much of it has arrived, or memory is reserved for it. */
 const initialBufferBytes = 256 << 10
+/** Until then, this many of its chunks are kept as they are. More are copied into an initial buffer. */
+const chunksMax = 8
 
 export class LengthPrefixedSocket implements ServerSocket {
   onMessage: (bytes: Uint8Array) => void = () => {}
@@ -37,7 +39,9 @@ export class LengthPrefixedSocket implements ServerSocket {
   private readonly head = Buffer.alloc(headBytes)
   private headBytes = 0
   private request: Buffer | undefined
-  /** Length of the request being received. */
+  /** The received parts of the request, while it has no buffer. */
+  private chunks: Buffer[] = []
+  /** Length of the request being received; 0 between requests. */
   private size = 0
   private filled = 0
   private isDiscarding = false
@@ -126,6 +130,8 @@ export class LengthPrefixedSocket implements ServerSocket {
 
   private endRequest(): void {
     this.request = undefined
+    this.chunks = []
+    this.size = 0
     this.filled = 0
     this.permit?.release()
     this.permit = undefined
@@ -136,7 +142,7 @@ export class LengthPrefixedSocket implements ServerSocket {
     let reportedAt = 0
     let requests = 0
     for (let at = 0; at < chunk.length && !this.isDiscarding; ) {
-      if (this.request === undefined) {
+      if (this.size === 0) {
         if (requests++ === requestsPerCheck) {
           this.onProgress(at - reportedAt)
           reportedAt = at
@@ -166,7 +172,6 @@ export class LengthPrefixedSocket implements ServerSocket {
           this.waitForMemory(chunk.subarray(at))
           return
         }
-        this.allocate()
       }
       at += this.fill(chunk, at)
     }
@@ -182,22 +187,32 @@ export class LengthPrefixedSocket implements ServerSocket {
     return undefined
   }
 
-  private allocate(): void {
-    this.request = Buffer.allocUnsafeSlow(Math.min(this.size, initialBufferBytes))
+  /** Moves what was received to a new buffer. */
+  private allocate(bytes: number): Buffer {
+    const request = Buffer.allocUnsafeSlow(bytes)
+    this.request?.copy(request, 0, 0, this.filled)
+    let at = 0
+    for (const chunk of this.chunks.splice(0)) at += chunk.copy(request, at)
+    this.request = request
+    return request
   }
 
   /** @returns how many bytes of the chunk belong to the request */
   private fill(chunk: Buffer, at: number): number {
     const length = Math.min(chunk.length - at, this.size - this.filled)
-    let request = this.request as Buffer
-    if (this.filled + length > request.length) {
-      request = Buffer.allocUnsafeSlow(this.size)
-      request.set((this.request as Buffer).subarray(0, this.filled))
-      this.request = request
+    const filled = this.filled + length
+    const isSmall = filled < Math.min(this.size, initialBufferBytes)
+    let { request } = this
+    if (request === undefined && isSmall && this.chunks.length < chunksMax) {
+      this.chunks.push(chunk.subarray(at, at + length))
+      this.filled = filled
+      return length
     }
+    if (request === undefined || filled > request.length)
+      request = this.allocate(isSmall ? Math.min(this.size, initialBufferBytes) : this.size)
     chunk.copy(request, this.filled, at, at + length)
-    this.filled += length
-    if (this.filled === this.size) {
+    this.filled = filled
+    if (filled === this.size) {
       this.endRequest()
       this.onMessage(request)
     }
@@ -212,7 +227,7 @@ export class LengthPrefixedSocket implements ServerSocket {
       const { pending } = this
       this.pending = undefined
       if (pending === undefined) return
-      this.allocate()
+      this.allocate(this.size)
       this.onData(pending)
       if (!this.isPaused && this.pending === undefined) this.stream.resume()
     })

@@ -1,8 +1,8 @@
 // Request framing on a Kafka socket.
 
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { afterEach, expect, it } from 'vitest'
+import { type AddressInfo, connect, createServer, Socket } from 'node:net'
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LengthPrefixedSocket } from '../../../../broker/gateway/length-prefixed-socket.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { until } from '../../../support/until.ts'
@@ -52,6 +52,34 @@ it('while paused, the requests after the current one wait and are delivered in o
   client.destroy()
   messages.terminate()
 })
+
+it.each([
+  { size: 1_000_000, chunkBytes: 65_536, buffers: [1_000_000] },
+  { size: 100_000, chunkBytes: 65_536, buffers: [100_000] },
+  { size: 100_000, chunkBytes: 1000, buffers: [100_000] },
+  { size: 1_000_000, chunkBytes: 1000, buffers: [256 << 10, 1_000_000] },
+])(
+  'a request of $size bytes in chunks of $chunkBytes gets the buffers $buffers',
+  ({ size, chunkBytes, buffers }) => {
+    const stream = new Socket()
+    const messages = new LengthPrefixedSocket(stream, 1 << 20, new WeightedSemaphore(1))
+    onTestFinished(() => messages.terminate())
+    const request = Buffer.alloc(4 + size, 'logloom')
+    request.writeInt32BE(size)
+    const received: boolean[] = []
+    messages.onMessage = bytes => received.push(request.subarray(4).equals(bytes))
+    const allocate = vi.spyOn(Buffer, 'allocUnsafeSlow')
+    onTestFinished(() => allocate.mockRestore())
+    const both = Buffer.concat([request, request])
+    stream.emit('data', both.subarray(0, 10))
+    // The declared length alone allocates nothing.
+    expect(allocate).not.toHaveBeenCalled()
+    for (let at = 10; at < both.length; at += chunkBytes)
+      stream.emit('data', both.subarray(at, at + chunkBytes))
+    expect(received).toEqual([true, true])
+    expect(allocate.mock.calls.flat()).toEqual([...buffers, ...buffers])
+  },
+)
 
 it('a half-closed client can still get responses', async () => {
   const { client, messages } = await pair()
