@@ -7,6 +7,8 @@ trap '_LOGLOOM_PARENT=$PPID; export _LOGLOOM_PARENT' INT
 kill -INT $$
 trap - INT
 export UV_THREADPOOL_SIZE="${UV_THREADPOOL_SIZE:-64}"
+export MALLOC_MMAP_THRESHOLD_="${MALLOC_MMAP_THRESHOLD_:-33554432}"
+export MALLOC_TRIM_THRESHOLD_="${MALLOC_TRIM_THRESHOLD_:-67108864}"
 exec node --initial-old-space-size=256 --max-semi-space-size=4 "$0" "$@"
 */
 // The `logloom` launcher. It is CommonJS and imports only built-ins, so it runs before libuv's thread pool is first
@@ -16,6 +18,8 @@ exec node --initial-old-space-size=256 --max-semi-space-size=4 "$0" "$@"
 //   block three threads (a write, its fsync, and the fsync of a full file), so 64 serve 16 directories and the readers.
 //   The pool cannot grow when a directory is added: libuv reads the size when the first job is queued. A module that
 //   NODE_OPTIONS preloads queues one before this file runs, so the shell sets the size too.
+// - MALLOC_*: glibc would return the buffers that each GC frees to the kernel, and fault them in again for the next
+//   requests. These are the thresholds that it reaches by itself after it has freed one block of 32 MiB.
 // - --initial-old-space-size: batches count as external memory, and with V8's small initial heap every 30 MB of them
 //   triggered a major GC.
 // - --max-semi-space-size: a minor GC copies all live young objects, such as those a large command just created. With

@@ -10,6 +10,7 @@ it('nodeFlags and nodeEnv match the launcher', () => {
     'utf8',
   )
   expect(launcher).toContain(`exec node ${nodeFlags.join(' ')} "$0" "$@"`)
-  expect(launcher).toContain(`{UV_THREADPOOL_SIZE:-${nodeEnv.UV_THREADPOOL_SIZE}}`)
+  for (const [name, value] of Object.entries(nodeEnv))
+    expect(launcher).toContain(`export ${name}="\${${name}:-${value}}"`)
   expect(launcher).toContain(`UV_THREADPOOL_SIZE ||= '${nodeEnv.UV_THREADPOOL_SIZE}'`)
 })
