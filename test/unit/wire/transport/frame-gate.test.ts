@@ -208,3 +208,59 @@ describe('a gate', () => {
     expect(() => new FrameGate(stream)).toThrow('1 data listeners')
   })
 })
+
+describe('a gate with a receiver', () => {
+  const bytesMax = 1 << 20
+  const large = (shape = {}): Buffer => webSocketFrame(Buffer.alloc(200_000, 'abc'), shape)
+
+  /** `all` has the receiver's messages too, as frames and in the order of their arrival. */
+  function withReceiver() {
+    const all: Uint8Array[] = []
+    const messages: (readonly Buffer[])[] = []
+    const context = setUp(slice => all.push(slice))
+    const onChunks = (chunks: readonly Buffer[]): void => {
+      messages.push(chunks)
+      all.push(webSocketFrame(Buffer.concat(chunks)))
+    }
+    context.gate.receiver = { bytesMax, onChunks }
+    return { ...context, messages, all: (): Buffer => Buffer.concat(all) }
+  }
+
+  it.each([1, 2, 3, 4, 5, 6])('keeps the order of all frames (seed %i)', async seed => {
+    const below = numbers(seed)
+    const bytes = Buffer.concat(someFrames(below, 80))
+    const { come, all, messages, counted } = withReceiver()
+    await come(...cut(bytes, below, [12_000, 70_000, 300_000][seed % 3] as number))
+    expect(all().equals(bytes)).toBe(true)
+    expect(counted()).toBe(bytes.length)
+    expect(messages.length).toBeGreaterThan(0)
+  })
+
+  it('passes on views of the chunks, and counts them until the frame is complete', async () => {
+    const frame = large()
+    const { come, gate, messages, pieces } = withReceiver()
+    await come(frame.subarray(0, 14), frame.subarray(14, 70_000))
+    expect(gate.collectedBytes).toBe(70_000)
+    await come(frame.subarray(70_000))
+    const views = messages[0]?.map(({ buffer, length }) => buffer === frame.buffer && length)
+    expect(views).toEqual([69_986, 130_014])
+    expect([gate.collectedBytes, pieces.length]).toEqual([0, 0])
+  })
+
+  it.each<[string, readonly Uint8Array[]]>([
+    ['text', [large({ opcode: 1 })]],
+    ['a reserved bit', [large({ reserved: 4 })]],
+    ['no mask', [webSocketFrame(Buffer.alloc(200_000), { masked: false })]],
+    ['a mask that is not zero', [large().fill(1, 13, 14)]],
+    ['too many bytes', [webSocketFrame(Buffer.alloc(bytesMax + 1))]],
+    ['fragments', [large({ fin: false }), large({ opcode: 0 })]],
+    ['a message inside another', [large({ fin: false }), ping(), large()]],
+    ['a split header', [large().subarray(0, 13), large().subarray(13)]],
+    ['small chunks', cut(large(), () => 1459, 0)],
+  ])('leaves %s to ws', async (_, chunks) => {
+    const { come, passed, messages } = withReceiver()
+    await come(...chunks)
+    expect(messages.length).toBe(0)
+    expect(passed().equals(Buffer.concat(chunks))).toBe(true)
+  })
+})

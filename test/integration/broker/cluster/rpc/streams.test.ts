@@ -67,6 +67,22 @@ describe('a stream', () => {
       expect(messages.map((bytes, i) => sent[i]?.equals(bytes))).toEqual(sent.map(() => true))
   })
 
+  it('delivers a large message in the chunks in which it was read, if the listener takes them', async () => {
+    const { b, open } = await connected()
+    const received: (readonly Buffer[])[] = []
+    const onChunks = (chunks: readonly Buffer[]): void => void received.push(chunks)
+    b.handleStream('test.chunks', () => Object.assign(new Recorder(), { onChunks }))
+    const stream = open('test.chunks', new Recorder())
+    const sent = Buffer.alloc(1 << 20, 'logloom')
+    // A message whose header is split between two reads is joined.
+    await until(async () => {
+      stream.send([sent])
+      const chunks = await until(() => received.pop())
+      expect(Buffer.concat(chunks).equals(sent)).toBe(true)
+      return chunks.length > 1
+    })
+  })
+
   it('tells only the other end that it was closed, and drops what crosses the close', async () => {
     const { open, ping, served } = await connected()
     const own = new Recorder()
