@@ -24,6 +24,7 @@ import { runSoon } from '../ports/timers.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { Origin } from './replica-link.ts'
 import { ServerStream, type ServerStreamPorts, type StreamSource } from './server-stream.ts'
+import { storeEntriesMax } from './stream-messages.ts'
 
 export interface SequencerOptions extends ServerStreamPorts {
   readonly id: string
@@ -123,7 +124,11 @@ export class Sequencer implements StreamSource {
   take(at: number, bytesMax: number): readonly Entry[] {
     const entries: Entry[] = []
     let bytes = 0
-    for (let i = at - this.base; i < this.retained.length; i++) {
+    for (
+      let i = at - this.base;
+      i < this.retained.length && entries.length < storeEntriesMax;
+      i++
+    ) {
       const retained = this.retained[i] as RetainedEntry
       if (entries.length > 0 && bytes + retained.bytes > bytesMax) break
       entries.push(retained.entry)

@@ -10,6 +10,7 @@
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import type { Entry } from '../contract.ts'
+import { entryBytes } from '../entry-size.ts'
 import { type Net, NetError } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { type CancelTimer, runAfter } from '../ports/timers.ts'
@@ -41,7 +42,12 @@ export interface StreamSource extends OriginSource {
   onSealed(): void
 }
 
-const messageBytesMax = 1 << 20
+/**
+ * Between these sizes, a message may have what the server stores in `messageMs`. A fast server then syncs more at a
+ * time, and a slow link queues no more than the smallest window ahead of the connection's other messages.
+ */
+const messageBytes = { min: 1 << 20, max: 4 << 20 }
+const messageMs = 50
 const messagesInFlightMax = 4
 const storeTimeoutMs = 5000
 const backoff = { baseMs: 10, maxMs: 500 }
@@ -51,6 +57,14 @@ export interface ServerStreamPorts {
   readonly clock: Clock
   readonly timeouts: AdaptiveTimeouts
   readonly localServer: LocalServer | undefined
+}
+
+interface InFlightMessage {
+  readonly end: number
+  readonly sentAt: number
+  readonly bytes: number
+  /** Its bytes, and those that were in flight before it. */
+  readonly queuedBytes: number
 }
 
 export class ServerStream implements LinkListener {
@@ -69,7 +83,9 @@ export class ServerStream implements LinkListener {
   private isRequestLink = false
   private sent = 0
   /** The messages with entries that are not acked yet, oldest first. */
-  private inFlight: { readonly end: number; readonly sentAt: number }[] = []
+  private inFlight: InFlightMessage[] = []
+  /** The throughput up to the link's latest ack. */
+  private bytesPerMs = 0
   private cancelTimeout: CancelTimer | undefined
   /** It waits for a retry, or has stopped. */
   private isPaused = false
@@ -91,11 +107,13 @@ export class ServerStream implements LinkListener {
       if (link === undefined) return
       const at = Math.max(this.sent, source.base)
       const { knownTail } = source
-      const entries = source.take(at, messageBytesMax)
+      const entries = source.take(at, this.messageBytesMax)
       this.sent = at + entries.length
       this.sentKnownTail = knownTail
       if (entries.length > 0) {
-        this.inFlight.push({ end: this.sent, sentAt: this.ports.clock.now() })
+        const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0)
+        const queuedBytes = this.inFlight.reduce((sum, message) => sum + message.bytes, bytes)
+        this.inFlight.push({ end: this.sent, sentAt: this.ports.clock.now(), bytes, queuedBytes })
         this.cancelTimeout ??= this.startTimeout(this.timeoutMs())
       }
       link.store({ at, knownTail, entries })
@@ -112,6 +130,7 @@ export class ServerStream implements LinkListener {
     this.acked = Math.max(this.acked, Math.min(tail, this.sent))
     for (let first = inFlight[0]; first !== undefined && first.end <= tail; first = inFlight[0]) {
       this.ports.timeouts.observe(this.server.node, first.sentAt)
+      this.bytesPerMs = first.queuedBytes / Math.max(1, this.ports.clock.now() - first.sentAt)
       inFlight.shift()
     }
     this.full = false
@@ -136,6 +155,12 @@ export class ServerStream implements LinkListener {
     // With a commit notice, readers need not wait for the next append. Only a session's first notice is acked, so a
     // server gets one only after progress of its own, which bounds their number.
     return sentKnownTail < source.knownTail && (inFlight.length === 0 || sentKnownTail < this.acked)
+  }
+
+  private get messageBytesMax(): number {
+    const { min, max } = messageBytes
+    // A request has a limit on its elements too.
+    return this.isRequestLink ? min : Math.min(max, Math.max(min, this.bytesPerMs * messageMs))
   }
 
   /** Undefined after a failure. */
@@ -164,6 +189,7 @@ export class ServerStream implements LinkListener {
     this.link?.close()
     this.link = undefined
     this.inFlight = []
+    this.bytesPerMs = 0
     this.sent = this.acked
     this.sentKnownTail = 0
   }

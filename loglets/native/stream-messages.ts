@@ -51,8 +51,7 @@ export interface ResultsMessage {
   readonly results: readonly AppendResult[]
 }
 
-/** The sequencer's limit on the bytes of a message allows fewer. */
-const storeEntriesMax = 8192
+export const storeEntriesMax = 8192
 const errorCharsMax = 1000
 const u48 = 6
 const storeHeaderBytes = 2 * u48 + 4
