@@ -6,8 +6,6 @@ import type { AcceptedDifference } from './results.ts'
 
 const queue = 'test/client/queue/queue.test.ts: a queue'
 const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
-const unknownOption =
-  'test/integration/client/producer/record-validation.test.ts: an unknown option'
 
 /** Level 23 has made these changes, and its programs rely on them. */
 const from091: readonly AcceptedDifference[] = [
