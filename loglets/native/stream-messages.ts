@@ -5,7 +5,7 @@
 //   store    u48 position   u48 knownTail   u32 count   count × u32 length   the entries …
 //              With bit 31 of its length set, an entry is replaced by a reference: u48 request
 //   ack      u48 tail: everything that was sent below it is durable
-//   offer    u48 0   the server's incarnation in UTF-8: it resolves references (sent-entries.ts). Only with `references`
+//   offer    u48 0   the server's incarnation in UTF-8: its reply to `references`, if it resolves them
 //
 // `log.append`, opened by a client with { id, incarnation, origin? }. `origin` is the client's incarnation, if it keeps
 // its entries for references:
@@ -16,9 +16,9 @@
 //
 // A store without entries is a commit notice. Entries are encoded without a copy, and decoded as views.
 
-import { ChunkReader, joinChunks } from '../../wire/bytes/chunk-reader.ts'
 import { type Conflict, type Entry, type Position, position } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
+import { ChunkReader, joinChunks } from '../ports/chunk-reader.ts'
 import { NativeError } from './messages.ts'
 
 /** Stands for the entry of an append that came from the receiver's process. */

@@ -5,7 +5,7 @@
 // sides send pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as
 // alive.
 
-import { ChunkReader, joinChunks } from '../../../wire/bytes/chunk-reader.ts'
+import { ChunkReader, joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'

@@ -4,6 +4,7 @@
 // close of its stream and is dropped. The table buffers nothing: a message that does not fit the connection's send
 // buffer is refused.
 
+import { joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import {
   type Message,
   NetError,
@@ -12,7 +13,6 @@ import {
   type StreamHandler,
   type StreamListener,
 } from '../../../loglets/ports/net.ts'
-import { joinChunks } from '../../../wire/bytes/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { map, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'

@@ -1,4 +1,4 @@
-// Reads consecutive parts of bytes that arrived in several chunks, without joining the chunks.
+// Reads consecutive parts of a stream message that arrived in several chunks (net.ts), without joining the chunks.
 
 export class ChunkReader {
   /** The bytes that were not read yet. */
