@@ -18,7 +18,7 @@
 
 import { type Conflict, type Entry, type Position, position } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
-import { ChunkReader, joinChunks } from '../ports/chunk-reader.ts'
+import { ChunkReader } from '../ports/chunk-reader.ts'
 import { NativeError } from './messages.ts'
 
 /** Stands for the entry of an append that came from the receiver's process. */
@@ -84,21 +84,22 @@ export function encodeStore(message: StoreMessage<Entry | EntryReference>): read
 /** @throws {NativeError} */
 export function decodeStore(chunks: readonly Buffer[]): StoreMessage<Entry | EntryReference> {
   const input = new ChunkReader(chunks)
-  const header = joinChunks(readViews(input, storeHeaderBytes))
-  const count = readUint(header, 2 * u48, 4)
+  requireBytes(input, storeHeaderBytes)
+  const at = input.uint(u48)
+  const knownTail = input.uint(u48)
+  const count = input.uint(4)
   if (count > storeEntriesMax) throw malformed(`${count} entries exceed ${storeEntriesMax}`)
-  const lengths = joinChunks(readViews(input, 4 * count))
-  const entries: (Entry | EntryReference)[] = []
-  for (let i = 0; i < count; i++) {
-    const length = readUint(lengths, 4 * i, 4)
+  requireBytes(input, 4 * count)
+  const lengths: number[] = []
+  while (lengths.length < count) lengths.push(input.uint(4))
+  const entries = lengths.map(length => {
     if (length === 0) throw malformed('an entry is empty')
-    if (length >= referenceBit) {
-      const request = readUint(joinChunks(readViews(input, u48)), 0, u48)
-      entries.push({ request, bytes: length - referenceBit })
-    } else entries.push(readViews(input, length))
-  }
+    requireBytes(input, length < referenceBit ? length : u48)
+    if (length < referenceBit) return input.views(length)
+    return { request: input.uint(u48), bytes: length - referenceBit }
+  })
   if (input.remaining > 0) throw malformed(`${input.remaining} bytes follow its entries`)
-  return { at: readUint(header, 0, u48), knownTail: readUint(header, u48, u48), entries }
+  return { at, knownTail, entries }
 }
 
 export function encodeAck(tail: number): readonly Uint8Array[] {
@@ -132,10 +133,10 @@ export function encodeAppend({ request, limit, entry }: AppendMessage): readonly
 export function decodeAppend(chunks: readonly Buffer[]): AppendMessage {
   const input = new ChunkReader(chunks)
   if (input.remaining <= 2 * u48) throw malformed('an entry is empty')
-  const header = input.bytes(2 * u48)
-  const limit = readUint(header, u48, u48)
+  const request = input.uint(u48)
+  const limit = input.uint(u48)
   return {
-    request: readUint(header, 0, u48),
+    request,
     limit: limit === 0 ? undefined : limit - 1,
     entry: input.views(input.remaining),
   }
@@ -198,9 +199,8 @@ function encodeU48(value: number): Buffer {
   return bytes
 }
 
-function readViews(input: ChunkReader, length: number): readonly Buffer[] {
+function requireBytes(input: ChunkReader, length: number): void {
   if (length > input.remaining) throw malformed(`${length - input.remaining} bytes are missing`)
-  return input.views(length)
 }
 
 function readUint(bytes: Buffer, offset: number, length: number): number {

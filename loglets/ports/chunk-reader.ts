@@ -14,26 +14,41 @@ export class ChunkReader {
 
   /** Views of the next `length` bytes. @throws RangeError if fewer remain */
   views(length: number): Buffer[] {
-    if (length > this.remaining) throw new RangeError(`${length} bytes exceed ${this.remaining}`)
-    this.remaining -= length
+    this.consume(length)
     const views: Buffer[] = []
     for (let left = length; left > 0; ) {
-      const chunk = this.chunks[this.index] as Buffer
+      const chunk = this.currentChunk()
       const count = Math.min(left, chunk.length - this.offset)
       views.push(count === chunk.length ? chunk : chunk.subarray(this.offset, this.offset + count))
       left -= count
       this.offset += count
-      if (this.offset === chunk.length) {
-        this.index++
-        this.offset = 0
-      }
     }
     return views
   }
 
-  /** The next `length` bytes, which are copied only if they span chunks. @throws RangeError if fewer remain */
-  bytes(length: number): Buffer {
-    return joinChunks(this.views(length))
+  /** The next `length` bytes, at most 6, as a big-endian number. @throws RangeError if fewer remain */
+  uint(length: number): number {
+    this.consume(length)
+    let value = 0
+    for (let i = 0; i < length; i++) {
+      const chunk = this.currentChunk()
+      value = value * 256 + (chunk[this.offset++] as number)
+    }
+    return value
+  }
+
+  private consume(length: number): void {
+    if (length > this.remaining) throw new RangeError(`${length} bytes exceed ${this.remaining}`)
+    this.remaining -= length
+  }
+
+  /** The chunk with the next byte, which must exist. */
+  private currentChunk(): Buffer {
+    while (this.offset === (this.chunks[this.index] as Buffer).length) {
+      this.index++
+      this.offset = 0
+    }
+    return this.chunks[this.index] as Buffer
   }
 }
 

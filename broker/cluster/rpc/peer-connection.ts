@@ -5,7 +5,7 @@
 // sides send pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as
 // alive.
 
-import { ChunkReader, joinChunks } from '../../../loglets/ports/chunk-reader.ts'
+import { joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
@@ -133,13 +133,14 @@ export class PeerConnection {
   private receive(chunks: readonly Buffer[]): void {
     if (this.ended) return
     try {
-      const input = new ChunkReader(chunks)
-      const start = input.bytes(Math.min(input.remaining, streamHeaderBytes))
-      const stream = this.hasStreams ? streamIdOf(start) : undefined
+      const first = chunks[0] as Buffer
+      if (first.length < streamHeaderBytes && chunks.length > 1)
+        return this.receive([joinChunks(chunks)])
+      const stream = this.hasStreams ? streamIdOf(first) : undefined
       if (stream === undefined) {
         const bytes = joinChunks(chunks)
         this.onFrame(unpackFrame(bytes, peerGuardLimits), bytes.length)
-      } else this.onStreamMessage(stream, input.views(input.remaining))
+      } else this.onStreamMessage(stream, chunks.with(0, first.subarray(streamHeaderBytes)))
     } catch (error) {
       if (!(error instanceof LogloomError)) throw error
       this.end(`BAD_FRAME: ${error.message}`)
