@@ -1,11 +1,14 @@
 // The messages of the native loglet's two streams (protocol.md 9.3). All numbers are big-endian.
 //
-// `log.store`, opened by a sequencer with { id, store, incarnation }:
+// `log.store`, opened by a sequencer with { id, store, incarnation, references? }:
 //
 //   store    u48 position   u48 knownTail   u32 count   count × u32 length   the entries …
+//              With bit 31 of its length set, an entry is replaced by a reference: u48 request
 //   ack      u48 tail: everything that was sent below it is durable
+//   offer    u48 0   the server's incarnation in UTF-8: its reply to `references`, if it resolves them
 //
-// `log.append`, opened by a client with { id, incarnation }:
+// `log.append`, opened by a client with { id, incarnation, origin? }. `origin` is the client's incarnation, if it keeps
+// its entries for references:
 //
 //   append   u48 request   u48 limit + 1, or 0 without a limit   the entry …
 //   results  u48 knownTail, then for each result: u48 request   u8 kind   and by kind
@@ -15,13 +18,21 @@
 
 import { type Conflict, type Entry, type Position, position } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
+import { ChunkReader } from '../ports/chunk-reader.ts'
 import { NativeError } from './messages.ts'
 
-export interface StoreMessage {
+/** Stands for the entry of an append that came from the receiver's process. */
+export interface EntryReference {
+  readonly request: number
+  /** The length of the entry. */
+  readonly bytes: number
+}
+
+export interface StoreMessage<T = Entry> {
   /** Position of the first entry. */
   readonly at: number
   readonly knownTail: number
-  readonly entries: readonly Entry[]
+  readonly entries: readonly T[]
 }
 
 export interface AppendMessage {
@@ -40,46 +51,69 @@ export interface ResultsMessage {
   readonly results: readonly AppendResult[]
 }
 
-/** The sequencer's limit on the bytes of a message allows fewer. */
-const storeEntriesMax = 8192
+export const storeEntriesMax = 8192
 const errorCharsMax = 1000
 const u48 = 6
 const storeHeaderBytes = 2 * u48 + 4
+const referenceBit = 2 ** 31
 const resultKinds = { committed: 0, conflict: 1, error: 2 } as const
 
-export function encodeStore({ at, knownTail, entries }: StoreMessage): readonly Uint8Array[] {
+export function isReference(entry: Entry | EntryReference): entry is EntryReference {
+  return !Array.isArray(entry)
+}
+
+export function encodeStore(message: StoreMessage<Entry | EntryReference>): readonly Uint8Array[] {
+  const { at, knownTail, entries } = message
   const header = Buffer.allocUnsafe(storeHeaderBytes + 4 * entries.length)
   header.writeUIntBE(at, 0, u48)
   header.writeUIntBE(knownTail, u48, u48)
   let offset = header.writeUInt32BE(entries.length, 2 * u48)
   const chunks: Uint8Array[] = [header]
   for (const entry of entries) {
-    offset = header.writeUInt32BE(entryBytes(entry), offset)
-    for (const buffer of entry) chunks.push(buffer)
+    if (isReference(entry)) {
+      offset = header.writeUInt32BE(referenceBit + entry.bytes, offset)
+      chunks.push(encodeU48(entry.request))
+    } else {
+      offset = header.writeUInt32BE(entryBytes(entry), offset)
+      for (const buffer of entry) chunks.push(buffer)
+    }
   }
   return chunks
 }
 
 /** @throws {NativeError} */
-export function decodeStore(bytes: Buffer): StoreMessage {
-  const count = readUint(bytes, 2 * u48, 4)
+export function decodeStore(chunks: readonly Buffer[]): StoreMessage<Entry | EntryReference> {
+  const input = new ChunkReader(chunks)
+  requireBytes(input, storeHeaderBytes)
+  const at = input.uint(u48)
+  const knownTail = input.uint(u48)
+  const count = input.uint(4)
   if (count > storeEntriesMax) throw malformed(`${count} entries exceed ${storeEntriesMax}`)
-  const entries: Entry[] = []
-  let offset = storeHeaderBytes + 4 * count
-  for (let i = 0; i < count; i++) {
-    const length = readUint(bytes, storeHeaderBytes + 4 * i, 4)
+  requireBytes(input, 4 * count)
+  const lengths: number[] = []
+  while (lengths.length < count) lengths.push(input.uint(4))
+  const entries = lengths.map(length => {
     if (length === 0) throw malformed('an entry is empty')
-    entries.push([bytes.subarray(offset, offset + length)])
-    offset += length
-  }
-  requireEnd(bytes, offset)
-  return { at: readUint(bytes, 0, u48), knownTail: readUint(bytes, u48, u48), entries }
+    requireBytes(input, length < referenceBit ? length : u48)
+    if (length < referenceBit) return input.views(length)
+    return { request: input.uint(u48), bytes: length - referenceBit }
+  })
+  if (input.remaining > 0) throw malformed(`${input.remaining} bytes follow its entries`)
+  return { at, knownTail, entries }
 }
 
 export function encodeAck(tail: number): readonly Uint8Array[] {
-  const bytes = Buffer.allocUnsafe(u48)
-  bytes.writeUIntBE(tail, 0, u48)
-  return [bytes]
+  return [encodeU48(tail)]
+}
+
+export function encodeOffer(incarnation: string): readonly Uint8Array[] {
+  return [encodeU48(0), Buffer.from(incarnation)]
+}
+
+/** The incarnation, or undefined if the message is not an offer. */
+export function decodeOffer(bytes: Buffer): string | undefined {
+  const isOffer = bytes.length > u48 && readUint(bytes, 0, u48) === 0
+  return isOffer ? bytes.toString('utf8', u48) : undefined
 }
 
 /** @throws {NativeError} */
@@ -96,20 +130,20 @@ export function encodeAppend({ request, limit, entry }: AppendMessage): readonly
 }
 
 /** @throws {NativeError} */
-export function decodeAppend(bytes: Buffer): AppendMessage {
-  if (bytes.length <= 2 * u48) throw malformed('an entry is empty')
-  const limit = readUint(bytes, u48, u48)
+export function decodeAppend(chunks: readonly Buffer[]): AppendMessage {
+  const input = new ChunkReader(chunks)
+  if (input.remaining <= 2 * u48) throw malformed('an entry is empty')
+  const request = input.uint(u48)
+  const limit = input.uint(u48)
   return {
-    request: readUint(bytes, 0, u48),
+    request,
     limit: limit === 0 ? undefined : limit - 1,
-    entry: [bytes.subarray(2 * u48)],
+    entry: input.views(input.remaining),
   }
 }
 
 export function encodeResults({ knownTail, results }: ResultsMessage): readonly Uint8Array[] {
-  const header = Buffer.allocUnsafe(u48)
-  header.writeUIntBE(knownTail, 0, u48)
-  return [header, ...results.map(encodeResult)]
+  return [encodeU48(knownTail), ...results.map(encodeResult)]
 }
 
 function encodeResult({ request, outcome }: AppendResult): Buffer {
@@ -157,6 +191,16 @@ export function decodeResults(bytes: Buffer): ResultsMessage {
   }
   requireEnd(bytes, offset)
   return { knownTail, results }
+}
+
+function encodeU48(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(u48)
+  bytes.writeUIntBE(value, 0, u48)
+  return bytes
+}
+
+function requireBytes(input: ChunkReader, length: number): void {
+  if (length > input.remaining) throw malformed(`${length - input.remaining} bytes are missing`)
 }
 
 function readUint(bytes: Buffer, offset: number, length: number): number {

@@ -4,6 +4,7 @@
 // close of its stream and is dropped. The table buffers nothing: a message that does not fit the connection's send
 // buffer is refused.
 
+import { joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import {
   type Message,
   NetError,
@@ -122,10 +123,11 @@ export class StreamTable {
     }
   }
 
-  private deliver(id: number, payload: Buffer): void {
+  private deliver(id: number, payload: readonly Buffer[]): void {
     const listener = this.streams.get(id)?.listener
     try {
-      listener?.onMessage(payload)
+      if (listener?.onChunks !== undefined) listener.onChunks(payload)
+      else listener?.onMessage(joinChunks(payload))
     } catch (error) {
       const isOpen = this.streams.has(id)
       this.close(id, error)
