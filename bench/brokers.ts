@@ -68,6 +68,13 @@ function programOf(checkout: string | undefined): string {
   return checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
 }
 
+/** Another build gets only the variables that its own launcher sets. */
+function launcherEnvOf(program: string): Readonly<Record<string, string>> {
+  if (program === cli) return nodeEnv
+  const launcher = readFileSync(program, 'utf8')
+  return Object.fromEntries(Object.entries(nodeEnv).filter(([name]) => launcher.includes(name)))
+}
+
 /** Makes the broker commit its state now. A trim starts with a commit, and this one removes nothing. */
 export async function commitState(admin: Admin): Promise<void> {
   await admin.trimLog(0)
@@ -110,7 +117,7 @@ async function serve(
     cli: program,
     data,
     args,
-    env: { ...nodeEnv, BENCH_GAUGES_FILE: gauges, ...env },
+    env: { ...launcherEnvOf(program), BENCH_GAUGES_FILE: gauges, ...env },
     preload: [
       withParent,
       ...(kind === false ? [] : [kind === true ? gaugesUrl : liveHeapUrl]),

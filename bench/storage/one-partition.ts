@@ -4,11 +4,12 @@
 import { execFileSync } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
 import { type Minio, startMinio } from '../backends/minio.ts'
 import { type Server, startBroker } from '../brokers.ts'
+import { resolveBaseline } from '../compare/baseline.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import { trackUsage } from '../process-usage.ts'
 import { blocks, count, number, spread, table } from '../report/text.ts'
@@ -24,7 +25,7 @@ interface Params {
   readonly rounds: number
   /** Added to each request to the S3 server, except while the log moves there. */
   readonly delayMs: number
-  /** A built checkout to measure too; empty for none. */
+  /** A built checkout or a git revision to measure too; empty for none. */
   readonly baseline: string
 }
 
@@ -84,7 +85,7 @@ export const onePartition = scenario<Params, Result>({
   run: async (p, context) => {
     const minio = await startMinio(context)
     const sides: Side[] = []
-    for (const checkout of p.baseline === '' ? [undefined] : [undefined, resolve(p.baseline)])
+    for (const checkout of p.baseline === '' ? [undefined] : [undefined, resolveBaseline(p.baseline, context)])
       sides.push(await writeLog(context, minio, checkout, p))
     const rows: Row[] = []
     const measure = async (read: ReadName): Promise<void> => {
@@ -224,8 +225,8 @@ function rowsTable({ rows }: Result): string {
 }
 
 function section(result: Result, p: Params): Section {
-  const times = (read: ReadName): string =>
-    `${number(amplificationOf(result.rows.find(row => row.read === read) as Row))}×`
+  const amplification = (read: ReadName): number =>
+    amplificationOf(result.rows.find(row => row.read === read) as Row)
   return {
     body: blocks(
       `${count(p.partitions)} partitions have ${count(p.records)} keyed records each, of about 200 B and one per batch.
@@ -234,10 +235,14 @@ function section(result: Result, p: Params): Section {
       The segment then moves to MinIO, with ${p.delayMs} ms added to each request and an empty disk cache.`,
       rowsTable(result),
     ),
-    headlines: [
+    comparisons: [
       {
-        label: `Bytes read per byte delivered, one partition of ${count(p.partitions)}`,
-        value: `${times('s3')} from S3, ${times('disk')} from a cold disk`,
+        label: `Bytes read per byte of 1 partition of ${count(p.partitions)}`,
+        isLowerBetter: true,
+        cases: [
+          { name: 'S3', value: amplification('s3') },
+          { name: 'cold disk', value: amplification('disk') },
+        ],
       },
     ],
   }
