@@ -37,7 +37,7 @@ function proposerOn(stripeCount: number, msPerAck = 100) {
       proposer.onApplied({
         session: 0,
         sequence,
-        decisions: parsed.commands.map(() => ({})),
+        decisions: parsed.commands.map(() => ({ ok: true })),
       } as never),
     onFatal: error => expect.unreachable(error.message),
     onUnavailable: async () => {},
