@@ -104,6 +104,11 @@ class RandomReader extends KafkaReader {
       '',
     )
   }
+  override plainData(): Uint8Array | null {
+    const data = this.data()
+    return data && new Uint8Array(data)
+  }
+
   override data(): Uint8Array | null {
     return this.isNull() ? null : this.someBytes(1 + this.random.below(40))
   }
