@@ -2,7 +2,7 @@
 
 import { hasCode } from './errors.ts'
 import { array, bin, uint } from './frames/fields.ts'
-import type { Frame } from './frames/frame.ts'
+import { type Frame, unpackFrame } from './frames/frame.ts'
 
 /** Partitions in one `fetchMany`. Their fields must stay below `elementsMax`. */
 export const partitionsPerFetchMax = 2000
@@ -28,22 +28,25 @@ const firstBytes = 128 << 10
 const bytesMin = 4 << 10
 const bytesMax = 4 << 20
 const slowMs = 2000
+/** From this average size on, concurrent fetches of single partitions are faster. */
+const largeBatchBytes = 16 << 10
 
 /**
  * Yields the pages of each response, while the next one is read, and advances `from` past them. Ranges are left
- * unfinished if the broker is too old or has nothing more, so the caller MUST then `fetch` their rest.
+ * unfinished if the batches are large, or the broker is too old or has nothing more. The caller MUST `fetch` the rest.
  */
 export async function* sweep<R extends SweptRange>(
   fetchMany: (fields: Frame) => Promise<Frame>,
   ranges: readonly R[],
 ): AsyncGenerator<readonly SweptPage<R>[], void> {
-  // Groups take turns, so that all read their oldest records before retention deletes them.
+  // Groups are read round-robin, so that all get their oldest records before retention deletes them.
   const groups: Map<number, { readonly range: R; next: number }>[] = []
   for (const [i, range] of ranges.entries()) {
     if (i % partitionsPerFetchMax === 0) groups.push(new Map())
     groups.at(-1)?.set(range.partition, { range, next: range.from })
   }
   let maxBytes = firstBytes
+  let isFirst = true
 
   const readNext = async (): Promise<SweptPage<R>[]> => {
     const group = groups.shift()
@@ -71,9 +74,13 @@ export async function* sweep<R extends SweptRange>(
       member.next = uint(result, 'next')
       if (member.next > from)
         pages.push({ range, from, next: member.next, page: bin(result, 'page') })
-      if (member.next <= from || member.next >= range.to) group.delete(partition)
+      // The broker serves the first partitions first, so this one moves to the end.
+      group.delete(partition)
+      if (member.next > from && member.next < range.to) group.set(partition, member)
     }
     if (group.size > 0 && results.length > 0) groups.push(group)
+    if (isFirst && hasLargeBatches(pages)) groups.length = 0
+    isFirst = false
     return pages
   }
 
@@ -86,4 +93,10 @@ export async function* sweep<R extends SweptRange>(
     for (const { next, range } of pages) range.from = next
     yield pages
   }
+}
+
+function hasLargeBatches(pages: readonly SweptPage<unknown>[]): boolean {
+  const bytes = pages.reduce((sum, { page }) => sum + page.length, 0)
+  const items = pages.reduce((sum, { page }) => sum + array(unpackFrame(page), 'items').length, 0)
+  return bytes > items * largeBatchBytes
 }

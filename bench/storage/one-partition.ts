@@ -85,7 +85,9 @@ export const onePartition = scenario<Params, Result>({
   run: async (p, context) => {
     const minio = await startMinio(context)
     const sides: Side[] = []
-    for (const checkout of p.baseline === '' ? [undefined] : [undefined, resolveBaseline(p.baseline, context)])
+    for (const checkout of p.baseline === ''
+      ? [undefined]
+      : [undefined, resolveBaseline(p.baseline, context)])
       sides.push(await writeLog(context, minio, checkout, p))
     const rows: Row[] = []
     const measure = async (read: ReadName): Promise<void> => {

@@ -31,7 +31,7 @@ const pacingMsMax = 10_000
 const backoffMsMin = 1000
 const backoffMsMax = 600_000
 
-/** The requests that were answered since a point in time. */
+/** The requests that got a response since a point in time. */
 class Traffic {
   readonly since: number
   bytes = 0

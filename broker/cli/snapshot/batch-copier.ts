@@ -5,7 +5,7 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bin, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
-import { type SweptPage, type SweptRange, sweep } from '../../../wire/sweep.ts'
+import { type SweptRange, sweep } from '../../../wire/sweep.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import type { ArchiveWriter } from '../../snapshot/archive-writer.ts'
 import type { Totals } from '../../snapshot/check-archive.ts'
@@ -42,10 +42,9 @@ const fetchBytes = 4 << 20
 const firstFetchBytes = 1 << 20
 /** Number of partitions to prefetch. */
 const prefetchMax = 8
-/** With fewer partitions or offsets, or with larger batches, a sweep saves less than its spool costs. */
+/** With fewer partitions or offsets, a sweep saves less than its spool costs. */
 const sweptPartitionsMin = 4
 const sweptOffsetsMin = 10_000
-const sweptBatchBytesMax = 16 << 10
 
 export class BatchCopier {
   private readonly source: BatchSource
@@ -95,14 +94,11 @@ export class BatchCopier {
 
   private async sweepTopic(ranges: readonly PartitionRange[], spool: PageSpool): Promise<void> {
     const first = ranges[0] as PartitionRange
-    let isFirst = true
     for await (const pages of sweep(fields => this.call('fetchMany', first, fields), ranges)) {
       this.source.checkHold()
       await spool.add(pages.map(({ page, range }) => [range.partition, page]))
       await this.writer.touch()
       this.advance(pages.reduce((sum, { from, next }) => sum + next - from, 0))
-      if (isFirst && hasLargeBatches(pages)) return
-      isFirst = false
     }
   }
 
@@ -219,10 +215,4 @@ export class BatchCopier {
 
 function countOffsets(ranges: readonly PartitionRange[]): number {
   return ranges.reduce((sum, { start, to }) => sum + to - start, 0)
-}
-
-function hasLargeBatches(pages: readonly SweptPage<unknown>[]): boolean {
-  const bytes = pages.reduce((sum, { page }) => sum + page.length, 0)
-  const items = pages.reduce((sum, { page }) => sum + array(unpackFrame(page), 'items').length, 0)
-  return bytes > items * sweptBatchBytesMax
 }

@@ -1,6 +1,7 @@
 // The batches of a read plan (read-plan.ts). A plan has many thousands and lives until its response is sent, so it has
 // no object per batch: each is a row of a table in one typed array, and neighbors in the log share one extent.
 
+import { batchHeaderBytes } from '../../../wire/batches/batch.ts'
 import { sortByKeys } from '../../../wire/radix-sort.ts'
 import { jointBytesMax } from '../../batches/joint-crc.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
@@ -73,6 +74,11 @@ export class PlannedBatches {
     this.partitions = partitions
   }
 
+  /** The memory that any read of the plan retains. */
+  get retainedBytes(): number {
+    return this.extents.reduce((sum, { length }) => sum + length, this.fields.byteLength)
+  }
+
   /** Adds the next batch of a read. @returns its row */
   add(
     read: number,
@@ -103,18 +109,23 @@ export class PlannedBatches {
     this.aborts.delete(--this.size)
   }
 
-  /** Sorts the rows and builds the extents. Call this after the last {@link add}. */
-  finish(): void {
+  /** Sorts the rows and builds the extents. `firsts` has each read's start in `inReadOrder`, and is overwritten. */
+  finish(firsts: Int32Array): void {
     if (this.size === 0) return
-    const all = new Int32Array(this.size)
+    const inReadOrder = new Int32Array(this.size)
     const uncached = new Int32Array(this.size)
+    const [reads, sources] = [this.columnOf(column.read), this.columnOf(column.source)]
     let count = 0
-    for (let row = 0; row < this.size; row++) {
-      all[row] = row
-      if (this.field(row, column.source) === sourceCodes.uncached) uncached[count++] = row
+    for (let row = 0; row < reads.length; row++) {
+      const read = (reads[row] as number) | 0
+      const at = firsts[read] as number
+      firsts[read] = at + 1
+      inReadOrder[at] = row
+      if (sources[row] === sourceCodes.uncached) uncached[count++] = row
     }
-    this.inReadOrder = sortByKeys(all, this.columnOf(column.read))
-    const byStart = sortByKeys(uncached.subarray(0, count), this.columnOf(column.start))
+    this.inReadOrder = inReadOrder
+    const starts = this.columnOf(column.start)
+    const byStart = sortByKeys(uncached.subarray(0, count), starts, batchHeaderBytes)
     this.inLogOrder = sortByKeys(byStart, this.columnOf(column.lsn))
     this.buildExtents()
   }

@@ -188,16 +188,18 @@ class PlanBuilder {
 
   finish(): ReadPlan {
     const { batches, options, scans } = this
-    batches.finish()
+    const firsts = new Int32Array(scans.length)
     let first = 0
-    const reads = scans.map(({ cursor, read }) => {
+    const reads = scans.map(({ cursor, read }, i) => {
       read.first = first
+      firsts[i] = first
       first += read.size
       cursor.isBorrowed = false
       if (cursor.hasRow) options.cursors?.set(read.state, cursor)
       else options.cursors?.delete(read.state)
       return read
     })
+    batches.finish(firsts)
     return { reads, batches }
   }
 

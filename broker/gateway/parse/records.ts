@@ -149,6 +149,12 @@ export function fetchMany(frame: Frame): Requests['fetchMany'] {
     const message = `partitions has ${partitions.length} entries, ${limit}: send several requests`
     throw invalid(frame, message, 'partitions')
   }
+  const seen = new Set<number>()
+  for (const { partition } of partitions) {
+    if (seen.has(partition))
+      throw invalid(frame, `partitions lists partition ${partition} twice`, 'partitions')
+    seen.add(partition)
+  }
   return { topic, asOf: uint(frame, 'asOf'), partitions, maxBytes: optUint(frame, 'maxBytes') }
 }
 

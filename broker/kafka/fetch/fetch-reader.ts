@@ -7,6 +7,7 @@
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
+import type { PlannedBatches } from '../../engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
 import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
@@ -120,7 +121,7 @@ export class FetchReader {
         .finally(() => {
           this.readingAhead = undefined
         })
-    else this.reserve(this.heldBytes())
+    else this.reserve(this.retainedBytes())
   }
 
   /** Forgets the batches that have not been sent. */
@@ -174,7 +175,7 @@ export class FetchReader {
     await new Promise<void>(resolve => runSoon(clock, () => runSoon(clock, resolve)))
     if (this.isEnded) return
     await this.plan(wanted, { ...limits, maxBytes }, false)
-    this.reserve(this.heldBytes())
+    this.reserve(this.retainedBytes())
   }
 
   /** Replaces the reservation. Drops the held reads now if there is no memory, or else when it expires. */
@@ -194,6 +195,12 @@ export class FetchReader {
     this.reservation = isWanted ? this.context.readAhead.reserve(bytes, expire) : undefined
     if (this.reservation === undefined) drop()
     return this.reservation !== undefined
+  }
+
+  private retainedBytes(): number {
+    const plans = new Set<PlannedBatches>()
+    for (const read of this.held.values()) plans.add(read.batches)
+    return [...plans].reduce((sum, plan) => sum + plan.retainedBytes, 0)
   }
 
   private heldBytes(): number {

@@ -29,6 +29,7 @@ interface Sweep {
 }
 
 interface Range extends WantedRead {
+  readonly until: number
   /** The partition's end at the position. */
   readonly end: number
   readonly buffer: PrefetchBuffer
@@ -107,7 +108,7 @@ class Pages {
   }
 
   private addFrom(from: number, to: number, range: Range): Promise<void> | undefined {
-    const { buffer, end, state } = range
+    const { buffer, end, state, until } = range
     const { partition, start, topicId } = state
     if (from < start) {
       const next = Math.max(from, Math.min(start, end))
@@ -118,11 +119,11 @@ class Pages {
     const { broker } = this.context
     const options = buffer.isValid ? { cursor: buffer, prefetched: buffer.bytesOf } : {}
     const onRead = (read: ReadResult): Promise<void> | undefined => {
-      this.addPage(partition, broker.asOf(topicId, partition, this.asOf, read))
+      this.addPage(partition, broker.asOf(topicId, partition, this.asOf, { ...read, end }))
       buffer.dropBefore(read.next)
       return read.next < to ? this.addFrom(read.next, to, range) : undefined
     }
-    const reading = broker.read(topicId, partition, from, buffer.bytes, end, options)
+    const reading = broker.read(topicId, partition, from, buffer.bytes, until, options)
     return reading instanceof Promise ? reading.then(onRead) : onRead(reading)
   }
 

@@ -92,7 +92,11 @@ async function rangesAt(
 }
 
 async function checkFetchMany(target: HistoryTarget, random: FuzzRandom, asOf: number) {
-  const ranges = await rangesAt(target, random, asOf)
+  const ranges = (await rangesAt(target, random, asOf)).map(({ partition, from, to }) => ({
+    partition,
+    from,
+    to: random.oneIn(3) ? to - random.below(to - from) : to,
+  }))
   const found = new Map(ranges.map(range => [range.partition, { ...range, items: [] as Frame[] }]))
   for (let left = [...found.values()]; left.length > 0; left = left.filter(r => r.from < r.to)) {
     const partitions = left.map(({ partition, from, to }) => ({ partition, from, to }))
@@ -106,8 +110,11 @@ async function checkFetchMany(target: HistoryTarget, random: FuzzRandom, asOf: n
     }
   }
   for (const range of ranges) {
-    const expected = describe(await readAlone(target, range, asOf), range.from)
-    expect(describe(found.get(range.partition)?.items ?? [], range.from)).toEqual(expected)
+    const lines = describe(await readAlone(target, range, asOf), range.from)
+    const { items = [], from: next = 0 } = found.get(range.partition) ?? {}
+    const expected = lines.filter(line => Number.parseInt(line, 10) < next)
+    expect(describe(items, range.from)).toEqual(expected)
+    expect(items.filter(({ offset }) => Number(offset) >= range.to)).toEqual([])
   }
 }
 

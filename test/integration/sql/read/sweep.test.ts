@@ -5,6 +5,7 @@ import { LogView } from '../../../../broker/applications/sql/session/read/log-vi
 import type { Requester } from '../../../../broker/applications/sql/session/read/requester.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
+import { rawBatch } from '../../../support/broker/gateway/raw-client.ts'
 import { countSlices, writeInterleaved } from '../../../support/broker/interleaved-topic.ts'
 import { requesterOf, scanned } from './views.ts'
 
@@ -48,6 +49,22 @@ it.each([0, 1])('continues with an older broker after %i requests', async count 
     if (n >= count) throw new LogloomError('UNKNOWN_OP', 'unknown operation')
   })
   expect(byPartition(await scanned(view, 't'))).toEqual(byPartition(values))
+})
+
+it('reads the oldest records of all partitions first, also if their batches are large', async () => {
+  const running = await startBroker({ loglet: 'memory', port: 0, tailCacheBytes: 0 })
+  onTestFinished(() => running.close())
+  const request = await requesterOf(running.url)
+  const partitions = 24
+  await request('createTopic', { topic: 't', partitions })
+  for (let i = 0; i < 5 * partitions; i++) {
+    const partition = i % partitions
+    const values = Array.from({ length: 100 }, () => ({ value: `${partition}/`.padEnd(4000) }))
+    await request('publish', { batches: [{ topic: 't', partition, batch: rawBatch(values) }] })
+  }
+  const found = await scanned(await LogView.open(request), 't')
+  const first = found.slice(0, found.length / 2).map(value => Number.parseInt(value, 10))
+  expect([found.length, new Set(first).size]).toEqual([records, partitions])
 })
 
 it('fails if records are deleted before it has read them', async () => {

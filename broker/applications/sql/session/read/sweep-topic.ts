@@ -7,7 +7,7 @@ import { PartitionReader, type Source } from './partition-reader.ts'
 
 const chunkBytes = 1 << 20
 
-/** Advances the ranges past what it yields. The caller MUST read their rest, which an older broker leaves. */
+/** Advances the ranges past what it yields. The caller MUST read their rest: see {@link sweep}. */
 export async function* sweepTopic(
   source: Source,
   ranges: readonly SweptRange[],
