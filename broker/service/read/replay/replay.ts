@@ -171,8 +171,8 @@ export class Replay implements Scanner {
   private async linger(): Promise<void> {
     const arrivals = (): number => this.partitions() + this.readers.size
     await new Promise<void>(resolve => runSoon(this.broker.clock, resolve))
-    const isStarting = this.knownPartitions < this.partitions()
-    for (let i = 0, known = 0; isStarting && i < lingersMax && known < arrivals(); i++) {
+    const steps = this.knownPartitions < this.partitions() ? lingersMax : 0
+    for (let i = 0, known = 0; i < steps && known < arrivals(); i++) {
       known = arrivals()
       await this.broker.clock.sleep(lingerMs)
     }
