@@ -183,6 +183,7 @@ export const otherSeeds: SeedTable = {
   records: {
     seeds: 8,
     states: [
+      'fetchMany ok',
       'produce STORAGE_FULL',
       'produceMany CONNECTION_CLOSED',
       'produceMany STORAGE_FULL',
@@ -326,7 +327,7 @@ export const commandSeeds: SeedTable = {
     ],
   },
   snapshots: {
-    seeds: 10,
+    seeds: 12,
     states: [
       'restore during faults',
       'finishRestore RESTORE_INCOMPLETE',
