@@ -4,6 +4,7 @@
 import { batchHeaderBytes } from '../../../wire/batches/batch.ts'
 import { sortByKeys } from '../../../wire/radix-sort.ts'
 import { jointBytesMax } from '../../batches/joint-crc.ts'
+import { column as entryColumn } from '../../state/index/index-entries.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange } from '../../state/transactions/history.ts'
 import type { Location } from './batch-reads.ts'
@@ -25,15 +26,7 @@ export type BatchSource = Extent | 'cached' | 'gap'
 
 /** The fields of an index entry, and then those of the plan. */
 export const column = {
-  base: 0,
-  span: 1,
-  count: 2,
-  lsn: 3,
-  start: 4,
-  length: 5,
-  effectLsn: 6,
-  timestamp: 7,
-  maxTimestamp: 8,
+  ...entryColumn,
   /** The index of the batch's read, and the offset at which that ended before the batch. */
   read: 9,
   previousEnd: 10,

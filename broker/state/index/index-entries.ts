@@ -36,7 +36,7 @@ export function emptyEntry(base = 0): ReusedEntry {
   }
 }
 
-const column = {
+export const column = {
   base: 0,
   span: 1,
   count: 2,
