@@ -68,6 +68,8 @@ export const shareLimitsLevel = 25
 export const readKeysLevel = 26
 /** Blocks on S3 that are grouped by partition. */
 export const groupedBlocksLevel = 27
+/** A mirror of the log in a bucket, and placement by rack and label. */
+export const disasterRecoveryLevel = 28
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -14,6 +14,7 @@ it.each([
   '0.10.0',
   '0.11.1',
   '0.12.0',
+  '0.13.0',
 ] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   checkRollingUpgrade,

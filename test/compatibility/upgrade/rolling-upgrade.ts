@@ -44,17 +44,14 @@ export async function checkRollingUpgrade(
     | '0.10.0'
     | '0.11.1'
     | '0.12.0'
+    | '0.13.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        zookeeper: ['0.9.1', 'level 21', '0.10.0', '0.11.1', '0.12.0', lastRelease].includes(
-          version,
-        )
-          ? true
-          : 'upgraded',
+        zookeeper: ['0.2.0', '0.6.0', '0.7.0', '0.8.1'].includes(version) ? 'upgraded' : true,
       })
       const client = await thisClient.connect(cluster.urls)
       const clients = new Clients(cluster.urls)
@@ -77,6 +74,7 @@ export async function checkRollingUpgrade(
           '0.10.0': [ungated(zookeeperSessions(cluster)), confirmedTime, jobControls],
           '0.11.1': [jobControls],
           '0.12.0': [filteredReads, streamWriters],
+          '0.13.0': [],
           [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime)],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
