@@ -13,6 +13,8 @@ import { StateView } from './core/state-view.ts'
 import type { BrokerOptions, BrokerSettings } from './engine/broker-options.ts'
 import type { LevelGate } from './engine/level-gate.ts'
 import type { LogDescription, SwitchResult } from './engine/log-operations.ts'
+import type { MirrorChange } from './engine/mirror/mirror-admin.ts'
+import type { MirrorDescription } from './engine/mirror/mirror-status.ts'
 import type { ProposalOutcome, ProposalResult } from './engine/proposal.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
 import type { ClockGuard } from './engine/time/clock-guard.ts'
@@ -206,6 +208,14 @@ export class Broker extends StateView implements BrokerCore {
 
   describeLog(): LogDescription {
     return this.admin.describeLog()
+  }
+
+  describeMirror(): MirrorDescription | undefined {
+    return this.admin.describeMirror()
+  }
+
+  changeMirror(change: MirrorChange): Promise<void> {
+    return this.admin.changeMirror(change)
   }
 
   describeLoglet(spec: string, placement?: readonly string[]): SpecProperties {

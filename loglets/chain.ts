@@ -16,6 +16,7 @@ import {
 } from './checkpoint-record.ts'
 import { type Lsn, lsn } from './contract.ts'
 import { type Notice, parseNotice } from './metastore/notice.ts'
+import { isMirrorConfig, type MirrorConfig, type Promotion } from './mirror-record.ts'
 
 export interface Segment {
   /** Increases by one per reconfiguration; never reused. */
@@ -51,7 +52,7 @@ export interface Segment {
   /** An accepted loss of entries that had taken effect. They read as lost, and a replay must start after them. */
   readonly missing?: readonly LsnRange[]
   /** An accepted loss of the log's end, which reads as one gap. Each segment that it overlaps has the whole range. */
-  readonly discarded?: LsnRange
+  readonly discarded?: LsnRange & { readonly isPromotion?: true }
 }
 
 /** `[from, to)` */
@@ -90,6 +91,26 @@ export interface Chain {
   readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
   readonly draining?: readonly string[]
+  /** Present while this log has a mirror. */
+  readonly mirror?: MirrorConfig
+  /** Present while this log is a mirror (mirror/mirror-chain.ts). */
+  readonly mirrorOf?: MirrorSource
+  readonly promotion?: Promotion
+}
+
+export interface MirrorSource {
+  /** Equals `Chain.mirror.id` in the primary. */
+  readonly id: string
+  /** The primary applies only what the mirror has, unless that changed while the mirror was unreachable. */
+  readonly isSynchronous?: true
+  /** Present while the mirror is incomplete: it needs a checkpoint at or after this position. */
+  readonly seedingFrom?: Lsn
+  /** With `seedingFrom`: the last complete copy, if there was one. Its last segment is empty. */
+  readonly previous?: Required<Pick<Chain, 'segments' | 'checkpoints'>>
+  /** A promotion has begun. */
+  readonly isFenced?: true
+  /** Set by a promotion that falls back to `previous`: the primary's log was at least this long. */
+  readonly reached?: Lsn
 }
 
 /** The fields that identify a loglet's store. */
@@ -149,6 +170,8 @@ const baseFormat = 1
 const lossFormat = 3
 /** A chain with a `Segment.fillerMarker`, whose fillers older versions would read as entries. */
 const markerFormat = 4
+/** A mirror, which older versions would start without fencing its primary. */
+const mirrorFormat = 5
 
 /** Positions reserved for an open segment whose content was lost, so that none of its LSNs is reused. */
 export const lostSpan = 2 ** 32
@@ -171,11 +194,20 @@ export function startOf(chain: Chain): Lsn {
 }
 
 /** Every loglet that the chain refers to, once each. */
-export function logletsOf({ segments, checkpoints = [] }: Chain): readonly LogletSource[] {
-  const sources = checkpoints.flatMap(({ spec, loglets }) =>
-    loglets.map(loglet => [loglet.id, { ...loglet, spec }] as const),
-  )
-  return [...segments, ...new Map(sources).values()]
+export function logletsOf(chain: Chain): readonly LogletSource[] {
+  const sources = [chain, chain.mirrorOf?.previous].flatMap(part => [
+    ...(part?.segments ?? []),
+    ...(part?.checkpoints ?? []).flatMap(({ spec, loglets }) =>
+      loglets.map(loglet => ({ ...loglet, spec })),
+    ),
+  ])
+  return [...new Map(sources.map(source => [source.id, source])).values()]
+}
+
+/** Whether the position is in the range that a promotion has skipped, which is no damage. */
+export function isPromotionGap(chain: Chain, at: number): boolean {
+  const { discarded } = segmentAt(chain, lsn(at)) ?? {}
+  return discarded?.isPromotion === true && at >= discarded.from
 }
 
 /** Clamps a trim to what the chain's checkpoints allow. Without any, the caller is responsible for the state. */
@@ -343,6 +375,8 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of draining nodes')
   if (!isListOf(chain.abandoned, id => typeof id === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of abandoned loglets')
+  if (chain.mirror !== undefined && !isMirrorConfig(chain.mirror))
+    throw new ChainInvalidError('the chain has an invalid mirror')
   if (segments.length === 0) throw new ChainInvalidError('the chain has no segment')
   const ids = new Set<string>()
   segments.forEach((segment, i) => {
@@ -419,7 +453,8 @@ export function encodeChain(chain: Chain): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ format, version, segments, ...optional }))
 }
 
-function lowestFormat({ segments, abandoned }: Chain): number {
+function lowestFormat({ segments, abandoned, mirrorOf }: Chain): number {
+  if (mirrorOf !== undefined) return mirrorFormat
   if (segments.some(({ fillerMarker }) => fillerMarker !== undefined)) return markerFormat
   return abandoned === undefined ? baseFormat : lossFormat
 }
@@ -440,11 +475,11 @@ export function decodeChain(value: Uint8Array): Chain {
     throw new ChainInvalidError('the chain in the metastore has no format number')
   const notice = parseNotice(found)
   if (notice !== undefined) throw new LogElsewhereError(notice)
-  if (found.format > markerFormat)
+  if (found.format > mirrorFormat)
     throw new ChainInvalidError(
-      `the chain has format ${found.format}, this version reads up to ${markerFormat}: upgrade logloom`,
+      `the chain has format ${found.format}, this version reads up to ${mirrorFormat}: upgrade logloom`,
     )
-  if (![baseFormat, lossFormat, markerFormat].includes(found.format))
+  if (![baseFormat, lossFormat, markerFormat, mirrorFormat].includes(found.format))
     throw new ChainInvalidError(`the chain has the unknown format ${found.format}: upgrade logloom`)
   if (
     !Array.isArray(found.segments) ||

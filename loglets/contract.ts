@@ -121,6 +121,9 @@ export interface Loglet {
    */
   appendBelow?(entry: Entry, limit: Position): Promise<Position | Conflict>
 
+  /** Like `append`, but it MUST be refused as `out-of-order` unless the entry gets position `at`. */
+  appendOnlyAt?(entry: Entry, at: Position): Promise<Position>
+
   /** Linearizable with appends: the tail is past every position acked before the call. Never decreases or unseals. */
   checkTail(signal?: AbortSignal): Promise<TailState>
 
@@ -347,7 +350,7 @@ export class LogletSealedError extends LogletError {
   readonly code = 'LOGLET_SEALED'
 }
 
-/** `out-of-order`: a replica received a position that is not its next one. */
+/** `out-of-order`: a replica or `appendOnlyAt` received a position that is not the next one. */
 export type RefusalReason = 'empty' | 'too-large' | 'no-space' | 'backlog' | 'out-of-order'
 
 /** This append was refused (too large, empty, disk full); others may succeed. Always `refused`. */

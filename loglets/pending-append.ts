@@ -4,6 +4,8 @@ import type { Entry, Position } from './contract.ts'
 export interface PendingAppend {
   readonly entry: Entry
   readonly bytes: number
+  /** The position that it must get. */
+  readonly onlyAt?: Position | undefined
   readonly resolve: (at: Position) => void
   readonly reject: (error: Error) => void
 }

@@ -20,9 +20,16 @@ export function relocateChain(chain: Chain, storage: string): Chain {
     locationOf(spec) === chain.location
   const relocate = <T extends { readonly spec: string }>(item: T): T =>
     isInside(item) ? { ...item, spec: formatSpec(withLeaf(parseSpec(item.spec))) } : item
-  const { segments, checkpoints, notes } = chain
+  // The mirror belongs to the original.
+  const { mirror: _, ...own } = chain
+  const { segments, checkpoints, notes, mirrorOf } = chain
+  const previous = mirrorOf?.previous && {
+    segments: mirrorOf.previous.segments.map(relocate),
+    checkpoints: mirrorOf.previous.checkpoints.map(relocate),
+  }
   return {
-    ...chain,
+    ...own,
+    ...(mirrorOf && previous && { mirrorOf: { ...mirrorOf, previous } }),
     location: locationOf(storage),
     segments: segments.map(relocate),
     ...(checkpoints && { checkpoints: checkpoints.map(relocate) }),

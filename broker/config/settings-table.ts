@@ -110,6 +110,15 @@ const storage = {
     false,
     'with `storage`: serve the log as of startup, and never write to the bucket',
   ),
+  promote: flag(
+    false,
+    'with `storage` or `fromStorage`: make the mirror at that address the primary, and fence the old one',
+  ),
+  fromStorage: text(
+    '',
+    'the `storage` of a log that an empty standalone broker takes over, and continues on its disks',
+  ),
+  removeMirror: text('', 'id of a mirror to remove at startup, from the message of a failed start'),
   data: text('./.logloom', 'data directory; optional for a `memory` log'),
   logDirs: list(
     'directories for `file` loglets and replicas, one per disk; by default the data directory',

@@ -4,7 +4,7 @@
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import { type DeclaredSettings, type Setting, type SettingName } from './settings-table.ts'
-import { applyStorageDefaults } from './storage-defaults.ts'
+import { applyStorageDefaults, checkRecoverySettings } from './storage-defaults.ts'
 
 export type { SettingName }
 
@@ -68,6 +68,7 @@ export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSourc
       'readOnly',
       'pass --storage s3://BUCKET/PREFIX; to inspect a log on disks, start a copy of its data directory',
     )
+  checkRecoverySettings(resolved)
   if (!/^(file|paxos|[a-z0-9-]+:\/\/.+)$/.test(String(resolved.metastore)))
     throw invalidConfig(
       `metastore=${String(resolved.metastore)} is not valid`,

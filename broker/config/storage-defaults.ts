@@ -46,6 +46,31 @@ export function applyStorageDefaults(
     resolved.allowedHosts = [...new Set([...(resolved.allowedHosts as string[]), advertised])]
 }
 
+/** @throws INVALID_CONFIG for `promote` and `fromStorage` with settings that contradict them */
+export function checkRecoverySettings(resolved: Readonly<Record<string, unknown>>): void {
+  const { promote, readOnly, storage, node } = resolved
+  const fromStorage = String(resolved.fromStorage)
+  if (promote === true && (readOnly === true || (storage === '' && fromStorage === '')))
+    throw invalidConfig(
+      readOnly === true ? 'promote cannot be combined with readOnly' : 'promote needs storage',
+      'promote',
+      "pass the mirror's address as --storage, and either --promote or --read-only",
+    )
+  if (fromStorage === '') return
+  if (!fromStorage.startsWith('s3://'))
+    throw invalidConfig(
+      `fromStorage=${fromStorage} is not a bucket`,
+      'fromStorage',
+      'use s3://BUCKET/PREFIX',
+    )
+  if (storage !== '' || node !== '' || String(resolved.loglet).includes('memory'))
+    throw invalidConfig(
+      'fromStorage needs a standalone broker with its log on disks',
+      'fromStorage',
+      'remove --storage, --node and --loglet; the broker can become a cluster afterwards',
+    )
+}
+
 /** The address at which other machines reach a listener. For a wildcard, it is this machine's first external one. */
 export function routableAddress(host: string, interfaces = networkInterfaces): string {
   if (host !== '0.0.0.0' && host !== '::') return host

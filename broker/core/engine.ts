@@ -2,7 +2,7 @@
 // to each other. It knows nothing about sockets or how the log stores data. lifecycle.ts starts and stops it.
 
 import { setMaxListeners } from 'node:events'
-import { holesMax } from '../../loglets/chain.ts'
+import { holesMax, isPromotionGap } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -22,6 +22,10 @@ import { isUnavailable } from '../engine/healer.ts'
 import { LevelGate } from '../engine/level-gate.ts'
 import { LogOperations } from '../engine/log-operations.ts'
 import { MemberWatch } from '../engine/member-watch.ts'
+import { checkAgainstMirror } from '../engine/mirror/mirror-admin.ts'
+import { createMirrorContext, type MirrorContext } from '../engine/mirror/mirror-context.ts'
+import { limitTrim } from '../engine/mirror/mirror-trim.ts'
+import { Mirroring } from '../engine/mirror/mirroring.ts'
 import { Persister } from '../engine/persister.ts'
 import type { ProposalOutcome, ProposalResult } from '../engine/proposal.ts'
 import { Proposer } from '../engine/proposer.ts'
@@ -75,6 +79,8 @@ export class Engine {
   readonly uploader: CheckpointUploader
   readonly trimmer: LogTrimmer
   readonly maintenance: Maintenance
+  readonly mirrorContext: MirrorContext
+  readonly mirroring: Mirroring
   readonly space: SpaceMonitor
   readonly checkClock: () => Promise<void>
   readonly barrier: ReadBarrier
@@ -170,6 +176,7 @@ export class Engine {
         const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches(parsed)
         if (isWanted) this.cache.put(lsn, [bytes], bytes.length)
       },
+      hold: (lsn, entry) => this.mirroring.hold(lsn, entry),
       onProgress: () => this.wakeReaders(),
       beforeSegment: end => this.beforeSegment(end),
       beforeLost: async (from, to) => {
@@ -177,8 +184,10 @@ export class Engine {
         await this.beforeLost(to)
         await remoteGaps.rejectMissing(log, from, to)
       },
-      onLost: (from, to) =>
-        this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`),
+      onLost: (from, to) => {
+        if (!isPromotionGap(log.chain, from))
+          this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`)
+      },
       onFatal,
       onUnavailable: error => this.barrier.backOffAndRefresh(machine.applied, error),
       readBytesMax: replayReadBytes,
@@ -230,6 +239,18 @@ export class Engine {
       backlogBytes: () => this.proposer.backlogBytes,
       propose: (command: Command) => this.propose(command),
     }
+    this.mirrorContext = createMirrorContext(options, {
+      settings,
+      machine,
+      checkpointer: this.checkpointer,
+      knownTail: () => this.applier.tail,
+      checkTail: () => this.barrier.checkTail(),
+    })
+    this.mirroring = new Mirroring(this.mirrorContext, {
+      cluster: options.mirror?.cluster,
+      reporter: this.tasks.reporterOf('mirror-maintenance'),
+      onFatal,
+    })
     this.uploader = new CheckpointUploader({
       ...options,
       ...core,
@@ -242,6 +263,11 @@ export class Engine {
       persister: this.persister,
       uploader: this.uploader,
       isFull: () => this.space.gate.isFull,
+      mirror: {
+        catchUp: () => this.mirroring.catchUp(),
+        limit: (before, isRequired) =>
+          limitTrim(this.mirrorContext, before, () => this.space.gate.space, isRequired),
+      },
     })
     this.logOperations = new LogOperations({
       ...core,
@@ -249,6 +275,7 @@ export class Engine {
       clock,
       checkSpec: async spec => {
         this.levels.requireSpec(spec)
+        checkAgainstMirror(options, spec)
         await options.prove?.(spec)
       },
       durableSpec: settings.durableSpec,
@@ -274,6 +301,7 @@ export class Engine {
     this.unsubscribe = log.onChain(() => {
       this.applier.onChainChanged()
       this.logOperations.onChainChanged()
+      this.mirroring.onChainChanged()
     })
   }
 

@@ -19,6 +19,7 @@ export function findingsOf(engine: Engine): readonly Finding[] {
   return [
     ...(failure === undefined ? [] : [unavailable(`stopped: ${failure.message}`)]),
     ...(engine.isClosing ? [unavailable('the broker is shutting down')] : []),
+    ...engine.mirroring.findings(),
     ...storeFindings(engine.persister),
     ...engine.space.findings(),
     ...clockFindings(clockGuard, options.clock, !options.readOnly && levels.has(longRunLevel)),

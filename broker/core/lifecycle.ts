@@ -48,6 +48,7 @@ export class Lifecycle {
         await options.clockSource?.refreshClocks()
         if (!options.readOnly) engine.clockGuard.start(loadClockState(options, engine.machine))
         await engine.proposer.open()
+        await lifecycle.checkMirror()
       } catch (error) {
         const cause = engine.failure ?? error
         await lifecycle.abandon(cause as Error)
@@ -129,7 +130,16 @@ export class Lifecycle {
     engine.unsubscribe()
     engine.stopping.abort()
     engine.barrier.healer.stop()
+    await engine.mirroring.stop()
     await engine.persister.close()
+  }
+
+  /** @throws NODE_FENCED if the mirror was promoted while this broker was down */
+  private async checkMirror(): Promise<void> {
+    const { engine } = this
+    if (engine.options.log.chain.mirror === undefined) return
+    await engine.mirroring.awaitContact()
+    if (engine.failure !== undefined) throw engine.failure
   }
 
   /** The first check precedes the clients' writes, which need the session's stamps to count. */
@@ -200,6 +210,7 @@ export class Lifecycle {
       )
     engine.levels.reportLevel()
     engine.persister.start()
+    engine.mirroring.start()
     applier.advance(tail)
     await applier.appliedUpTo(tail)
     this.replayed = { applied: machine.applied, hash: machine.digest() }
@@ -243,13 +254,14 @@ export class Lifecycle {
       if (engine.failure === undefined && engine.options.readOnly === undefined)
         await engine.uploader.storeBeforeShutdown()
       await this.endSession()
+      if (log.chain.mirror !== undefined) await engine.mirroring.catchUp()
     })
     if (engine.failure === undefined) await Promise.race([drained, timeout])
     deadline.abort()
     engine.proposer.end(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
     engine.barrier.healer.stop()
     engine.uploader.stop()
-    await Promise.all([...this.loops, engine.checkpointer.close()])
+    await Promise.all([...this.loops, engine.mirroring.stop(), engine.checkpointer.close()])
     engine.trimmer.stop()
     await engine.logOperations.close()
     engine.applier.stop(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))

@@ -3,13 +3,15 @@
 import type { SpecProperties } from '../../loglets/durability.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
 import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
+import { changeMirror, type MirrorChange } from '../engine/mirror/mirror-admin.ts'
+import { describeMirror, type MirrorDescription } from '../engine/mirror/mirror-status.ts'
 import { runWithApplyPaused } from '../engine/paused-scan.ts'
 import type { MovedSegment, MoveOptions } from '../engine/segment-moves.ts'
 import type { ClockGuard } from '../engine/time/clock-guard.ts'
 import { type VerifyResult, verifyLog } from '../engine/verify-log.ts'
 import { packImage, type SnapshotImage } from '../snapshot/image.ts'
 import { copyState } from '../snapshot/state-copy.ts'
-import { longRunLevel } from '../state/feature-level.ts'
+import { disasterRecoveryLevel, longRunLevel } from '../state/feature-level.ts'
 import type { Engine } from './engine.ts'
 
 export class LogAdmin {
@@ -21,10 +23,28 @@ export class LogAdmin {
 
   describeLog(): LogDescription {
     const { engine } = this
-    return engine.logOperations.describe(
+    const mirror = this.describeMirror()
+    const description = engine.logOperations.describe(
       engine.applier.tail,
       segment => engine.maintenance.tiering?.isTiered(segment) === true,
     )
+    return mirror === undefined ? description : { ...description, mirror }
+  }
+
+  /** Undefined if the log has no mirror. */
+  describeMirror(): MirrorDescription | undefined {
+    return describeMirror(this.engine.mirrorContext)
+  }
+
+  /** Resolves once the change is recorded; {@link describeMirror} shows its progress. */
+  changeMirror(change: MirrorChange): Promise<void> {
+    const { levels, mirrorContext, options } = this.engine
+    const checkSpec = async (spec: string): Promise<void> => options.prove?.(spec)
+    const { kafkaClusterId } = options.mirror ?? {}
+    return this.ifWritable(async () => {
+      levels.require('a mirror', disasterRecoveryLevel)
+      await changeMirror({ ...mirrorContext, checkSpec, kafkaClusterId }, change)
+    })
   }
 
   /** What the spec's provider declares. @throws INVALID_SPEC */

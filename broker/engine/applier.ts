@@ -27,6 +27,8 @@ export interface ApplierOptions {
   readonly onApplied: (result: ApplyResult) => void
   /** Called before another broker's entry is applied, if the log had it in memory with its records. */
   readonly onWholeEntry?: (lsn: number, bytes: Uint8Array, entry: ParsedEntry) => void
+  /** Called before each entry. If it returns a promise, apply waits for it and asks again; a rejection ends apply. */
+  readonly hold?: (lsn: number, entry: ParsedEntry) => Promise<void> | undefined
   /** Called after a run of entries, to wake readers. */
   readonly onProgress: () => void
   /** Awaited before the first entry of a new segment is applied. */
@@ -145,7 +147,15 @@ export class Applier {
     void this.applyFromLog()
   }
 
-  /** Applies consecutive entries from memory. Returns true if it reached the known tail. */
+  /** Pauses apply if the entry must wait. */
+  private isHeld(lsn: number, entry: ParsedEntry): boolean {
+    const released = this.options.hold?.(lsn, entry)
+    if (released === undefined) return false
+    released.then(this.pause(), (error: Error) => this.stop(error))
+    return true
+  }
+
+  /** Applies consecutive entries from memory. Returns true if it reached the known tail, or a held entry. */
   private applyLocal(): boolean {
     const { log, machine, onApplied } = this.options
     for (let peekedBytes = 0; ; ) {
@@ -154,6 +164,7 @@ export class Applier {
       if (lsn === this.boundary) return false
       const entry = this.localEntries.get(lsn)
       if (entry !== undefined) {
+        if (this.isHeld(lsn, entry)) break
         this.localEntries.delete(lsn)
         onApplied(machine.apply(lsn, entry))
         continue
@@ -164,6 +175,7 @@ export class Applier {
       else {
         peekedBytes += head.length
         const parsed = parseEntry(head)
+        if (this.isHeld(lsn, parsed)) break
         if (parsed.bytes === head.length) this.options.onWholeEntry?.(lsn, head, parsed)
         onApplied(machine.apply(lsn, parsed))
       }
@@ -257,19 +269,25 @@ export class Applier {
       }
       if (item.kind === 'gap' && item.gap === 'lost' && item.isAgreed !== true)
         await this.options.beforeLost(item.from, item.to)
-      while (this.pauses.size > 0) await Promise.all(this.pauses)
-      // A new chain may say that the remaining entries are lost, so they are read again.
-      if (this.failure !== undefined || log.chain !== chain) return
-      this.applyItem(item)
+      for (;;) {
+        while (this.pauses.size > 0) await Promise.all(this.pauses)
+        // A new chain may say that the remaining entries are lost, so they are read again.
+        if (this.failure !== undefined || log.chain !== chain) return
+        if (this.applyItem(item)) break
+        this.progress()
+      }
       if (this.options.machine.applied === this.boundary) return
     }
   }
 
-  private applyItem(item: LsnItem): void {
+  /** Returns false if the entry is held. */
+  private applyItem(item: LsnItem): boolean {
     const { machine, onApplied, onLost } = this.options
     if (item.kind === 'entry') {
+      const entry = parseEntry(item.bytes)
+      if (this.isHeld(item.lsn, entry)) return false
       this.localEntries.delete(item.lsn)
-      onApplied(machine.apply(item.lsn, parseEntry(item.bytes)))
+      onApplied(machine.apply(item.lsn, entry))
     } else if (item.gap === 'filler') machine.skip(item.from, item.to)
     else if (item.gap === 'lost') {
       if (item.accepted === 'discarded') machine.discard(item.from, item.to)
@@ -281,6 +299,7 @@ export class Applier {
         `the log begins at position ${item.to}, but this broker's state ends at ${machine.applied}`,
         { applied: machine.applied, start: item.to },
       )
+    return true
   }
 
   private progress(): void {

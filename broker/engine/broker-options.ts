@@ -2,6 +2,8 @@
 
 import type { BlockStore } from '../../loglets/block/block-store.ts'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
+import type { MetaStore } from '../../loglets/metastore/metastore.ts'
+import type { Net } from '../../loglets/ports/net.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { ClockStore } from '../host/boot-clock.ts'
@@ -157,8 +159,19 @@ export interface BrokerOptions {
   readonly needsStoreCheck?: boolean
   /** Checks that all brokers can use a spec's backend. @throws LOG_UNAVAILABLE with their names; LogletSpecError */
   readonly prove?: (spec: string) => Promise<void>
+  /** Without it, the broker cannot write a mirror. */
+  readonly mirror?: MirrorOptions
   readonly onFatal: (error: Error) => void
   readonly logger?: BrokerLogger
+}
+
+export interface MirrorOptions {
+  /** The metastore in a bucket. Does no I/O. @throws INVALID_SPEC for any other spec */
+  readonly openMetaStore: (spec: string) => MetaStore
+  /** The id that Kafka's clients know the log by, which a promoted mirror keeps. */
+  readonly kafkaClusterId?: string | undefined
+  /** Shared logs only. `others` are the brokers that are up. */
+  readonly cluster?: { readonly net: Net; readonly others: () => readonly string[] } | undefined
 }
 
 /** The options inside the broker, whose store records its changes for checkpoints. */

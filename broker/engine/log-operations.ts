@@ -11,7 +11,7 @@ import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { LogSegment, LogSwitch, SwitchCheck } from '../../wire/responses/log.ts'
+import type { LogSegment, LogSwitch, MirrorStatus, SwitchCheck } from '../../wire/responses/log.ts'
 import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { TaskReporter } from '../host/background-tasks.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -35,6 +35,7 @@ export interface LogDescription {
   readonly segments: readonly SegmentDescription[]
   /** The checkpoints on a storage backend, oldest first; absent if there are none. */
   readonly checkpoints?: readonly CheckpointDescription[]
+  readonly mirror?: Unbranded<MirrorStatus>
 }
 
 export interface CheckpointDescription

@@ -1,3 +1,4 @@
+import { isPromotionGap } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { LogVerification } from '../../wire/responses/log.ts'
@@ -57,7 +58,7 @@ export async function verifyLog(
         at = item.lsn + 1
         continue
       }
-      if (item.gap === 'lost')
+      if (item.gap === 'lost' && !isPromotionGap(log.chain, item.from))
         damaged.push({ from: item.from, to: item.to, kind: 'lost', detail: lostDetail })
       at = item.to
     }

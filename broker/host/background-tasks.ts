@@ -19,6 +19,7 @@ const consequences = {
   'checkpoint-scrub': 'a corrupt checkpoint is not replaced',
   'checkpoint-upload': 'the log cannot be trimmed, and a new broker replays more of it',
   'checkpoint-cleanup': 'replaced checkpoints and segments stay on the storage backend',
+  'mirror-maintenance': 'the mirror may stay incomplete or asynchronous, and is not trimmed',
   'producer-expiry': 'idle producers are not removed',
   'group-sweep': 'group members and queue locks do not expire',
   'token-sweep': 'expired API keys are not removed',

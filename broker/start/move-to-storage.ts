@@ -19,6 +19,7 @@ import {
   isReservedFor,
 } from '../../loglets/metastore/handover.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
+import { completeCopyOf } from '../../loglets/mirror/mirror-chain.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { locationOf } from '../../loglets/s3/s3-address.ts'
@@ -55,6 +56,7 @@ import {
   oldSettings,
 } from './old-deployment.ts'
 import { type Core, openCore } from './open-core.ts'
+import { checkPromotion, promoteIfMirror } from './promote.ts'
 
 const followTimeoutMs = 10_000
 
@@ -67,16 +69,29 @@ export interface PrepareStorageOptions extends OpenBackendsOptions {
  * Runs before each writable start with `storage`. Afterwards the directory is a cache, and the bucket has its log.
  * @throws DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION, LOG_UNAVAILABLE, LOG_LOST
  */
-export async function prepareStorage(options: PrepareStorageOptions): Promise<void> {
-  const { settings, logger } = options
-  const backends = openBackends({ settings, logger, custom: options.custom })
-  const prepare = async (): Promise<void> => {
-    const old = await findOldDeployment(options.directory)
-    if (old === undefined) await prepareCache(options, backends)
-    else await new Move(options, old, backends).run()
-  }
+export function prepareStorage(options: PrepareStorageOptions): Promise<void> {
+  return withBackends(options, async backends => {
+    const { directory, settings } = options
+    const old = await findOldDeployment(directory)
+    if (old === undefined) return prepareCache(options, backends)
+    if (settings.promote)
+      throw invalidConfig(
+        `${directory.path} holds a log of its own; nothing was changed`,
+        'promote',
+        'promote the mirror with an empty --data',
+      )
+    await new Move(options, old, backends).run()
+  })
+}
+
+/** Runs `work` with backends of its own, and repeats it after transient errors. */
+export async function withBackends(
+  { settings, logger, custom }: OpenBackendsOptions,
+  work: (backends: OpenBackends) => Promise<void>,
+): Promise<void> {
+  const backends = openBackends({ settings, logger, custom })
   try {
-    await awaitBackend(prepare, { clock: nodeClock, logger })
+    await awaitBackend(() => work(backends), { clock: nodeClock, logger })
   } catch (error) {
     throw explainStorageError(error as Error)
   } finally {
@@ -99,9 +114,10 @@ async function prepareCache(
       settings.peers.length > 0 ? 'peers' : 'logDirs',
       `to move a log, use its --data; for a new log, remove ${flags}`,
     )
+  await checkPromotion(metaStore, settings.promote)
   await detachCopy(metaStore, logger, chain => {
     const registry = backendRegistry(backends.createLogletProviders(undefined))
-    const readChain = async (): Promise<Chain> => chain
+    const readChain = async (): Promise<Chain> => completeCopyOf(chain)
     return checkStore({
       readChain,
       registry,
@@ -111,6 +127,7 @@ async function prepareCache(
       acceptLoss,
     })
   })
+  await promoteIfMirror(metaStore, backends, settings, logger)
   if (directory.storage !== storage)
     directory.joinCluster({ clusterId, nodeId: undefined, storage })
 }

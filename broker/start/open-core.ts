@@ -47,8 +47,10 @@ import { LogStats } from '../metrics/log-stats.ts'
 import { type AdminToken, reconcileNewToken } from '../security/admin-token.ts'
 import { MemoryStore } from '../state/store/memory-store.ts'
 import type { StateStore } from '../state/store/store.ts'
+import { continueLocally, finishLeaving } from './continue-locally.ts'
 import { createLogObserver } from './log-observer.ts'
 import { type OpenLog, openLog } from './open-log.ts'
+import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
 import { openReadOnlyBroker, openReadOnlyLog } from './read-only-log.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import { applyStorageOptions } from './storage-options.ts'
@@ -159,6 +161,9 @@ export async function openCore(
   const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
   if (directory !== undefined && readOnly === undefined)
     await establishOwnership(log, directory, usage, logger)
+  await removeMirror(log, settings.removeMirror, logger)
+  const isLeaving = cluster === undefined && !settings.readOnly && log.chain.location !== undefined
+  if (isLeaving) await continueLocally(log, settings.loglet, logger)
   // A node that has run before keeps a token that it had to regenerate.
   if (sharedToken?.created === true)
     reconcileNewToken(sharedToken, isNew ? nodesWithOtherToken(cluster, sharedToken) : [], logger)
@@ -192,6 +197,11 @@ export async function openCore(
     dataDir: readOnly ? undefined : logDirs?.dirs.data,
     quotaStore: backends.quotaStore,
     needsStoreCheck,
+    mirror: {
+      openMetaStore: spec => openMirrorMetaStore(spec, backends),
+      kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId ?? nodeId,
+      cluster: cluster && mirrorPeersOf(cluster),
+    },
     prove: async spec => {
       more.modules?.rejectSecrets(spec)
       await probe(spec)
@@ -222,6 +232,7 @@ export async function openCore(
   for (const each of more.modules?.monitors ?? []) broker.startJob(each.task(() => log.chain))
   if (cluster !== undefined) broker.startJob(backendCheck(broker, backends))
   await cluster?.finishImport(broker)
+  if (isLeaving) await finishLeaving(log, broker, logger)
   void cluster?.membership.endDeadSessions(broker, cluster.roster)
   if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
   const logParts = { log, logDirs, logDirStatus, cordon, monitor }

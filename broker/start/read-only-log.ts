@@ -8,6 +8,7 @@ import { type Chain, decodeChain } from '../../loglets/chain.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { forkLog } from '../../loglets/metastore/fork.ts'
+import { completeCopyOf } from '../../loglets/mirror/mirror-chain.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { relocateChain } from '../../loglets/relocate-chain.ts'
@@ -53,7 +54,7 @@ export async function openReadOnlyLog(
   const source = openDetachedMetaStore(storage, backends)
   const readChain = async (): Promise<Chain> => {
     const { value } = await source.read()
-    if (value !== undefined) return relocateChain(decodeChain(value), storage)
+    if (value !== undefined) return completeCopyOf(relocateChain(decodeChain(value), storage))
     throw new LogloomError(
       'INVALID_CONFIG',
       `${storage} has no metastore, and a read-only broker creates none`,

@@ -33,6 +33,7 @@ import { Authenticator } from '../security/authenticator.ts'
 import { checkBind } from '../security/bind.ts'
 import type { Certificate } from '../security/certificate.ts'
 import { openCertificate, openSecrets } from '../security/open-security.ts'
+import { leaveStorage } from './leave-storage.ts'
 import { prepareStorage } from './move-to-storage.ts'
 import { withoutOldLog } from './old-deployment.ts'
 import { hasState, openCore } from './open-core.ts'
@@ -176,9 +177,11 @@ async function startOnce(
     const backends = openBackends({ settings, logger, custom, directory, moduleMonitors })
     cleanups.push(() => backends.close())
     const prepare = async (): Promise<void> => {
-      if (directory === undefined || settings.storage === '') return
+      if (directory === undefined) return
+      const options = { settings: given, directory, custom, logger, onFatal }
       if (settings.readOnly) await resetReadOnlyDirectory(directory)
-      else await prepareStorage({ settings: given, directory, custom, logger, onFatal })
+      else if (settings.storage !== '') await prepareStorage(options)
+      else if (settings.fromStorage !== '') await leaveStorage(options)
     }
     const callbacks = { onRemoved, logger, onFatal, onCertificates, prepare, applications, lastRun }
     return await start(settings, config, directory, backends, modules, callbacks, cleanups).catch(

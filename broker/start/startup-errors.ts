@@ -9,6 +9,7 @@ import {
 } from '../../loglets/contract.ts'
 import { isIoError } from '../../loglets/file/io-monitor.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
+import { MirrorIncompleteError } from '../../loglets/mirror/mirror-chain.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { MissingProviderError } from '../../loglets/registry.ts'
 import { isInBucket } from '../../loglets/s3/s3-address.ts'
@@ -37,6 +38,7 @@ const translations: readonly Translation[] = [
     'restore or mount the data directory of that log, or use --storage if it did; for a new log, choose another prefix',
   ],
   [LogElsewhereError, 'DATA_DIR_FOREIGN'],
+  [MirrorIncompleteError, 'LOG_LOST', 'let the primary finish the copy, or restore a snapshot'],
   [ForeignMetaStoreError, 'DATA_DIR_FOREIGN'],
   [
     MissingProviderError,

@@ -214,11 +214,11 @@ export class BlockLoglet implements Loglet {
   }
 
   append(entry: Entry): Promise<Position> {
-    if (this.closed !== undefined) return Promise.reject(this.closedError('refused'))
-    const reader = entryBytes(entry)
-    const sizeError = entrySizeError(reader)
-    if (sizeError !== undefined) return Promise.reject(sizeError)
-    return (this.router ?? this.writer).append(entry, reader)
+    return this.appendIfValid(entry, bytes => (this.router ?? this.writer).append(entry, bytes))
+  }
+
+  appendOnlyAt(entry: Entry, at: Position): Promise<Position> {
+    return this.appendIfValid(entry, bytes => this.writer.append(entry, bytes, at))
   }
 
   /** Appends directly to the store, bypassing the sequencer. */
@@ -302,6 +302,16 @@ export class BlockLoglet implements Loglet {
   close(): Promise<void> {
     this.closed ??= this.shutDown()
     return this.closed
+  }
+
+  private appendIfValid(
+    entry: Entry,
+    append: (bytes: number) => Promise<Position>,
+  ): Promise<Position> {
+    if (this.closed !== undefined) return Promise.reject(this.closedError('refused'))
+    const bytes = entryBytes(entry)
+    const sizeError = entrySizeError(bytes)
+    return sizeError === undefined ? append(bytes) : Promise.reject(sizeError)
   }
 
   private get readContext(): Parameters<typeof readNext>[0] {

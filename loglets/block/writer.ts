@@ -98,7 +98,7 @@ export class Writer {
     return this.inFlight.length > 0
   }
 
-  append(entry: Entry, bytes: number): Promise<Position> {
+  append(entry: Entry, bytes: number, onlyAt?: Position): Promise<Position> {
     if (this.options.blocks.sealed) return Promise.reject(sealedError(this.options.id, 'refused'))
     const backlogBytes = this.queuedBytes + this.inFlightBytes + bytes
     let backlogBytesMax = backlogBytesOf(this.options.store)
@@ -112,7 +112,7 @@ export class Writer {
         ),
       )
     return new Promise((resolve, reject) => {
-      this.queued.push({ entry, bytes, resolve, reject })
+      this.queued.push({ entry, bytes, onlyAt, resolve, reject })
       this.queuedBytes += bytes
       if (!this.hasStarted) this.resync()
       this.hasStarted = true
@@ -216,7 +216,8 @@ export class Writer {
         return
       }
       this.flushAt = clock.now() + flushMs
-      this.send(this.takeGroup())
+      const group = this.rejectMisplaced(this.takeGroup())
+      if (group.length > 0) this.send(group)
     }
   }
 
@@ -251,13 +252,34 @@ export class Writer {
     return this.queued.splice(0, count)
   }
 
+  /** The position of the next block's first entry. */
+  private get nextPosition(): number {
+    const last = this.inFlight.at(-1)?.header
+    return last === undefined ? this.options.blocks.resumePoint.first : last.first + last.count
+  }
+
+  /** Rejects the appends that would not get the position that they require, and returns the others. */
+  private rejectMisplaced(group: readonly PendingAppend[]): readonly PendingAppend[] {
+    const { nextPosition } = this
+    const kept: PendingAppend[] = []
+    for (const append of group) {
+      const next = nextPosition + kept.length
+      if ((append.onlyAt ?? next) === next) kept.push(append)
+      else {
+        const message = `the next position of loglet ${this.options.id} is ${next}, not ${append.onlyAt}`
+        append.reject(new LogletRefusedError('out-of-order', message))
+      }
+    }
+    return kept
+  }
+
   private send(group: readonly PendingAppend[]): void {
     const { blocks, random, writesChecksums } = this.options
     const last = this.inFlight.at(-1)
     const resumePoint = blocks.resumePoint
     const header: BlockHeader = {
       kind: 'entries',
-      first: last === undefined ? resumePoint.first : last.header.first + last.header.count,
+      first: this.nextPosition,
       count: group.length,
       entryBytes: group.reduce((sum, { bytes }) => sum + bytes, 0),
       nonce: random.hex(8),

@@ -62,15 +62,19 @@ export class FileMetaStore implements MetaStore {
     return this.queue.run(() => this.load())
   }
 
-  /** @throws {MetaStoreCorruptError} */
-  write(value: Uint8Array, expectedVersion: number): Promise<WriteResult> {
+  /** `next` is for a value from a metastore in which it had a higher version. @throws {MetaStoreCorruptError} */
+  write(
+    value: Uint8Array,
+    expectedVersion: number,
+    next = expectedVersion + 1,
+  ): Promise<WriteResult> {
     return this.queue.run(async () => {
       const { version, value: found } = await this.load()
       if (version !== expectedVersion) return { ok: false, version, value: found }
       this.isSynced = false
-      await replaceFile(this.disk, this.dir, fileName, encode(value, version + 1))
+      await replaceFile(this.disk, this.dir, fileName, encode(value, next))
       this.isSynced = true
-      return { ok: true, version: version + 1 }
+      return { ok: true, version: next }
     })
   }
 

@@ -18,7 +18,7 @@ import { encodeNotice, type LeftNotice, type Notice } from './notice.ts'
 
 export interface HandoverOptions {
   readonly from: MetaStore
-  readonly to: ClusterMetaStore
+  readonly to: Pick<ClusterMetaStore, 'read' | 'write' | 'birth'>
   /** The name of the new metastore, as shown to operators. */
   readonly name: string
   /** The node that imports the log, and the log's identity: its data directory, or its cluster's `birth`. */

@@ -147,9 +147,10 @@ class Pass {
    * gave it the bucket's spec but no objects, and it reads as lost.
    */
   private predatesMove(segment: Segment): boolean {
-    const { kafkaClusterId, location } = this.chain
+    const { kafkaClusterId, location, mirrorOf, promotion } = this.chain
     return (
       kafkaClusterId !== undefined &&
+      (mirrorOf ?? promotion) === undefined &&
       segment.placement === undefined &&
       locationOf(segment.spec) === location
     )

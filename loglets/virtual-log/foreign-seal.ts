@@ -24,6 +24,8 @@ export function isRemote({ spec }: Segment): boolean {
 export async function assertNoForeignSeal(view: ChainView, index: number): Promise<void> {
   const { segment, loglet } = view.last
   if (segment.index !== index || loglet === undefined || !isRemote(segment)) return
+  // The chain has just left a bucket, whose brokers may have sealed the segment but cannot continue it.
+  if (view.chain.location !== undefined) return
   if (!(await loglet.checkTail()).sealed) return
   const notes = (await view.options.metaStore.notes?.list()) ?? []
   if (notes.some(({ expectedIndex }) => expectedIndex === index)) return

@@ -31,6 +31,7 @@ import {
   type SliceResult,
 } from '../contract.ts'
 import type { MetaStore } from '../metastore/metastore.ts'
+import type { MirrorConfig } from '../mirror-record.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
 import { joinResults, readSorted, runEnd } from '../slices.ts'
@@ -382,6 +383,19 @@ export class VirtualLog {
   /** Changes fields of the chain that the log does not use. `step` increments the version, or returns its argument. */
   async annotate(step: (chain: Chain) => Chain): Promise<void> {
     await this.track(this.view.change(step, () => false, await this.refresh()))
+  }
+
+  /** Applies `step` to the latest `Chain.mirror`. If `step` returns its argument, nothing is written. */
+  async changeMirror(
+    step: (mirror: MirrorConfig | undefined, chain: Chain) => MirrorConfig | undefined,
+  ): Promise<void> {
+    await this.annotate(chain => {
+      const { mirror: current, ...rest } = chain
+      const mirror = step(current, chain)
+      if (mirror === current) return chain
+      return { ...rest, ...(mirror && { mirror }), version: chain.version + 1 }
+    })
+    this.view.options.onEvent({ type: 'mirror' })
   }
 
   /** Records that another process has trimmed the log. */

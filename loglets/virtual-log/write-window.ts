@@ -3,6 +3,8 @@
 import { abortable } from '../../wire/async/abortable.ts'
 import { type Entry, type Loglet, LogletUnavailableError } from '../contract.ts'
 
+type Write = (entry: Entry, at: number) => Promise<number>
+
 /** Bytes in flight to the copy, unless its `copyBytes` is higher. Loglets refuse appends beyond a backlog of 64 MiB. */
 const inFlightBytesMax = 32 << 20
 /** Added to each entry's size, which limits small entries to a few thousand acks per event loop iteration. */
@@ -17,6 +19,7 @@ const groupEntriesMax = 4096
 export class WriteWindow {
   private readonly copy: Loglet
   private readonly signal: AbortSignal
+  private readonly write: Write
   private readonly bytesMax: number
   private bytes = 0
   private group: { readonly at: number; readonly entry: Entry; readonly cost: number }[] = []
@@ -24,8 +27,9 @@ export class WriteWindow {
   private failure: Error | undefined
   private wake: (() => void) | undefined
 
-  constructor(copy: Loglet, signal: AbortSignal) {
+  constructor(copy: Loglet, signal: AbortSignal, write: Write = entry => copy.append(entry)) {
     this.copy = copy
+    this.write = write
     this.bytesMax = Math.max(inFlightBytesMax, copy.copyBytes ?? 0)
     this.signal = signal
   }
@@ -46,7 +50,8 @@ export class WriteWindow {
     if (this.failure !== undefined) throw this.failure
   }
 
-  private async flush(): Promise<void> {
+  /** Appends the entries that are held back. @throws the first failure */
+  async flush(): Promise<void> {
     const { group } = this
     const cost = this.groupBytes + group.length * entryOverheadBytes
     this.group = []
@@ -58,7 +63,7 @@ export class WriteWindow {
 
   private append(at: number, entry: Entry, cost: number): void {
     this.bytes += cost
-    this.copy.append(entry).then(
+    this.write(entry, at).then(
       actual => {
         // The network may reorder appends, or the loglet refuse an earlier one. A new copy can succeed.
         if (actual !== at) {

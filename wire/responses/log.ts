@@ -72,8 +72,33 @@ export interface LogDescription {
     /** Ids of the loglets that hold its files. */
     readonly loglets: readonly string[]
   }[]
+  /** Absent if the log has no mirror. */
+  readonly mirror?: MirrorStatus
   /** Set, with the reason, if the broker cannot reach the other nodes and is reporting its last known state. */
   readonly stale?: string
+}
+
+/** The copy of the log in a bucket. */
+export interface MirrorStatus {
+  readonly id: string
+  readonly spec: string
+  /** Which sides must have a write before it is acknowledged, as requested. `state` says whether that holds. */
+  readonly acks: 'primary' | 'both'
+  /**
+   * `connecting`: not reached since the broker started. `seeding`: the live records and a checkpoint are being copied.
+   * `synchronous`: it has all acknowledged writes. `diverged`: it has entries that the log lacks, and is not written.
+   */
+  readonly state: 'connecting' | 'seeding' | 'asynchronous' | 'synchronous' | 'paused' | 'diverged'
+  /** The age of the oldest write that is not copied yet; 0 if there is none. */
+  readonly lagMs: number
+  /** The approximate size of the entries that are not copied yet. */
+  readonly lagBytes: number
+  /** A promotion would keep the log below this position. Absent while connecting, and during the first seeding. */
+  readonly tail?: Lsn
+  /** The broker that ships the log. */
+  readonly node?: string
+  /** Why it cannot be written. */
+  readonly problem?: string
 }
 
 /** A sealed segment that has permanently lost replicas. */

@@ -7,6 +7,12 @@ import type { NodeMembership } from './node-membership.ts'
 
 const chainVerb = 'chain.changed'
 const notifyTimeoutMs = 1000
+const otherChanges: readonly VirtualLogEvent['type'][] = [
+  'modified',
+  'checkpoints',
+  'truncated',
+  'mirror',
+]
 
 export class ChainNotifier {
   private readonly net: Net
@@ -30,9 +36,7 @@ export class ChainNotifier {
     const { version } = chain
     if (event.type === 'reconfigured' && event.outcome === 'installed')
       void this.notify(version, notifyTimeoutMs, encodeChain(chain))
-    const moved =
-      event.type === 'modified' || event.type === 'checkpoints' || event.type === 'truncated'
-    if (moved) void this.notify(version)
+    if (otherChanges.includes(event.type)) void this.notify(version)
   }
 
   /** Resolves once the other nodes have read the chain, or have failed to. */

@@ -6,20 +6,20 @@
 
 import { acceptedLossEndOf, lastSegment } from '../../../loglets/chain.ts'
 import { keptCheckpoints, trimLimitOf } from '../../../loglets/checkpoint-record.ts'
-import { LogletLostError, lsn } from '../../../loglets/contract.ts'
+import { LogletLostError } from '../../../loglets/contract.ts'
 import { backendOf, leafSpecOf } from '../../../loglets/durability.ts'
 import { abortable, withTimeout } from '../../../wire/async/abortable.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { BackgroundTasks } from '../../host/background-tasks.ts'
 import { defaultCheckpointSizes, uploadBytesMin } from '../../state/checkpoints/incremental.ts'
-import { sizeOf } from '../../state/checkpoints/manifest.ts'
 import { remoteStateLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings } from '../broker-options.ts'
 import { operatorError } from '../log-operations.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import { type Progress, progressOf, replayCost, replayCostMin } from './replay-cost.ts'
+import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from './upload.ts'
 
 export interface CheckpointUploaderOptions
   extends Pick<
@@ -36,13 +36,6 @@ export interface CheckpointUploaderOptions
   readonly sync: () => Promise<void>
 }
 
-/** A checkpoint is stored after this much log, which bounds the replay at full load. */
-const intervalBytesMax = 256 << 20
-/** The log between two checkpoints is at least this multiple of `reclaimBytesMin`, and of the smallest upload. */
-const intervalFactor = 4
-/** Under light load, a checkpoint is stored after both of these. */
-const intervalEntries = 1000
-const intervalMs = 60_000
 const checkIntervalMsMax = 1000
 const shutdownMsMax = 3000
 /** For both checkpoints, including uploads that lose a race against another broker. */
@@ -126,13 +119,13 @@ export class CheckpointUploader {
    * too much for what they free: the trim then waits for the next regular ones.
    */
   economicalTrim(position: number): number {
-    const { log, machine, settings } = this.options
+    const { clock, log, machine, settings } = this.options
     if (this.spec === undefined) return position
     const limit = Math.min(position, trimLimitOf(log.checkpoints.kept))
     const freed = machine.meter.estimateBelow(position) - machine.meter.estimateBelow(limit)
     const isWorthwhile =
       !this.isRetrying &&
-      this.ageMs >= settings.retentionCheckIntervalMs &&
+      checkpointAgeMs(clock, log.checkpoints.kept) >= settings.retentionCheckIntervalMs &&
       freed >= keptCheckpoints * this.uploadBytesMin
     return isWorthwhile ? position : limit
   }
@@ -182,12 +175,6 @@ export class CheckpointUploader {
     return this.options.log.checkpoints.kept.at(-1) ?? logStart
   }
 
-  /** A clock that has jumped back must not suspend the uploads. */
-  private get ageMs(): number {
-    const { clock, log } = this.options
-    return Math.abs(clock.wall() - (log.checkpoints.kept.at(-1)?.createdAt ?? 0))
-  }
-
   private get uploadBytesMin(): number {
     const { log, checkpointSizes = defaultCheckpointSizes } = this.options
     return uploadBytesMin(log.checkpoints.kept.at(-1)?.bytes ?? 0, checkpointSizes)
@@ -216,13 +203,8 @@ export class CheckpointUploader {
   }
 
   private get isDue(): boolean {
-    const { machine, settings } = this.options
-    const bytes = Math.max(
-      Math.min(intervalBytesMax, intervalFactor * settings.reclaimBytesMin),
-      intervalFactor * this.uploadBytesMin,
-    )
-    const entries = machine.applied - this.newest.applied
-    return (this.lagBytes ?? 0) > bytes || (entries >= intervalEntries && this.ageMs >= intervalMs)
+    const { log, machine } = this.options
+    return isUploadDue(this.options, log.checkpoints.kept, progressOf(machine))
   }
 
   /** Makes no request unless something is due. */
@@ -258,25 +240,13 @@ export class CheckpointUploader {
 
   /** Stores nothing if it loses a race. */
   private async upload(spec: string, isSyncNeeded = true): Promise<void> {
-    const { log, logger, machine, checkpointer, sync } = this.options
-    const { sweepBytesMin } = this.options.checkpointSizes ?? defaultCheckpointSizes
+    const { log, logger, sync } = this.options
     this.enableChainNotes()
     try {
       if (isSyncNeeded) await sync()
-      const stored = await checkpointer.writeAndUse(async ({ manifest, encoded, readFile }) => {
-        const { applied, files } = manifest
-        const checkpoint = {
-          applied: lsn(applied),
-          logBytes: machine.meter.estimateBelow(applied),
-          spec,
-          manifest: encoded,
-          files: files.map(({ name }) => name),
-          readFile,
-          // Small checkpoints share nothing, so that one corrupt object cannot affect both.
-          isIncremental: sizeOf(files) > sweepBytesMin,
-        }
-        return (await log.checkpoints.store(checkpoint, this.stopping.signal)) ? applied : undefined
-      })
+      const stored = await uploadCheckpoint(this.options, spec, checkpoint =>
+        log.checkpoints.store(checkpoint, this.stopping.signal),
+      )
       this.isRetrying = false
       if (stored !== undefined) logger?.info({ applied: stored, spec }, 'checkpoint stored')
     } catch (error) {

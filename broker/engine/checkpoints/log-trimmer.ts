@@ -24,6 +24,11 @@ export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' |
   readonly sync: () => Promise<void>
   /** Whether producers are rejected for lack of space. */
   readonly isFull?: () => boolean
+  /** See `Mirroring.catchUp` and `limitTrim`. */
+  readonly mirror?: {
+    readonly catchUp: () => Promise<void>
+    readonly limit: (before: number, isRequired: boolean) => number
+  }
 }
 
 /** Batches of one partition deleted per command, so that applying it takes a few milliseconds. */
@@ -66,7 +71,8 @@ export class LogTrimmer {
         force ? { hint: protectedHint } : {},
       )
     await this.deleteRecordsBelow(before)
-    await this.trimTo(dead => Math.min(before, dead))
+    if (log.chain.mirror !== undefined) await this.options.mirror?.catchUp()
+    await this.trimTo(dead => Math.min(before, dead), true)
     return log.trimPoint
   }
 
@@ -146,15 +152,16 @@ export class LogTrimmer {
   }
 
   /** `choose` gets the position of the first live batch, and returns the new trim point. */
-  private async trimTo(choose: (dead: number) => number): Promise<number> {
-    const { log, persister, checkpointer, liveBatches, isFull } = this.options
+  private async trimTo(choose: (dead: number) => number, isRequired = false): Promise<number> {
+    const { log, persister, checkpointer, liveBatches, isFull, mirror } = this.options
     // A checkpoint or a commit may need the space that this trim frees.
     const isUrgent = isFull?.() === true && log.volatileSegments().length === 0
     await persister.flush().catch((error: unknown) => {
       if (!isUrgent || !isDiskFull(error) || !this.frees(persister.persisted)) throw error
     })
     const dead = await liveBatches.lowest(this.stopping.signal)
-    const safe = choose(isUrgent ? Math.min(dead, persister.persisted) : dead)
+    const chosen = choose(isUrgent ? Math.min(dead, persister.persisted) : dead)
+    const safe = mirror?.limit(chosen, isRequired) ?? chosen
     if (!this.frees(safe)) return 0
     await this.ensureCheckpoint(safe, isUrgent)
     // An older state may cover the trim. Its replay then needs the entries that deleted or relocated the batches.

@@ -46,7 +46,7 @@ const unverifiedMs = 3_600_000
 /** Smaller differences from log time are clock skew. */
 export const skewMsMax = 60_000
 /** An idle log gets an entry this often, so that a reboot does not take idle time for downtime. */
-const idleStampMs = 6 * 3_600_000
+export const idleStampMs = 6 * 3_600_000
 
 export class ClockGuard {
   private readonly options: ClockGuardOptions

@@ -177,6 +177,12 @@ function parseHeader(view: DataView, hasHead: boolean): EntryHeader {
   }
 }
 
+/** The proposer's time, from the header of a whole entry. */
+export function stampOf(entry: Uint8Array): number {
+  const start = headLength(entry) === undefined ? 0 : headPrefixBytes
+  return parseHeader(viewOf(entry.subarray(start)), start > 0).stamp
+}
+
 /** Whether the entry holds only relocated or restored batches. */
 export function hasOnlyOldBatches({ commands }: ParsedEntry): boolean {
   return commands.every(({ command: { type } }) => type === 'relocate' || type === 'restoreBatches')

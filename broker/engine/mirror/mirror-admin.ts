@@ -1,0 +1,180 @@
+// The operator's commands on the mirror. They change only the chain, so they work while apply waits for the mirror.
+
+import { decodeChain, lastSegment, logletsOf } from '../../../loglets/chain.ts'
+import { type Content, contentOf } from '../../../loglets/metastore/handover.ts'
+import { compareWithLog } from '../../../loglets/mirror/compare.ts'
+import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
+import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { locationOf } from '../../../loglets/s3/s3-address.ts'
+import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
+import { withTimeout } from '../../../wire/async/abortable.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { canLoseEntries, type MirrorContext, mirrorLogOptions } from './mirror-context.ts'
+
+export type MirrorChange =
+  | {
+      readonly action: 'start'
+      readonly spec: string
+      /** Default: unchanged, or `primary` for a new mirror. */
+      readonly acks?: MirrorConfig['acks'] | undefined
+    }
+  | { readonly action: 'pause' | 'resume' | 'remove' }
+
+export interface MirrorAdminOptions extends MirrorContext {
+  /** Checks that all brokers can use the spec. */
+  readonly checkSpec: (spec: string) => Promise<void>
+  readonly kafkaClusterId: string | undefined
+}
+
+/** How long a removal tries to tell the mirror. */
+const notifyTimeoutMs = 3000
+
+/** Idempotent. @throws INVALID_SPEC, INVALID_REQUEST, LOG_UNAVAILABLE */
+export async function changeMirror(
+  options: MirrorAdminOptions,
+  change: MirrorChange,
+): Promise<void> {
+  if (change.action === 'start') return start(options, change)
+  const { log } = options
+  const { mirror } = await log.refresh()
+  if (change.action === 'remove') return mirror && remove(options, mirror)
+  await log.changeMirror(latest => {
+    if (latest === undefined)
+      throw invalid(
+        'the log has no mirror',
+        'start one with `logloom log mirror s3://BUCKET/PREFIX`',
+      )
+    const { isPaused: _, ...running } = latest
+    const { enforcedAfter: _index, ...asynchronous } = running
+    return change.action === 'pause' ? { ...asynchronous, isPaused: true } : running
+  })
+}
+
+/** @throws INVALID_SPEC if the log cannot use the spec while it has its mirror */
+export function checkAgainstMirror(context: Pick<MirrorContext, 'log'>, spec: string): void {
+  const { mirror } = context.log.chain
+  if (mirror === undefined) return
+  const reject = (problem: string, hint: string): never => {
+    throw new LogloomError('INVALID_SPEC', `${spec} ${problem}`, { spec }, { hint })
+  }
+  if (canLoseEntries(context, spec))
+    reject('can lose entries that the mirror already has', 'run `logloom log mirror remove` first')
+  if (locationOf(spec) === locationOf(mirror.spec))
+    reject('is the address of the mirror', 'choose another prefix')
+}
+
+async function start(
+  options: MirrorAdminOptions,
+  { spec, acks }: MirrorChange & { readonly action: 'start' },
+): Promise<void> {
+  const { log } = options
+  const fresh = { id: `mirror-${options.random.hex(6)}`, spec }
+  // Rejects a spec that is no bucket.
+  const metaStore = options.metaStoreOf(fresh)
+  const current = (await log.refresh()).mirror
+  checkLog(options, spec, current)
+  await options.checkSpec(spec)
+  const id = await attach(options, fresh, await contentOf(metaStore), current)
+  await log.changeMirror(latest => {
+    checkLog(options, spec, latest)
+    const chosen = acks ?? latest?.acks ?? 'primary'
+    const { enforcedAfter } = latest?.id === id && chosen === 'both' ? latest : {}
+    return { id, spec, acks: chosen, ...(enforcedAfter !== undefined && { enforcedAfter }) }
+  })
+}
+
+function checkLog(
+  options: MirrorAdminOptions,
+  spec: string,
+  current: MirrorConfig | undefined,
+): void {
+  const { log, settings } = options
+  const location = locationOf(spec)
+  if (current !== undefined && (locationOf(current.spec) !== location || current.failure))
+    throw invalid(`the log has the mirror ${current.spec}`, 'run `logloom log mirror remove` first')
+  const used = [
+    ...logletsOf(log.chain).map(loglet => loglet.spec),
+    settings.tierTo,
+    settings.storage,
+  ]
+  if (used.some(each => each !== '' && locationOf(each) === location))
+    throw invalid(`the log itself uses ${spec}`, 'choose another bucket or prefix')
+  const lost = log.lostSegments()
+  const weak = [lastSegment(log.chain), ...log.volatileSegments()].find(
+    segment => canLoseEntries(options, segment.spec) && !lost.includes(segment),
+  )
+  if (weak !== undefined)
+    throw invalid(
+      `segment ${weak.index} is on ${weak.spec}, which can lose entries that a mirror already has`,
+      'run `logloom log switch` with a spec that syncs before it acks',
+    )
+}
+
+/** Creates the mirror, or finds that the address has one of this log. @returns its id */
+async function attach(
+  options: MirrorAdminOptions,
+  fresh: Pick<MirrorConfig, 'id' | 'spec'>,
+  { chain: value, version }: Content,
+  current: MirrorConfig | undefined,
+): Promise<string> {
+  const { log, kafkaClusterId } = options
+  const { spec } = fresh
+  const occupied = invalid(
+    `${spec} holds another log; nothing was changed`,
+    'choose an unused prefix',
+  )
+  if (version === 0) {
+    if ((await findLogAt(log.registry, spec)) !== undefined) throw occupied
+    const identity = kafkaClusterId === undefined ? {} : { kafkaClusterId }
+    await withMirror(options, fresh, mirror => mirror.create(log.trimPoint, identity))
+    return fresh.id
+  }
+  const { id, isFenced } = (value && decodeChain(value).mirrorOf) ?? {}
+  if (id === undefined || isFenced) throw occupied
+  if (id === current?.id) return id
+  // It may be a mirror that was removed, or that an interrupted command has created.
+  return withMirror(options, { id, spec }, async mirror => {
+    await mirror.open()
+    const isEmpty = mirror.completeTail === undefined && mirror.tail === mirror.trimPoint
+    const comparison = await compareWithLog(mirror, log, await options.checkTail())
+    if (comparison === 'prefix' || (comparison === 'unknown' && isEmpty)) return id
+    throw occupied
+  })
+}
+
+/** The mirror stays in its bucket, and can still be promoted. */
+async function remove(options: MirrorAdminOptions, config: MirrorConfig): Promise<void> {
+  const { clock, log, logger } = options
+  await log.changeMirror(latest => (latest?.id === config.id ? undefined : latest))
+  if (config.acks !== 'both' || config.failure !== undefined) return
+  const notified = withMirror(options, config, async mirror => {
+    log.requireOwnership(config.spec)
+    await mirror.refresh()
+    await mirror.setSynchronous(undefined)
+  })
+  await withTimeout(clock, notifyTimeoutMs, notified, () => {
+    throw new Error(`no response within ${notifyTimeoutMs} ms`)
+  }).catch(({ message }: Error) =>
+    logger?.warn(
+      { error: message },
+      'the removed mirror does not know that acks no longer wait for it',
+    ),
+  )
+}
+
+async function withMirror<T>(
+  options: MirrorAdminOptions,
+  config: Pick<MirrorConfig, 'id' | 'spec'>,
+  work: (mirror: MirrorLog) => Promise<T>,
+): Promise<T> {
+  const mirror = new MirrorLog(mirrorLogOptions(options, config))
+  try {
+    return await work(mirror)
+  } finally {
+    await mirror.close()
+  }
+}
+
+function invalid(message: string, hint: string): LogloomError {
+  return new LogloomError('INVALID_REQUEST', message, {}, { hint })
+}

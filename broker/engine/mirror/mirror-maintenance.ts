@@ -1,0 +1,134 @@
+// The shipper's work besides the entries: the mirror's checkpoints and trims, and the start of `acks: 'both'`.
+// It makes no request unless something is due.
+
+import { lastSegment } from '../../../loglets/chain.ts'
+import { trimLimitOf } from '../../../loglets/checkpoint-record.ts'
+import { type Lsn, lsn } from '../../../loglets/contract.ts'
+import { leafSpecOf } from '../../../loglets/durability.ts'
+import type { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
+import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { isPermanent } from '../../../loglets/virtual-log/chain-view.ts'
+import { backoffMs } from '../../../wire/async/backoff.ts'
+import type { TaskReporter } from '../../host/background-tasks.ts'
+import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from '../checkpoints/upload.ts'
+import type { MirrorContext } from './mirror-context.ts'
+import { isSynchronous, synchronousFrom } from './mirror-status.ts'
+
+export interface MirrorMaintenanceOptions extends MirrorContext {
+  readonly mirror: MirrorLog
+  readonly config: MirrorConfig
+  readonly reporter: TaskReporter
+  readonly signal: AbortSignal
+}
+
+const checkIntervalMs = 100
+const retryBackoff = { baseMs: 200, maxMs: 30_000 }
+/** Acks begin to wait for the mirror once it is this close. */
+const enforceLagMsMax = 3000
+
+export class MirrorMaintenance {
+  private readonly options: MirrorMaintenanceOptions
+
+  constructor(options: MirrorMaintenanceOptions) {
+    this.options = options
+  }
+
+  /** Errors do not stop the shipping, unless the mirror is no longer this log's. */
+  run(): Promise<never> {
+    // A deletion takes seconds.
+    const { mirror } = this.options
+    return Promise.race([
+      this.repeat(() => this.check()),
+      this.repeat(() => mirror.collectGarbage()),
+    ])
+  }
+
+  private async repeat(work: () => Promise<void>): Promise<never> {
+    const { clock, reporter, signal } = this.options
+    for (let failures = 0; ; ) {
+      try {
+        await work()
+        if (failures > 0) reporter.succeeded()
+        failures = 0
+      } catch (error) {
+        if (isPermanent(error) || signal.aborted) throw error
+        reporter.failed(error as Error)
+        await clock.sleep(backoffMs(retryBackoff, failures++), signal)
+      }
+      await clock.sleep(checkIntervalMs, signal)
+    }
+  }
+
+  private async check(): Promise<void> {
+    const { mirror, machine, progress } = this.options
+    const { seedingFrom } = mirror.chain.mirrorOf
+    if (seedingFrom !== undefined) return this.finishSeeding(seedingFrom)
+    await this.enforceAcks()
+    // Heartbeats do not count.
+    const applied = Math.min(machine.applied, progress.needed)
+    const state = { applied, logBytes: machine.meter.estimateBelow(applied) }
+    if (isUploadDue(this.options, mirror.checkpoints.kept, state)) await this.storeCheckpoint()
+    await this.trim()
+  }
+
+  private async finishSeeding(from: Lsn): Promise<void> {
+    const { checkTail, logger, machine, mirror, progress, signal } = this.options
+    await progress.reach(await checkTail(), signal)
+    if (machine.applied < from) return
+    await this.storeCheckpoint()
+    await mirror.finishSeeding(from)
+    if (mirror.chain.mirrorOf.seedingFrom === undefined)
+      logger?.info({ tail: mirror.tail }, 'the mirror is complete')
+  }
+
+  /**
+   * Records that apply must wait for the mirror, and then starts a new segment, which no broker can apply without that
+   * record. Once the mirror has reached the segment, it has all that was or will be acknowledged.
+   */
+  private async enforceAcks(): Promise<void> {
+    const { config, log, mirror, progress } = this.options
+    const { enforcedAfter, id } = config
+    if (enforcedAfter === undefined) {
+      if (config.acks !== 'both' || progress.lagMs > enforceLagMsMax) return
+      return log.changeMirror((latest, chain) =>
+        latest?.id === id && latest.acks === 'both' && !latest.isPaused
+          ? { enforcedAfter: lastSegment(chain).index, ...latest }
+          : latest,
+      )
+    }
+    const { index, spec } = lastSegment(log.chain)
+    if (index === enforcedAfter) await log.reconfigure(index, spec, 'acks wait for the mirror')
+    progress.need(synchronousFrom(log.chain) ?? 0)
+    if (isSynchronous(log.chain, progress.report)) await mirror.setSynchronous(true)
+  }
+
+  /** Follows the primary's trim point, for which it stores checkpoints at the rate of the retention checks. */
+  private async trim(): Promise<void> {
+    const { clock, machine, mirror, progress, settings, signal } = this.options
+    const { applied, meter } = machine
+    const { trimPoint } = meter
+    const { kept } = mirror.checkpoints
+    const before = lsn(Math.min(trimPoint, trimLimitOf(kept)))
+    if (before > mirror.trimPoint) {
+      // The entries that deleted or relocated the batches precede the command that announced the trim.
+      await progress.reach(applied, signal)
+      await mirror.trim(before)
+    } else if (
+      before < trimPoint &&
+      mirror.trimPoint < trimPoint &&
+      checkpointAgeMs(clock, kept) >= settings.retentionCheckIntervalMs
+    ) {
+      await this.storeCheckpoint()
+    }
+  }
+
+  private async storeCheckpoint(): Promise<void> {
+    const { mirror, progress, signal } = this.options
+    const spec = leafSpecOf(lastSegment(mirror.chain).spec)
+    await uploadCheckpoint(this.options, spec, async checkpoint => {
+      // A state must not be ahead of its log.
+      await progress.reach(checkpoint.applied, signal)
+      return mirror.checkpoints.store(checkpoint, signal)
+    })
+  }
+}

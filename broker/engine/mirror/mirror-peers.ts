@@ -1,0 +1,94 @@
+// How the brokers of a cluster find the shipper, and follow its progress.
+//
+// The maintenance leader cannot be the shipper: with `acks: 'both'`, a failed leader is replaced by applying a command,
+// which waits for the shipper.
+
+import { type Message, NetError, RemoteError } from '../../../loglets/ports/net.ts'
+import type { MirrorOptions } from '../broker-options.ts'
+import type { MirrorContext } from './mirror-context.ts'
+import type { ShipperReport } from './mirror-progress.ts'
+
+export type PeerStatus = {
+  readonly node: string
+  readonly isShipping: boolean
+  /** Its consecutive failures as the shipper. */
+  readonly failures: number
+  readonly problem?: string
+  readonly report?: ShipperReport
+}
+
+type StatusRequest = {
+  readonly id: string
+  /** Of the caller's chain. */
+  readonly version: number
+  readonly needed: number
+  /** The shipper delays its response while this is its report. */
+  readonly known?: ShipperReport
+}
+
+const verb = 'mirror.status'
+const pollMs = 1000
+const responseMs = 1000
+
+export class MirrorPeers {
+  private readonly context: MirrorContext
+  private readonly cluster: MirrorOptions['cluster']
+  private readonly status: () => PeerStatus
+
+  constructor(context: MirrorContext, cluster: MirrorOptions['cluster'], status: () => PeerStatus) {
+    this.context = context
+    this.cluster = cluster
+    this.status = status
+  }
+
+  /** Responds to the other brokers. @returns a function that ends that */
+  serve(signal: AbortSignal): () => void {
+    const respond = (_: string, request: unknown): Promise<Message> =>
+      this.respond(request as StatusRequest, signal)
+    return this.cluster?.net.handle(verb, respond) ?? (() => {})
+  }
+
+  /** The brokers that respond, and know this mirror. */
+  async askAll(id: string, signal: AbortSignal): Promise<readonly PeerStatus[]> {
+    const nodes = this.cluster?.others() ?? []
+    const statuses = await Promise.all(nodes.map(node => this.ask(node, id, undefined, signal)))
+    return statuses.filter(status => status !== undefined)
+  }
+
+  /** With `known`, it waits a while for other progress. Undefined if the broker is down, or has another mirror. */
+  async ask(
+    node: string,
+    id: string,
+    known: ShipperReport | undefined,
+    signal: AbortSignal,
+  ): Promise<PeerStatus | undefined> {
+    const { log, progress } = this.context
+    const request = { id, version: log.chain.version, needed: progress.needed, known }
+    const timeoutMs = responseMs + (known === undefined ? 0 : pollMs)
+    try {
+      const response = await this.cluster?.net.call(node, verb, request, { timeoutMs, signal })
+      if (Number(response?.version) > log.chain.version) await log.refresh()
+      return response?.node === undefined ? undefined : (response as PeerStatus)
+    } catch (error) {
+      // A broker that is starting or stopping has no handler.
+      if (error instanceof NetError || error instanceof RemoteError) return undefined
+      throw error
+    }
+  }
+
+  private async respond(
+    { id, version, needed, known }: StatusRequest,
+    signal: AbortSignal,
+  ): Promise<Message> {
+    const { log, progress } = this.context
+    if (version > log.chain.version) await log.refresh()
+    if (log.chain.mirror?.id === id) progress.need(needed)
+    const hasNews = (): boolean => {
+      const { isShipping, report } = this.status()
+      return !isShipping || report?.copied !== known?.copied || report?.tail !== known?.tail
+    }
+    if (known !== undefined) await progress.waitUpTo(pollMs, hasNews, signal)
+    const { chain } = log
+    return { ...(chain.mirror?.id === id && this.status()), version: chain.version }
+  }
+}

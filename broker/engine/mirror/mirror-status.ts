@@ -1,0 +1,114 @@
+// Describes the mirror for operators: its state and lag, and the findings for `health`.
+
+import { type Chain, segmentByIndex, startOf } from '../../../loglets/chain.ts'
+import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { MirrorStatus } from '../../../wire/responses/log.ts'
+import type { Unbranded } from '../../../wire/responses/responses.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
+import { degraded, type Finding, noted, unavailable } from '../../host/health.ts'
+import type { MirrorContext } from './mirror-context.ts'
+import type { ShipperReport } from './mirror-progress.ts'
+
+export type MirrorDescription = Unbranded<MirrorStatus>
+
+/** Longer than a failover of the shipper takes. */
+const lagMsMax = 10_000
+const waitMsMax = 3000
+
+/** The position from which no broker applies an entry that the mirror lacks; undefined if there is none yet. */
+export function synchronousFrom(chain: Chain): number | undefined {
+  const { enforcedAfter = Infinity } = chain.mirror ?? {}
+  const isTrimmed = enforcedAfter < (chain.segments[0]?.index ?? 0)
+  return isTrimmed ? startOf(chain) : segmentByIndex(chain, enforcedAfter + 1)?.start
+}
+
+/** Whether the mirror has all that was acknowledged. */
+export function isSynchronous(chain: Chain, report: ShipperReport | undefined): boolean {
+  return (report?.tail ?? -1) >= (synchronousFrom(chain) ?? Infinity)
+}
+
+export function describeMirror(context: MirrorContext): MirrorDescription | undefined {
+  const { log, machine, progress } = context
+  const { mirror } = log.chain
+  if (mirror === undefined) return undefined
+  const { report, problem, lagMs, isBehind } = progress
+  const { meter } = machine
+  const lagBytes = meter.total - meter.estimateBelow(report?.copied ?? log.trimPoint)
+  return {
+    id: mirror.id,
+    spec: mirror.spec,
+    acks: mirror.acks,
+    state: stateOf(log.chain, mirror, report),
+    lagMs,
+    lagBytes: isBehind ? Math.max(0, lagBytes) : 0,
+    ...(report && { node: report.node }),
+    ...(report?.tail !== undefined && { tail: report.tail }),
+    ...(problem !== undefined && { problem }),
+  }
+}
+
+/** `waitMs` is how long apply has been waiting for the mirror. */
+export function mirrorFindings(
+  status: MirrorDescription | undefined,
+  waitMs: number,
+): readonly Finding[] {
+  if (status === undefined) return []
+  const { spec, state, acks, lagMs, lagBytes, tail, problem } = status
+  const lag = `${Math.round(lagMs / 1000)} s and ${formatBytes(lagBytes)} behind`
+  const cause = problem === undefined ? '' : ` (${problem})`
+  const mirror = `the mirror ${spec}`
+  const findings: Finding[] = []
+  if (waitMs >= waitMsMax) {
+    const remedy = 'repair the mirror, or run `logloom log mirror pause`'
+    const text = `${remedy}: with acks=both, writes have waited ${Math.round(waitMs / 1000)} s for ${mirror}${cause}`
+    findings.push({ ...unavailable(text), isServing: true })
+  }
+  if (state === 'diverged') {
+    const remedy = 'promote the mirror, or run `logloom log mirror remove` and start another'
+    findings.push(
+      degraded(`${remedy}: ${mirror} has entries that this log lacks, as after a restore`),
+    )
+  } else if (state === 'paused')
+    findings.push(degraded(`run \`logloom log mirror resume\`: ${mirror} is paused, and is ${lag}`))
+  else if (problem !== undefined)
+    findings.push(degraded(`check the bucket and its credentials: ${mirror} is ${lag}${cause}`))
+  else if (state === 'seeding' && tail === undefined)
+    findings.push(
+      noted(`${mirror} cannot be promoted yet: ${formatBytes(lagBytes)} are left to copy`),
+    )
+  else if (state === 'seeding') {
+    const text = `${mirror} is being seeded again, and a promotion would lose the log from position ${tail} on`
+    findings.push(degraded(`check the bucket's bandwidth: ${text}`))
+  } else if (lagMs >= lagMsMax)
+    findings.push(degraded(`check the bucket and its bandwidth: ${mirror} is ${lag}`))
+  else if (acks === 'both' && state === 'asynchronous')
+    findings.push(noted(`acks do not wait for ${mirror} until it has caught up`))
+  return findings
+}
+
+/** The error with which a primary stops once its mirror was promoted. */
+export function promotedError({ id, spec }: MirrorConfig): LogloomError {
+  return new LogloomError(
+    'NODE_FENCED',
+    `the mirror ${spec} was promoted, so this log must not be written any more`,
+    { mirror: id },
+    {
+      hint:
+        'send the clients to the promoted broker; to read what the mirror lacks, ' +
+        `start this one with --remove-mirror ${id} where no client reaches it`,
+    },
+  )
+}
+
+function stateOf(
+  chain: Chain,
+  { failure, isPaused }: MirrorConfig,
+  report: ShipperReport | undefined,
+): MirrorStatus['state'] {
+  if (failure !== undefined) return 'diverged'
+  if (isPaused) return 'paused'
+  if (report === undefined) return 'connecting'
+  if (report.isSeeding) return 'seeding'
+  return isSynchronous(chain, report) ? 'synchronous' : 'asynchronous'
+}

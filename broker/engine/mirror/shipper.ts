@@ -1,0 +1,201 @@
+// Copies the log's committed entries to the mirror. One broker does this at a time, but several would be safe.
+//
+// It needs no session and no apply, which may both be waiting for it.
+
+import { isPromotionGap, lastSegment, segmentAt } from '../../../loglets/chain.ts'
+import { LogletLostError, LogletUnavailableError, lsn } from '../../../loglets/contract.ts'
+import { Knob } from '../../../loglets/knob.ts'
+import { compareWithLog } from '../../../loglets/mirror/compare.ts'
+import type { SourceGap } from '../../../loglets/mirror/mirror-chain.ts'
+import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
+import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import type { LsnItem } from '../../../loglets/virtual-log/virtual-log.ts'
+import { abortable, onFirstAbort, withTimeout } from '../../../wire/async/abortable.ts'
+import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import type { TaskReporter } from '../../host/background-tasks.ts'
+import { stampOf } from '../../state/entry/entry.ts'
+import { readWithRefresh } from '../read/read-with-refresh.ts'
+import { tailTimeoutMs } from '../read-barrier.ts'
+import {
+  canLoseEntries,
+  flushMsOf,
+  type MirrorContext,
+  mirrorLogOptions,
+} from './mirror-context.ts'
+import { MirrorMaintenance } from './mirror-maintenance.ts'
+
+/** The mirror has entries that the log does not have. */
+export class MirrorDivergedError extends Error {
+  override readonly name = 'MirrorDivergedError'
+}
+
+const flushMsDefault = 1000
+/** Entries are read this often between two flushes, which spreads the work. */
+const readIntervalMs = 20
+const readBytes = 4 << 20
+/** How often a paused mirror is checked for a promotion, while the log grows. */
+const pausedCheckMs = 10_000
+/** A promotion lists the blocks of the last segment, so a segment ends after this many flushes. */
+const segmentFlushesMax = new Knob('mirror.segmentFlushes', 100_000)
+
+export class Shipper {
+  private readonly context: MirrorContext
+  private readonly config: MirrorConfig
+  private readonly mirror: MirrorLog
+  private readonly onSuccess: () => void
+  private readonly failed = new AbortController()
+  private readonly signal = this.failed.signal
+  /** The times of entries that are being written, by the position after them. */
+  private readonly stamps: { readonly end: number; readonly stamp: number }[] = []
+  private stamp = 0
+  private isVerified = false
+
+  /** A change of `config` needs a new shipper. `onSuccess` is called while the mirror grows, or has caught up. */
+  constructor(context: MirrorContext, config: MirrorConfig, onSuccess: () => void) {
+    this.onSuccess = onSuccess
+    this.context = context
+    this.config = config
+    this.mirror = new MirrorLog({
+      ...mirrorLogOptions(context, config),
+      onProgress: () => this.publish(),
+      onError: error => this.failed.abort(error),
+    })
+  }
+
+  /** Runs until it fails, or the signal is aborted. */
+  async run(reporter: TaskReporter, signal: AbortSignal): Promise<never> {
+    const release = onFirstAbort([signal], reason => this.failed.abort(reason))
+    try {
+      await abortable(this.open(), this.signal)
+      const maintenance = new MirrorMaintenance({
+        ...this.context,
+        mirror: this.mirror,
+        config: this.config,
+        checkTail: () => this.checkTail(),
+        reporter,
+        signal: this.signal,
+      })
+      const work = this.config.isPaused ? [this.watch()] : [this.ship(), maintenance.run()]
+      return await abortable(Promise.race(work), this.signal)
+    } finally {
+      release()
+      this.isVerified = false
+      this.failed.abort()
+      await this.mirror.close()
+    }
+  }
+
+  private async open(): Promise<void> {
+    const { context, config, mirror } = this
+    context.log.requireOwnership(config.spec)
+    await mirror.open()
+    if ((await compareWithLog(mirror, context.log, await this.checkTail())) === 'diverged')
+      throw new MirrorDivergedError(`the mirror and the log differ before position ${mirror.tail}`)
+    if (config.enforcedAfter === undefined) await mirror.setSynchronous(undefined)
+    const last = await mirror.read(lsn(mirror.tail - 1))
+    this.signal.throwIfAborted()
+    this.stamp = last?.kind === 'entry' ? stampOf(last.bytes) : 0
+    this.isVerified = true
+    this.publish()
+  }
+
+  private async ship(): Promise<never> {
+    const { config, context, mirror, signal } = this
+    const { clock, progress } = context
+    const isSynchronous = config.enforcedAfter !== undefined
+    const intervalMs = flushMsOf(config.spec) ?? (isSynchronous ? 0 : flushMsDefault)
+    let [flushed, flushAt, flushes] = [mirror.next, -Infinity, 0]
+    for (;;) {
+      await progress.until(() => progress.needed > flushed, signal)
+      const isDue = (): boolean => clock.now() >= flushAt || progress.urgentWaits > 0
+      if (!isDue()) await clock.sleep(Math.min(readIntervalMs, flushAt - clock.now()), signal)
+      // Another broker may know of entries that this one has not heard of.
+      const tail = context.knownTail()
+      await this.copyUpTo(tail < progress.needed ? await this.checkTail() : tail)
+      if (!isDue()) continue
+      await mirror.flush()
+      flushed = mirror.next
+      flushAt = clock.now() + intervalMs
+      if (!segmentFlushesMax.isReachedBy(++flushes)) continue
+      await mirror.roll()
+      flushes = 0
+    }
+  }
+
+  private async copyUpTo(tail: number): Promise<void> {
+    const { context, mirror, signal } = this
+    const { clock, log } = context
+    const { spec } = lastSegment(log.chain)
+    if (canLoseEntries(context, spec)) throw new Error(`${spec} can lose acknowledged entries`)
+    const slicer = new TimeSlicer(clock)
+    while (mirror.next < tail) {
+      const items = await readWithRefresh(log, () =>
+        log.readNext(mirror.next, lsn(tail), readBytes, signal),
+      )
+      const last = items.findLast(item => item.kind === 'entry')
+      if (last !== undefined) this.stamps.push({ end: last.lsn + 1, stamp: stampOf(last.bytes) })
+      for (const item of items) {
+        signal.throwIfAborted()
+        if (item.kind === 'entry') await mirror.append(item.bytes)
+        else if (item.gap === 'filler') while (mirror.next < item.to) await mirror.append('filler')
+        else await this.skip(item)
+        if (slicer.step()) await slicer.next(signal)
+      }
+    }
+  }
+
+  private async skip(item: LsnItem & { readonly kind: 'gap' }): Promise<void> {
+    const gap = { kind: this.classify(item), from: item.from, to: item.to }
+    if (!this.context.progress.report?.isSeeding)
+      this.context.logger?.warn(gap, 'the log has a gap after the mirror: seeding the mirror again')
+    await this.mirror.skip(gap)
+  }
+
+  /** @throws {LogletLostError} for a loss that may be temporary */
+  private classify(item: LsnItem & { readonly kind: 'gap' }): SourceGap['kind'] {
+    const { gap, from, to, accepted, isAgreed } = item
+    const { log } = this.context
+    if (to <= log.trimPoint) return 'prefix'
+    if (gap === 'trimmed') return 'trimmed'
+    if (accepted === 'discarded') return isPromotionGap(log.chain, from) ? 'promotion' : 'discarded'
+    const segment = segmentAt(log.chain, from)
+    if (isAgreed === true || log.lostSegments().some(lost => lost === segment)) return 'lost'
+    throw new LogletLostError(
+      `log positions ${from} to ${to} cannot be read: repair that storage, ` +
+        `or discard them with \`logloom log trim ${to} --force\``,
+      'refused',
+    )
+  }
+
+  /** Ships nothing, but notices a promotion. */
+  private async watch(): Promise<never> {
+    const { clock, progress } = this.context
+    for (;;) {
+      const { needed } = progress
+      await progress.until(() => progress.needed > needed, this.signal)
+      await clock.sleep(pausedCheckMs, this.signal)
+      await this.mirror.refresh()
+    }
+  }
+
+  private checkTail(): Promise<number> {
+    const { checkTail, clock } = this.context
+    return withTimeout(clock, tailTimeoutMs, checkTail(), () => {
+      throw new LogletUnavailableError('the tail of the log is unknown')
+    })
+  }
+
+  private publish(): void {
+    const { mirror, stamps, context } = this
+    if (!this.isVerified) return
+    const { tail: copied, completeTail: tail, chain } = mirror
+    while (stamps[0] !== undefined && stamps[0].end <= copied)
+      this.stamp = stamps.shift()?.stamp ?? 0
+    const isSeeding = chain.mirrorOf.seedingFrom !== undefined
+    const report = { node: context.nodeId, copied, isSeeding, stamp: this.stamp }
+    const { progress } = context
+    const hasGrown = copied > (progress.report?.copied ?? copied)
+    if (hasGrown || copied >= progress.needed || this.config.isPaused) this.onSuccess()
+    progress.update(tail === undefined ? report : { ...report, tail })
+  }
+}

@@ -1,0 +1,31 @@
+// The last step of leave-storage.ts, once the data directory has the chain.
+
+import { lastSegment } from '../../loglets/chain.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { awaitBackend, isOutage } from '../backends/await-backend.ts'
+import type { Broker } from '../broker.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+
+/** Call it before the broker opens. The seal stops the appends of the bucket's brokers. */
+export async function continueLocally(
+  log: VirtualLog,
+  spec: string,
+  logger: BrokerLogger,
+): Promise<void> {
+  const reconfigure = (): Promise<unknown> =>
+    log.reconfigure(lastSegment(log.chain).index, spec, 'left the bucket', { isRecovery: true })
+  await awaitBackend(reconfigure, { clock: nodeClock, logger, shouldWait: isOutage })
+}
+
+/** Call it once the broker is open. The oldest of the bucket's sessions would otherwise remain the maintenance leader. */
+export async function finishLeaving(
+  log: VirtualLog,
+  broker: Broker,
+  logger: BrokerLogger,
+): Promise<void> {
+  await broker.endSessions(() => true)
+  await log.annotate(({ location: _, ...chain }) => ({ ...chain, version: chain.version + 1 }))
+  const hint = `run \`logloom log move all ${lastSegment(log.chain).spec}\` for the earlier records`
+  logger.info({ hint }, 'the log has left the bucket')
+}

@@ -1,0 +1,40 @@
+// Connects a broker to what it needs for its mirror: the bucket's metastore, and the other brokers.
+
+import type { MetaStore } from '../../loglets/metastore/metastore.ts'
+import { parseS3Address } from '../../loglets/s3/s3-address.ts'
+import { redactSpec } from '../../loglets/spec.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { OpenBackends } from '../backends/open-backends.ts'
+import type { ClusterNode } from '../cluster/cluster-node.ts'
+import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
+import type { MirrorOptions } from '../engine/broker-options.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+
+/** @throws INVALID_SPEC, {LogletSpecError} */
+export function openMirrorMetaStore(spec: string, backends: OpenBackends): MetaStore {
+  if (!spec.startsWith('s3://')) {
+    const [shown, hint] = [redactSpec(spec), 'use s3://BUCKET/PREFIX']
+    throw new LogloomError('INVALID_SPEC', `${shown} is not a bucket`, { spec: shown }, { hint })
+  }
+  parseS3Address(spec.slice('s3://'.length))
+  return openDetachedMetaStore(spec, backends)
+}
+
+export function mirrorPeersOf(cluster: ClusterNode): MirrorOptions['cluster'] {
+  const others = (): readonly string[] =>
+    cluster.members().flatMap(({ node, broker }) => (broker && node !== cluster.self ? node : []))
+  return { net: cluster.net, others }
+}
+
+/** For a broker that cannot start with its mirror. The id makes a setting that is left in place harmless. */
+export async function removeMirror(
+  log: VirtualLog,
+  id: string,
+  logger: BrokerLogger,
+): Promise<void> {
+  const { mirror } = log.chain
+  if (mirror?.id !== id) return
+  await log.changeMirror(latest => (latest?.id === id ? undefined : latest))
+  logger.warn({ spec: mirror.spec }, 'the mirror was removed')
+}

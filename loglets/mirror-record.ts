@@ -1,0 +1,37 @@
+// What the chains of a primary and of a promoted log record about a mirror (docs/design/mirror.md).
+
+import type { Lsn } from './contract.ts'
+
+/** In the primary's chain. */
+export interface MirrorConfig {
+  /** Equals `Chain.mirrorOf.id` in the mirror. */
+  readonly id: string
+  /** The mirror's bucket. */
+  readonly spec: string
+  /** Which sides must have an entry before it is applied, as requested by the operator. */
+  readonly acks: 'primary' | 'both'
+  readonly isPaused?: true
+  /**
+   * Present while apply waits for the mirror: the index of the segment that was open when that began. A broker cannot
+   * apply a later segment without knowing this.
+   */
+  readonly enforcedAfter?: number
+  /** Why nothing is shipped until the mirror is removed. */
+  readonly failure?: 'promoted' | 'diverged'
+}
+
+/** In the chain of a log that was a mirror. */
+export interface Promotion {
+  readonly mirrorId: string
+  /** The mirror's tail. The primary's later entries are lost. */
+  readonly position: Lsn
+  /** See `MirrorSource.isSynchronous`. */
+  readonly wasSynchronous: boolean
+}
+
+export function isMirrorConfig(value: Partial<MirrorConfig> | null): boolean {
+  const { id, spec, acks } = value ?? {}
+  return (
+    typeof id === 'string' && typeof spec === 'string' && (acks === 'primary' || acks === 'both')
+  )
+}

@@ -1,0 +1,111 @@
+// The transitions of a mirror's chain. Pure, like those of chain.ts.
+//
+//   seeding ── has the live entries and a checkpoint ──► complete ── promotion ──► an ordinary log
+//      ▲                                                    │
+//      └──────── the primary has a gap at its tail ─────────┘
+//
+// A mirror that is seeded again keeps its last complete copy, so there is no moment at which it cannot be promoted.
+
+import {
+  type Chain,
+  ChainConflictError,
+  ChainInvalidError,
+  extend,
+  type LsnRange,
+  lastSegment,
+  lostSpan,
+  type MirrorSource,
+  type Segment,
+  type SegmentPlan,
+  validate,
+} from '../chain.ts'
+import { type Lsn, lsn } from '../contract.ts'
+
+export type MirrorChain = Chain & { readonly mirrorOf: MirrorSource }
+
+/** Positions of the primary that have no entries to copy. */
+export interface SourceGap extends LsnRange {
+  /** `prefix`: all earlier positions are trimmed too. */
+  readonly kind: 'prefix' | 'trimmed' | 'lost' | 'discarded' | 'promotion'
+}
+
+/** The first copy of a mirror has not finished. */
+export class MirrorIncompleteError extends ChainInvalidError {
+  override readonly name = 'MirrorIncompleteError'
+  override readonly code = 'MIRROR_INCOMPLETE'
+}
+
+/** Changes `mirrorOf`. Fields that are set to undefined are removed. */
+export function withSource(
+  chain: Chain,
+  changes: { readonly [K in keyof MirrorSource]?: MirrorSource[K] | undefined },
+): Chain {
+  const mirrorOf = JSON.parse(JSON.stringify({ ...chain.mirrorOf, ...changes })) as MirrorSource
+  return validate({ ...chain, version: chain.version + 1, mirrorOf })
+}
+
+/** Makes the open segment `index`, which MUST be empty, stand for the gap. @throws {ChainConflictError} */
+export function skipGap(chain: Chain, index: number, gap: SourceGap, plan: SegmentPlan): Chain {
+  const { kind, from, to } = gap
+  const { segments, checkpoints = [], mirrorOf } = chain
+  const extended = extend(chain, index, to, plan).segments
+  const [skipped, open] = extended.slice(-2) as [Segment, Segment]
+  const marks: Partial<Segment> = {
+    prefix: {},
+    trimmed: { isTrimmed: true as const },
+    // `missing` keeps replays from crossing it, and `discarded` keeps copies from filling it with placeholders.
+    lost: { missing: [{ from, to }], discarded: { from, to } },
+    discarded: { discarded: { from, to } },
+    promotion: { discarded: { from, to, isPromotion: true as const } },
+  }[kind]
+  const kept = kind === 'prefix' ? [] : [...extended.slice(0, -2), { ...skipped, ...marks }]
+  const isComplete = mirrorOf?.seedingFrom === undefined
+  return withSource(
+    { ...chain, segments: [...kept, open], checkpoints: [] },
+    { seedingFrom: to, ...(isComplete && { previous: { segments, checkpoints } }) },
+  )
+}
+
+/** Ends the seeding that began at `from`. @throws {ChainConflictError} unless a checkpoint follows that position */
+export function finishSeeding(chain: Chain, from: Lsn): Chain {
+  const checkpoints = (chain.checkpoints ?? []).filter(({ applied }) => applied >= from)
+  if (chain.mirrorOf?.seedingFrom !== from || checkpoints.length === 0)
+    throw new ChainConflictError(`the mirror has no checkpoint after position ${from}`)
+  return withSource({ ...chain, checkpoints }, { seedingFrom: undefined, previous: undefined })
+}
+
+/** The chain that a promotion or a drill starts from. The version is unchanged. @throws {MirrorIncompleteError} */
+export function completeCopyOf(chain: Chain): Chain {
+  if (chain.mirrorOf?.seedingFrom === undefined) return chain
+  const { seedingFrom, previous, ...source } = chain.mirrorOf
+  if (previous === undefined)
+    throw new MirrorIncompleteError(
+      `the first copy to the mirror ${chain.location} has not finished; nothing was changed`,
+    )
+  const kept = new Set(previous.segments.map(({ id }) => id))
+  const dropped = chain.segments.map(({ id }) => id).filter(id => !kept.has(id))
+  const mirrorOf = { ...source, reached: seedingFrom }
+  return { ...chain, ...previous, mirrorOf, abandoned: [...(chain.abandoned ?? []), ...dropped] }
+}
+
+/**
+ * Ends the mirror at `tail`, and continues after each position that the primary may have used. Offsets jump even with
+ * `acks: 'both'`, because an operator may have paused the mirror while it was unreachable.
+ */
+export function promoteChain(chain: Chain, tail: Lsn, plan: SegmentPlan): Chain {
+  const { mirrorOf, ...rest } = chain
+  if (mirrorOf === undefined) throw new ChainConflictError('the mirror was already promoted')
+  const { id, isSynchronous = false, reached = tail } = mirrorOf
+  // The primary's own offsets have jumped once for each `lostSpan` that it skipped.
+  const spans = 1 + Math.round(Math.max(0, reached - tail) / lostSpan)
+  const discarded = { from: tail, to: lsn(tail + spans * lostSpan), isPromotion: true as const }
+  const last = lastSegment(chain)
+  const ended: Chain = {
+    ...rest,
+    segments: [...chain.segments.slice(0, -1), { ...last, discarded }],
+    checkpoints: (chain.checkpoints ?? []).filter(({ applied }) => applied <= tail),
+    abandoned: chain.abandoned ?? [],
+    promotion: { mirrorId: id, position: tail, wasSynchronous: isSynchronous },
+  }
+  return extend(ended, last.index, discarded.to, plan)
+}

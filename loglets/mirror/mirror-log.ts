@@ -1,0 +1,253 @@
+// Writes a mirror: a log in a bucket that has the primary's entries at the same LSNs, and its own chain and checkpoints
+// (docs/design/mirror.md).
+//
+// Each append names its position, so the mirror is a prefix of the primary whatever fails, and whoever else writes to
+// it. Unlike a VirtualLog, it never follows a seal: after any error, the caller closes it and opens it again.
+
+import {
+  type Chain,
+  extend,
+  firstChain,
+  lastSegment,
+  type MirrorSource,
+  type SegmentPlan,
+  startOf,
+  validate,
+} from '../chain.ts'
+import {
+  type Entry,
+  type Loglet,
+  LogletLostError,
+  LogletSpecError,
+  LogletUnavailableError,
+  type Lsn,
+  lsn,
+  type Position,
+  position,
+} from '../contract.ts'
+import { locationOf } from '../s3/s3-address.ts'
+import { ChainView, type ChainViewOptions } from '../virtual-log/chain-view.ts'
+import { CheckpointStore } from '../virtual-log/checkpoint-store.ts'
+import { newFillerMarker } from '../virtual-log/filler-marker.ts'
+import { LogletLifecycle } from '../virtual-log/loglet-lifecycle.ts'
+import { sealAndDrain } from '../virtual-log/reconfigure.ts'
+import type { LsnItem } from '../virtual-log/segment.ts'
+import { trimSegments, truncateChain } from '../virtual-log/trim.ts'
+import { WriteWindow } from '../virtual-log/write-window.ts'
+import {
+  finishSeeding,
+  type MirrorChain,
+  type SourceGap,
+  skipGap,
+  withSource,
+} from './mirror-chain.ts'
+import { restrictToMirror } from './mirror-metastore.ts'
+
+export interface MirrorLogOptions extends Omit<ChainViewOptions, 'onEvent' | 'ownership'> {
+  readonly id: string
+  /** For new segments and checkpoints. */
+  readonly spec: string
+  /** Called when `tail` or the chain has changed. */
+  readonly onProgress?: () => void
+  /** Called when an append has failed. */
+  readonly onError?: (error: Error) => void
+}
+
+export class MirrorLog {
+  readonly checkpoints: CheckpointStore
+  /** The bucket has all positions below this one. */
+  tail: Lsn = lsn(0)
+  /** The position of the next append. */
+  next: Lsn = lsn(0)
+  trimPoint: Lsn = lsn(0)
+  private readonly options: MirrorLogOptions
+  private readonly view: ChainView
+  private readonly lifecycle: LogletLifecycle
+  private writer: SegmentWriter | undefined
+
+  /** Does no I/O. Continue with {@link open}, and end with {@link close}. */
+  constructor(options: MirrorLogOptions) {
+    const { id, metaStore, random, onProgress } = options
+    this.options = options
+    this.view = new ChainView({
+      ...options,
+      metaStore: restrictToMirror(metaStore, id),
+      onEvent() {},
+    })
+    this.view.mayStartNotes = true
+    this.view.onChange(() => onProgress?.())
+    this.lifecycle = new LogletLifecycle(this.view)
+    const owner = Number.parseInt(random.hex(6), 16)
+    this.lifecycle.owners = { self: () => owner, isRunning: () => false, sync: async () => {} }
+    this.checkpoints = new CheckpointStore(this.view, this.lifecycle)
+  }
+
+  get chain(): MirrorChain {
+    return this.view.chain as MirrorChain
+  }
+
+  /** Where a promotion would end the log; undefined until the first copy is complete. */
+  get completeTail(): Lsn | undefined {
+    const { seedingFrom, previous } = this.chain.mirrorOf
+    return seedingFrom === undefined ? this.tail : previous?.segments.at(-1)?.start
+  }
+
+  /** Creates an empty mirror that begins at `start`, in a metastore without a value. */
+  async create(start: Lsn, identity: Pick<Chain, 'kafkaClusterId'>): Promise<void> {
+    const { id, spec } = this.options
+    const first = firstChain(await this.createSegment(0))
+    const chain = validate({
+      ...first,
+      ...identity,
+      segments: [{ ...lastSegment(first), start }],
+      checkpoints: [],
+      location: locationOf(spec),
+      // After a promotion, its history may differ from what the primary has published.
+      copyId: id,
+      mirrorOf: { id, seedingFrom: start },
+    })
+    await this.view.begin(chain)
+  }
+
+  /** Finds the tail. @throws {MirrorPromotedError}, {MirrorMissingError}, {LogletLostError} */
+  async open(): Promise<void> {
+    const chain = await this.view.refresh()
+    const { tail, sealed } = await this.view.last.checkTail(this.loglet)
+    this.tail = tail
+    this.next = tail
+    this.trimPoint = startOf(chain)
+    if (sealed || lastSegment(chain).spec !== this.options.spec) await this.roll()
+  }
+
+  /** @throws {MirrorPromotedError}, {MirrorMissingError} */
+  async refresh(): Promise<void> {
+    await this.view.refresh()
+  }
+
+  /** What the mirror has at a position below its tail; undefined below its start. */
+  async read(at: Lsn): Promise<LsnItem | undefined> {
+    return (await this.view.readerAt(at)?.readNext(at, lsn(at + 1), 1))?.[0]
+  }
+
+  /** Queues the entry or the filler at {@link next}. It is sent with a full block, or by {@link flush}. */
+  append(content: Uint8Array | 'filler'): Promise<void> {
+    this.writer ??= this.createWriter()
+    const { window, start, marker } = this.writer
+    const bytes = content === 'filler' ? marker : content
+    this.next = lsn(this.next + 1)
+    return window.add(this.next - 1 - start, [bytes], bytes.length)
+  }
+
+  /** Sends what is queued, without waiting for the bucket. */
+  async flush(): Promise<void> {
+    await this.writer?.window.flush()
+  }
+
+  /** Continues after a gap that begins at {@link next}. The mirror is incomplete until {@link finishSeeding}. */
+  async skip(gap: SourceGap): Promise<void> {
+    if (this.next > lastSegment(this.chain).start) await this.roll()
+    await this.roll(gap)
+  }
+
+  /** Seals the open segment at {@link next}, and starts another. */
+  async roll(gap?: SourceGap): Promise<void> {
+    await this.writer?.window.done()
+    this.writer = undefined
+    const reader = this.view.last
+    const { index } = reader.segment
+    const plan = await this.createSegment(index + 1)
+    const end = reader.toLsn((await sealAndDrain(this.loglet)).tail)
+    const isExpected = end === this.next
+    const { installed } = await this.view.change(
+      chain =>
+        gap && isExpected ? skipGap(chain, index, gap, plan) : extend(chain, index, end, plan),
+      chain => chain.segments.some(({ id }) => id === plan.id),
+    )
+    this.lifecycle.release(plan.id)
+    if (!installed || !isExpected || lastSegment(this.chain).id !== plan.id) throw conflict()
+    this.next = gap?.to ?? end
+    this.tail = this.next
+    this.options.onProgress?.()
+  }
+
+  /**
+   * The mirror MUST have a checkpoint at or after `from`, and all that the primary had when the seeding began: those
+   * entries have deleted or relocated the batches in the gaps.
+   */
+  async finishSeeding(from: Lsn): Promise<void> {
+    await this.view.change(
+      chain => finishSeeding(chain, from),
+      () => false,
+    )
+  }
+
+  async setSynchronous(isSynchronous: MirrorSource['isSynchronous']): Promise<void> {
+    const isSet = ({ mirrorOf }: Chain): boolean => mirrorOf?.isSynchronous === isSynchronous
+    await this.view.change(chain => withSource(chain, { isSynchronous }), isSet)
+  }
+
+  /** The mirror MUST have the entries that made the prefix dead, and both checkpoints MUST follow it. */
+  async trim(before: Lsn): Promise<void> {
+    const reached = await trimSegments(this.view, before, this.trimPoint)
+    await truncateChain(this.view, this.lifecycle, reached)
+    this.trimPoint = reached
+  }
+
+  /** Deletes replaced checkpoints and segments. Makes no request if there are none. */
+  async collectGarbage(): Promise<void> {
+    const failure = await this.lifecycle.collectGarbage()
+    if (failure !== undefined) throw failure
+  }
+
+  /** Ends all calls. */
+  close(): Promise<void> {
+    return this.view.close()
+  }
+
+  private get loglet(): Loglet {
+    const { loglet, id } = this.view.last
+    if (loglet !== undefined) return loglet
+    throw new LogletLostError(`loglet ${id} does not exist`, 'refused')
+  }
+
+  private async createSegment(index: number): Promise<SegmentPlan> {
+    const { spec, clock, random } = this.options
+    const { source } = await this.lifecycle.create(index, spec, { expectedIndex: index - 1 })
+    // A marker cannot equal an entry, because the broker's entries do not start with a zero byte.
+    const plan = { ...source, createdAt: clock.wall(), fillerMarker: newFillerMarker(random) }
+    return plan
+  }
+
+  private createWriter(): SegmentWriter {
+    const { loglet, view } = this
+    const { onProgress, onError, spec } = this.options
+    const { start, fillerMarker = '' } = view.last.segment
+    const appendOnlyAt = loglet.appendOnlyAt?.bind(loglet)
+    if (appendOnlyAt === undefined) throw new LogletSpecError(`${spec} has no conditional appends`)
+    // A chain that was read since `open` may have another broker's segment.
+    if (this.next < start) throw conflict()
+    const append = async (entry: Entry, at: number): Promise<Position> => {
+      try {
+        await appendOnlyAt(entry, position(at))
+      } catch (error) {
+        onError?.(error as Error)
+        throw error
+      }
+      this.tail = lsn(Math.max(this.tail, start + at + 1))
+      onProgress?.()
+      return position(at)
+    }
+    const window = new WriteWindow(loglet, view.closing.signal, append)
+    return { window, start, marker: Buffer.from(fillerMarker, 'hex') }
+  }
+}
+
+interface SegmentWriter {
+  readonly window: WriteWindow
+  readonly start: Lsn
+  readonly marker: Uint8Array
+}
+
+function conflict(): Error {
+  return new LogletUnavailableError('another broker has written to the mirror')
+}
