@@ -7,7 +7,7 @@
 // whose heads the log has in memory. Everything else is read from the log, without the records if possible. Applying a
 // single entry is synchronous.
 
-import { lostEndOf, resumePosition, type Segment } from '../../loglets/chain.ts'
+import { isPromotionGap, lostEndOf, resumePosition, type Segment } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LsnItem, VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -282,7 +282,7 @@ export class Applier {
 
   /** Returns false if the entry is held. */
   private applyItem(item: LsnItem): boolean {
-    const { machine, onApplied, onLost } = this.options
+    const { log, machine, onApplied, onLost } = this.options
     if (item.kind === 'entry') {
       const entry = parseEntry(item.bytes)
       if (this.isHeld(item.lsn, entry)) return false
@@ -290,7 +290,8 @@ export class Applier {
       onApplied(machine.apply(item.lsn, entry))
     } else if (item.gap === 'filler') machine.skip(item.from, item.to)
     else if (item.gap === 'lost') {
-      if (item.accepted === 'discarded') machine.discard(item.from, item.to)
+      if (item.accepted === 'discarded')
+        machine.discard(item.from, item.to, isPromotionGap(log.chain, item.from))
       else machine.lose(item.from, item.to, item.isAgreed === true)
       onLost(item.from, item.to)
     } else

@@ -292,11 +292,12 @@ export class StateMachine {
 
   /**
    * Skips the discarded end of a log, with one jump for each `lostSpan`. Its entries may have created partitions and
-   * producers too, so later ones do not get their offsets and ids.
+   * producers too, so later ones do not get their offsets and ids. Readers treat the gap of a promotion as they do that
+   * of a power cut: the operator has accepted the risk, and the state is that of the entries that survived.
    */
-  discard(from: number, to: number): void {
+  discard(from: number, to: number, isPromotion = false): void {
     for (let at = from; at < to; at += lostSpan) {
-      this.lose(at, Math.min(to, at + lostSpan))
+      this.lose(at, Math.min(to, at + lostSpan), isPromotion)
       this.topics.firstOffset += lostOffsets
       this.producers.nextProducerId += lostProducerIds
     }

@@ -20,7 +20,7 @@ export interface ReadGap extends TopicPartition {
   readonly type: 'trimmed' | 'compacted' | 'aborted' | 'lost' | 'corrupt'
   readonly offset: number
   readonly next: number
-  /** Present if the records were `lost` in a power failure on a log with `sync=`. */
+  /** Present if the records were `lost` in a power failure on a log with `sync=`, or when a mirror was promoted. */
   readonly cause?: 'power-cut'
 }
 

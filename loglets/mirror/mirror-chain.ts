@@ -26,7 +26,7 @@ export type MirrorChain = Chain & { readonly mirrorOf: MirrorSource }
 /** Positions of the primary that have no entries to copy. */
 export interface SourceGap extends LsnRange {
   /** `prefix`: all earlier positions are trimmed too. */
-  readonly kind: 'prefix' | 'trimmed' | 'lost' | 'discarded' | 'promotion'
+  readonly kind: 'prefix' | 'trimmed' | 'lost' | 'power-cut' | 'discarded' | 'promotion'
 }
 
 /** The first copy of a mirror has not finished. */
@@ -50,11 +50,13 @@ export function skipGap(chain: Chain, index: number, gap: SourceGap, plan: Segme
   const { segments, checkpoints = [], mirrorOf } = chain
   const extended = extend(chain, index, to, plan).segments
   const [skipped, open] = extended.slice(-2) as [Segment, Segment]
+  // `missing` keeps replays from crossing it, and `discarded` keeps copies from filling it with placeholders.
+  const lost = { missing: [{ from, to }], discarded: { from, to } }
   const marks: Partial<Segment> = {
     prefix: {},
     trimmed: { isTrimmed: true as const },
-    // `missing` keeps replays from crossing it, and `discarded` keeps copies from filling it with placeholders.
-    lost: { missing: [{ from, to }], discarded: { from, to } },
+    lost,
+    'power-cut': { ...lost, holes: [{ gap: 'lost' as const, from, to }] },
     discarded: { discarded: { from, to } },
     promotion: { discarded: { from, to, isPromotion: true as const } },
   }[kind]

@@ -312,7 +312,7 @@ function partitionBatch(topicId: number, partition: number, payload: string) {
   return { topicId, partition, batch, header: readBatchHeader(batch) }
 }
 
-function produceCommand(
+export function produceCommand(
   topicId: number,
   partition: number,
   payload: string,

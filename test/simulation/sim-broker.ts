@@ -48,14 +48,15 @@ export function exchangeCheckpoints(
   })
 }
 
-/** Retries until enough of the cluster responds. */
+/** Retries until enough of the cluster responds. `hasExited` may end the process instead, for the error. */
 export async function openBroker(
   strict: Strict,
   { node, process, log, disk, fail }: Started,
   options: Partial<BrokerOptions> & Pick<BrokerOptions, 'random' | 'store'>,
+  hasExited?: (error: unknown) => boolean,
 ): Promise<Broker> {
   for (;;) {
-    const broker = await strict.call('open the broker', brokerErrors.open, () =>
+    const open = (): Promise<Broker> =>
       Broker.open({
         disk,
         clock: process,
@@ -68,7 +69,13 @@ export async function openBroker(
         onFatal: fail,
         ...options,
         settings: { ...simulatedSettings, ...options.settings },
-      }),
+      })
+    const openUnlessExited = (): Promise<Broker | undefined> =>
+      open().catch(error => (hasExited?.(error) ? undefined : Promise.reject(error)))
+    const broker = await strict.call(
+      'open the broker',
+      brokerErrors.open,
+      hasExited ? openUnlessExited : open,
     )
     if (broker !== undefined) {
       expectBackgroundErrors(strict, brokerErrors.background, broker)

@@ -75,6 +75,10 @@ export interface SimClusterOptions {
   readonly driver: Process
   /** The specs that the log is switched between; a new log uses the first. Chosen by the seed if absent. */
   readonly specs?: readonly string[]
+  /** The number of nodes. Chosen by the seed if absent. */
+  readonly size?: number
+  /** The metastore of a log that exists. */
+  readonly metaStore?: MetaStore
   /** Additional loglet providers for one process. */
   readonly providers?: (process: Process, net: Net, members: Members) => readonly LogletProvider[]
   /** The specs and the metastore need no disks, so all disks may be lost at once. */
@@ -106,6 +110,7 @@ export class SimCluster {
   private readonly metaStore: MetaStore | undefined
   /** At most one replica of each loglet may be permanently lost, and none in half of the runs. */
   private wiped: boolean
+  private isStopped = false
 
   constructor(options: SimClusterOptions) {
     this.options = options
@@ -119,7 +124,7 @@ export class SimCluster {
     this.net = new SimNet(world, this.faults)
     const diskMs = rng.pick([0.5, 2, 10])
     this.wiped = rng.chance(0.5)
-    const count = rng.pick([3, 3, 3, 5])
+    const count = options.size ?? rng.pick([3, 3, 3, 5])
     this.nodes = Array.from({ length: count }, (_, i) => ({
       id: `n${i + 1}`,
       disk: new SimDisk(),
@@ -132,7 +137,8 @@ export class SimCluster {
       log: undefined,
     }))
     this.metaStore =
-      options.isDiskless === true || rng.chance(0.3) ? new MemoryMetaStore() : undefined
+      options.metaStore ??
+      (options.isDiskless === true || rng.chance(0.3) ? new MemoryMetaStore() : undefined)
     const chosen =
       count === 3
         ? [
@@ -216,6 +222,12 @@ export class SimCluster {
     this.start(node)
   }
 
+  /** Crashes all nodes for good. */
+  stop(): void {
+    this.isStopped = true
+    for (const node of this.nodes) this.crash(node)
+  }
+
   /** Ends all faults. */
   heal(): void {
     this.net.heal()
@@ -226,7 +238,7 @@ export class SimCluster {
     const { world, driver } = this.options
     const { rng } = world
     const others = this.nodes.filter(other => other !== node)
-    const cut = rng.chance(0.5) ? others : [rng.pick(others)]
+    const cut = others.length === 0 || rng.chance(0.5) ? others : [rng.pick(others)]
     const times = kind === 'flap' ? 2 + rng.int(8) : 1
     for (let i = 0; i < times; i++) {
       for (const other of cut) {
@@ -299,6 +311,7 @@ export class SimCluster {
   /** Starts a process on the node, which opens the log as soon as enough of the cluster responds. */
   private start(node: SimNode): void {
     const { world, reached, onStarted, onCrash } = this.options
+    if (this.isStopped) return
     const process = new Process(world, () => node.wallMs)
     node.process = process
     node.incarnation++

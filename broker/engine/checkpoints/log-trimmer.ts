@@ -96,6 +96,7 @@ export class LogTrimmer {
       for (const partition of partitions) {
         if (partition.start === partition.next) continue
         let offset = partition.start
+        let hasKept = false
         const deleteBefore = (): void => {
           const target = { topicId: id, partition: partition.partition, before: offset }
           const forced = machine.applications.isOwned(id) && ({ forced: true } as const)
@@ -103,9 +104,10 @@ export class LogTrimmer {
             pending.push(propose({ type: 'deleteRecords', ...target, ...forced }))
         }
         for (const entry of topics.entriesFrom(partition, partition.start)) {
-          // Same rule as `startPast`.
-          if (entry.lsn < before) offset = entry.base + entry.span
+          // An offset jump needs no log, so it must not take the relocated batches before it along.
+          if (entry.lsn < before && (entry.length > 0 || !hasKept)) offset = entry.base + entry.span
           else if (entry.base >= partition.movedTo) break
+          else hasKept = true
           if (!deleteBatchesMax.isReachedBy(++work)) continue
           deleteBefore()
           await settle()

@@ -10,9 +10,10 @@ import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { isPermanent } from '../../../loglets/virtual-log/chain-view.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
+import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from '../checkpoints/upload.ts'
 import type { MirrorContext } from './mirror-context.ts'
-import { isSynchronous, synchronousFrom } from './mirror-status.ts'
+import { hasAllAcked, synchronousFrom } from './mirror-status.ts'
 
 export interface MirrorMaintenanceOptions extends MirrorContext {
   readonly mirror: MirrorLog
@@ -62,6 +63,9 @@ export class MirrorMaintenance {
   private async check(): Promise<void> {
     const { mirror, machine, progress } = this.options
     const { seedingFrom } = mirror.chain.mirrorOf
+    // This broker may still be replaying the log.
+    const oldest = Math.max(seedingFrom ?? 0, mirror.checkpoints.kept.at(-1)?.applied ?? 0)
+    if (machine.applied < oldest || machine.level < disasterRecoveryLevel) return
     if (seedingFrom !== undefined) return this.finishSeeding(seedingFrom)
     await this.enforceAcks()
     // Heartbeats do not count.
@@ -72,9 +76,8 @@ export class MirrorMaintenance {
   }
 
   private async finishSeeding(from: Lsn): Promise<void> {
-    const { checkTail, logger, machine, mirror, progress, signal } = this.options
+    const { checkTail, logger, mirror, progress, signal } = this.options
     await progress.reach(await checkTail(), signal)
-    if (machine.applied < from) return
     await this.storeCheckpoint()
     await mirror.finishSeeding(from)
     if (mirror.chain.mirrorOf.seedingFrom === undefined)
@@ -99,7 +102,7 @@ export class MirrorMaintenance {
     const { index, spec } = lastSegment(log.chain)
     if (index === enforcedAfter) await log.reconfigure(index, spec, 'acks wait for the mirror')
     progress.need(synchronousFrom(log.chain) ?? 0)
-    if (isSynchronous(log.chain, progress.report)) await mirror.setSynchronous(true)
+    if (hasAllAcked(log.chain, progress.report)) await mirror.setSynchronous(true)
   }
 
   /** Follows the primary's trim point, for which it stores checkpoints at the rate of the retention checks. */

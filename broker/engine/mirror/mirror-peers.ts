@@ -27,6 +27,7 @@ type StatusRequest = {
 }
 
 const verb = 'mirror.status'
+const reportKeys = ['copied', 'tail', 'isSeeding', 'isSynchronous'] as const
 const pollMs = 1000
 const responseMs = 1000
 
@@ -85,7 +86,7 @@ export class MirrorPeers {
     if (log.chain.mirror?.id === id) progress.need(needed)
     const hasNews = (): boolean => {
       const { isShipping, report } = this.status()
-      return !isShipping || report?.copied !== known?.copied || report?.tail !== known?.tail
+      return !isShipping || reportKeys.some(key => report?.[key] !== known?.[key])
     }
     if (known !== undefined) await progress.waitUpTo(pollMs, hasNews, signal)
     const { chain } = log

@@ -14,6 +14,8 @@ export type ShipperReport = {
   /** Where a promotion would end the log; absent until the first copy is complete. */
   readonly tail?: number
   readonly isSeeding: boolean
+  /** See `MirrorSource.isSynchronous`. */
+  readonly isSynchronous: boolean
   /** The time of the entry before `copied`, ms since the epoch; 0 if unknown. */
   readonly stamp: number
 }

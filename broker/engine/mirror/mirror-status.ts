@@ -24,7 +24,7 @@ export function synchronousFrom(chain: Chain): number | undefined {
 }
 
 /** Whether the mirror has all that was acknowledged. */
-export function isSynchronous(chain: Chain, report: ShipperReport | undefined): boolean {
+export function hasAllAcked(chain: Chain, report: ShipperReport | undefined): boolean {
   return (report?.tail ?? -1) >= (synchronousFrom(chain) ?? Infinity)
 }
 
@@ -110,5 +110,5 @@ function stateOf(
   if (isPaused) return 'paused'
   if (report === undefined) return 'connecting'
   if (report.isSeeding) return 'seeding'
-  return isSynchronous(chain, report) ? 'synchronous' : 'asynchronous'
+  return report.isSynchronous && hasAllAcked(chain, report) ? 'synchronous' : 'asynchronous'
 }

@@ -158,6 +158,7 @@ export class Shipper {
     if (to <= log.trimPoint) return 'prefix'
     if (gap === 'trimmed') return 'trimmed'
     if (accepted === 'discarded') return isPromotionGap(log.chain, from) ? 'promotion' : 'discarded'
+    if (isAgreed === true && accepted === undefined) return 'power-cut'
     const segment = segmentAt(log.chain, from)
     if (isAgreed === true || log.lostSegments().some(lost => lost === segment)) return 'lost'
     throw new LogletLostError(
@@ -191,8 +192,9 @@ export class Shipper {
     const { tail: copied, completeTail: tail, chain } = mirror
     while (stamps[0] !== undefined && stamps[0].end <= copied)
       this.stamp = stamps.shift()?.stamp ?? 0
-    const isSeeding = chain.mirrorOf.seedingFrom !== undefined
-    const report = { node: context.nodeId, copied, isSeeding, stamp: this.stamp }
+    const { seedingFrom, isSynchronous = false } = chain.mirrorOf
+    const isSeeding = seedingFrom !== undefined
+    const report = { node: context.nodeId, copied, isSeeding, isSynchronous, stamp: this.stamp }
     const { progress } = context
     const hasGrown = copied > (progress.report?.copied ?? copied)
     if (hasGrown || copied >= progress.needed || this.config.isPaused) this.onSuccess()

@@ -9,14 +9,14 @@
 //
 // An entry from release 0.2.0 whose cause can no longer be determined counts as a power cut.
 
-import { type Chain, lostEndOf, segmentAt } from '../../../loglets/chain.ts'
+import { type Chain, isPromotionGap, lostEndOf, segmentAt } from '../../../loglets/chain.ts'
 import type { Lsn } from '../../../loglets/contract.ts'
 import { type IndexEntry, lostOffsets } from './topics.ts'
 
 /** No batch can start at this byte of a log entry. */
 export const otherLossMark = 2 ** 32 - 1
 
-/** Whether the entry represents offsets that were skipped after a power cut. */
+/** Whether the entry represents offsets that were skipped after a power cut, or after a promotion. */
 export function isPowerCut({ length, span, start, lsn }: IndexEntry, chain: Chain): boolean {
   if (length > 0 || span !== lostOffsets || start === otherLossMark) return false
   // The entry was restored from a snapshot, so its position says nothing about the cause.
@@ -24,7 +24,7 @@ export function isPowerCut({ length, span, start, lsn }: IndexEntry, chain: Chai
   const segment = segmentAt(chain, lsn as Lsn)
   if (segment === undefined || segment.isTrimmed === true || lsn < (segment.trimmedTo ?? 0))
     return true
-  return lsn >= (lostEndOf(segment)?.from ?? Number.POSITIVE_INFINITY)
+  return isPromotionGap(chain, lsn) || lsn >= (lostEndOf(segment)?.from ?? Number.POSITIVE_INFINITY)
 }
 
 /** Whether the entry is the second part of a loss that an archive has split. */
