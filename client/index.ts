@@ -53,6 +53,7 @@ export type {
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
+  MirrorStatus,
   SegmentLoss,
   SegmentMove,
   SwitchCheck,

@@ -328,7 +328,8 @@ export class Connection
     this.inbound.onRequestStart(bytes)
     const silent = acks === 0 && operation.api === 'produce'
     const parse = (): unknown => {
-      checkAcks(acks)
+      // A mirror's `acks` has other values, which its parser checks.
+      if (op !== 'changeMirror') checkAcks(acks)
       return operation.parse(frame)
     }
     const respond = ({ reply, error, throttleMs }: Outcome): void => {

@@ -44,6 +44,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['dropRestore', fields('restore')],
   ['switchLog', withSpec(fields('spec', 'expectedIndex'))],
   ['sealLog', fields()],
+  ['changeMirror', withSpec(fields('action', 'spec', 'acks'))],
   ['confirmTime', fields('time')],
   ['drainLogDir', fields('dir', 'node')],
   ['moveSegment', withSpec(fields('index', 'spec'))],

@@ -152,6 +152,7 @@ export const operations: Operations = {
   describeLoad: clusterAdmin('describe', logAdmin.describeLoad),
   confirmTime: clusterAdmin('alter', logAdmin.confirmTime),
   sealLog: clusterAdmin('alter', logAdmin.sealLog),
+  changeMirror: clusterAdmin('alter', logAdmin.changeMirror),
   drainLogDir: clusterAdmin('alter', drainLogDir),
   moveSegment: clusterAdmin('alter', logAdmin.moveSegment),
   trimLog: clusterAdmin('alter', logAdmin.trimLog),

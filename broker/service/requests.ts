@@ -5,6 +5,7 @@ import type { RecordInput } from '../../wire/batches/batch-builder.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
 import type { DecodeOutput, EncodedRecord, SchemaId } from '../../wire/schemas.ts'
 import type { SweptRange } from '../../wire/sweep.ts'
+import type { MirrorChange } from '../engine/mirror/mirror-admin.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
 import type { ClientQuota } from '../security/client-quota.ts'
@@ -303,6 +304,7 @@ export interface Requests {
   readonly checkSwitch: { readonly spec: string }
   readonly describeLoad: { readonly since?: number | undefined }
   readonly sealLog: NoParams
+  readonly changeMirror: MirrorChange
   readonly confirmTime: { readonly time: number }
   readonly moveSegment: { readonly index: number; readonly spec: string }
   readonly drainLogDir: { readonly dir: string; readonly node: string | undefined }

@@ -26,6 +26,7 @@ const adminOptions: Readonly<Record<string, readonly string[]>> = {
   listGroups: ['topic'],
   listOffsets: ['partition', 'asOf'],
   switchLog: ['expectedIndex'],
+  changeMirror: ['acks'],
   trimLog: ['force'],
   deleteAcls: ['dryRun'],
 }

@@ -31,6 +31,7 @@ import type {
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
+  MirrorStatus,
   SegmentLoss,
   SegmentMove,
   SwitchCheck,
@@ -323,6 +324,39 @@ export class Admin {
    */
   sealLog(options: AdminOptions = {}): Promise<LogSwitch> {
     return this.#sendOnce('sealLog', {}, options)
+  }
+
+  /**
+   * Starts to keep a copy of the log in a bucket, or changes the mirror's `acks`. With `both`, a write is acknowledged
+   * only once the bucket has it too. It does not wait for the copy: {@link describeLog} shows the progress.
+   * @param spec `s3://BUCKET/PREFIX`
+   * @returns the mirror's status; undefined if another call has removed it since
+   * @throws INVALID_SPEC; INVALID_REQUEST if the log has another mirror, or the prefix holds another log
+   */
+  mirrorLog(
+    spec: string,
+    options: AdminOptions & { readonly acks?: MirrorStatus['acks'] | undefined } = {},
+  ): Promise<MirrorStatus | undefined> {
+    const fields = withoutUndefined({ action: 'start', spec, acks: options.acks })
+    return this.#list('changeMirror', 'mirror', fields, options)
+  }
+
+  /**
+   * Stops copying to the mirror. Acks no longer wait for it, so this ends an outage with `acks: 'both'`.
+   * @throws INVALID_REQUEST if the log has no mirror
+   */
+  pauseMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
+    return this.#list('changeMirror', 'mirror', { action: 'pause' }, options)
+  }
+
+  /** Continues copying to a paused mirror. @throws INVALID_REQUEST if the log has no mirror */
+  resumeMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
+    return this.#list('changeMirror', 'mirror', { action: 'resume' }, options)
+  }
+
+  /** Removes the mirror, if there is one. Its objects stay in the bucket. */
+  async removeMirror(options: AdminOptions = {}): Promise<void> {
+    await this.#query('changeMirror', { action: 'remove' }, options)
   }
 
   /**
@@ -758,7 +792,7 @@ export class Admin {
     ) as Responses[Op]
   }
 
-  /** The list in one field of a query's response. */
+  /** One field of a query's response. */
   async #list<Op extends keyof Responses, Key extends keyof Responses[Op]>(
     op: Op,
     key: Key,

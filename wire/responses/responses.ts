@@ -31,6 +31,7 @@ import type {
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
+  MirrorStatus,
   SegmentLoss,
   SegmentMove,
   SwitchCheck,
@@ -103,6 +104,7 @@ export interface Responses {
   checkSwitch: SwitchCheck
   describeLoad: LoadDescription
   sealLog: LogSwitch
+  changeMirror: { mirror?: MirrorStatus }
   confirmTime: { time: number; previous: number }
   drainLogDir: LogDirDrain
   moveSegment: SegmentMove

@@ -12,8 +12,8 @@ import { failureOf, warn } from '../base/failure.ts'
 import { examples, type GlobalOptions, globalsOf, subcommandFactory } from '../base/options.ts'
 import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
-import { warnIfStale } from './log-command.ts'
 import { formatLogDirsByNode } from './log-dir-table.ts'
+import { warnIfStale } from './stale-warning.ts'
 
 const progressIntervalMs = 2000
 

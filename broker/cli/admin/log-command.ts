@@ -1,7 +1,7 @@
 // `logloom log …`: inspect and reconfigure the shared log.
 
 import { type Command, Option } from 'commander'
-import type { LogDescription, LogSwitch } from '../../../client/index.ts'
+import type { LogSwitch } from '../../../client/index.ts'
 import { windowSecondsMax } from '../../../wire/load-history.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
@@ -18,9 +18,12 @@ import {
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { progressLine, withProgress } from '../base/progress.ts'
 import { formatFields, formatTable } from '../base/table.ts'
+import { addMirrorCommand } from './log-mirror.ts'
 import { addMoveCommand } from './log-move.ts'
 import { addTakeoverCommand } from './log-takeover.ts'
+import { formatMirror } from './mirror-text.ts'
 import { formatSegments } from './segment-table.ts'
+import { warnIfStale } from './stale-warning.ts'
 
 interface SwitchOptions {
   readonly expectedIndex?: number
@@ -97,6 +100,7 @@ export function addLogCommand(program: Command): void {
     'confirm-time',
   ).action((_, command: Command) => confirmTime(globalsOf(command)))
   addMoveCommand(log)
+  addMirrorCommand(log)
   addTakeoverCommand(log)
   add('trim', 'delete the log before a position; fails if that includes live records', 'trim 40960')
     .argument('<lsn>', 'first position to keep', integer(0))
@@ -124,18 +128,12 @@ function addressFlagsOf(command: Command): readonly string[] {
     .flatMap(name => [`--${name}`, values[name] as string])
 }
 
-/** Warns if the broker could not verify that the description is current. */
-export function warnIfStale({ stale }: LogDescription, { format }: GlobalOptions): void {
-  if (stale === undefined) return
-  warn(`this may be out of date: ${stale}`, format)
-}
-
 function describe(o: GlobalOptions): Promise<void> {
   return withBroker(o.url, async client => {
     const log = await client.admin().describeLog()
     warnIfStale(log, o)
     if (o.format === 'json') return writeJson(log)
-    const { version, tail, applied, trim, segments, checkpoints = [] } = log
+    const { version, tail, applied, trim, segments, checkpoints = [], mirror } = log
     const fields = formatFields({ VERSION: version, TAIL: tail, APPLIED: applied, TRIM: trim })
     const rows = checkpoints.map(({ applied: at, bytes, createdAt, spec }) => [
       String(at),
@@ -145,7 +143,8 @@ function describe(o: GlobalOptions): Promise<void> {
     ])
     const stored =
       rows.length === 0 ? '' : `\n${formatTable(['CHECKPOINT', 'SIZE', 'CREATED', 'SPEC'], rows)}`
-    return writeText(`${fields}\n${formatSegments(segments)}${stored}`)
+    const mirrored = mirror === undefined ? '' : `\n${formatMirror(mirror)}`
+    return writeText(`${fields}\n${formatSegments(segments)}${stored}${mirrored}`)
   })
 }
 

@@ -14,7 +14,7 @@ export const exitCodes = {
   unhealthy: 10,
   /** Same as timeout(1). */
   timeout: 124,
-  /** `health --wait` or `log try` was interrupted by a signal; same codes as a shell. */
+  /** `health --wait`, `log try` or `log mirror` was interrupted by a signal; same codes as a shell. */
   stoppedBy: { SIGINT: 130, SIGTERM: 143 } as Readonly<Partial<Record<NodeJS.Signals, number>>>,
 } as const
 

@@ -5,6 +5,7 @@
 
 import type { Argument, Command, Option } from 'commander'
 import type { Client } from '../../../client/index.ts'
+import { mirrorActions } from '../admin/log-mirror.ts'
 import { applyProfile, type IdentityOptions, identityOf } from '../base/identity.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeText } from '../base/output.ts'
@@ -39,6 +40,7 @@ const argumentKinds: Readonly<Record<string, Kind>> = {
   file: 'files',
   folder: 'files',
   shell: ['bash', 'zsh', 'fish'],
+  'spec|action': mirrorActions,
 }
 /** What a `<name>` refers to, by command. */
 const nameKinds: Readonly<Record<string, Kind>> = { topic: 'topics', profile: 'profiles' }

@@ -5,6 +5,7 @@ import type { NoParams } from '../../service/requests.ts'
 import { adminParsers } from './administration.ts'
 import { groupOf, type Parsers, producerOf } from './fields.ts'
 import { groupParsers } from './groups.ts'
+import { mirrorChangeOf } from './mirror.ts'
 import * as records from './records.ts'
 import { shareGroupParsers } from './share-groups.ts'
 
@@ -43,6 +44,7 @@ export const parsers: Parsers = {
   checkSwitch: frame => ({ spec: str(frame, 'spec') }),
   describeLoad: frame => ({ since: optUint(frame, 'since') }),
   sealLog: noFields,
+  changeMirror: mirrorChangeOf,
   confirmTime: frame => ({ time: uint(frame, 'time') }),
   moveSegment: frame => ({ index: uint(frame, 'index'), spec: str(frame, 'spec') }),
   drainLogDir: frame => ({ dir: str(frame, 'dir'), node: optStr(frame, 'node') }),

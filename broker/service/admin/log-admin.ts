@@ -2,6 +2,7 @@
 
 import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
 import { nativePlacements } from '../../../loglets/native/placement.ts'
+import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../engine/log-operations.ts'
@@ -12,6 +13,8 @@ import type { ServiceRules } from '../topic-hooks.ts'
 
 /** Bounded so that the response fits in a frame. */
 const degradedSegmentsListedMax = 1000
+/** Longer than a write to a healthy bucket takes. */
+const mirrorWaitMsMax = 2000
 
 /** Describes the log. If this broker cannot catch up, the result has the reason in `stale`. */
 export const describeLog: OpHandler<'describeLog'> = async context => {
@@ -33,12 +36,21 @@ export const describeLog: OpHandler<'describeLog'> = async context => {
     return { ...log, segments }
   }
   try {
-    await context.broker.fresh()
+    await catchUp(context)
     return describe()
   } catch (error) {
     if (!(error instanceof LogloomError) || error.code !== 'LOG_UNAVAILABLE') throw error
     return { ...describe(), stale: error.message }
   }
+}
+
+/** A read barrier that gives up if it may be waiting for the mirror. @throws LOG_UNAVAILABLE */
+function catchUp({ broker }: ServiceContext): Promise<void> {
+  if (broker.describeMirror()?.acks !== 'both') return broker.fresh()
+  return withTimeout(broker.clock, mirrorWaitMsMax, broker.fresh(), () => {
+    const message = `the broker has not caught up within ${mirrorWaitMsMax} ms, and may be waiting for the mirror`
+    throw new LogloomError('LOG_UNAVAILABLE', message)
+  })
 }
 
 /** A log position that covers everything acknowledged before the request. */
@@ -66,6 +78,13 @@ export const describeLoad: OpHandler<'describeLoad'> = ({ stats }, { since }) =>
 
 export const sealLog: OpHandler<'sealLog'> = async context => {
   return { ...(await context.broker.sealLog()) }
+}
+
+/** Needs neither apply nor a read barrier, which may both be waiting for the mirror. */
+export const changeMirror: OpHandler<'changeMirror'> = async ({ broker }, change) => {
+  await broker.changeMirror(change)
+  const mirror = broker.describeMirror()
+  return mirror === undefined ? {} : { mirror }
 }
 
 export const confirmTime: OpHandler<'confirmTime'> = ({ broker }, { time }) => {

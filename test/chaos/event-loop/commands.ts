@@ -372,6 +372,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   describeRestore: [{ fields: async world => ({ restore: await world.restored() }) }],
   switchLog: [{ fields: () => ({ spec: 'memory' }) }],
   sealLog: plain,
+  changeMirror: [{ fields: () => ({ action: 'remove' }) }],
   confirmTime: [{ fields: () => ({ time: Date.now() }) }],
   drainLogDir: [{ fields: () => ({ dir: '/none' }), refused: 'any' }],
   moveSegment: [{ fields: () => ({ index: 0, spec: 'memory' }), refused: 'any' }],

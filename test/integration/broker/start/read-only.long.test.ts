@@ -116,6 +116,7 @@ describe('a read-only broker', () => {
         () => admin.deleteTopic('t'),
         () => admin.deleteGroup('g'),
         () => admin.sealLog(),
+        () => admin.pauseMirror(),
         () => admin.switchLog(spec()),
         () => admin.moveSegment(1, spec('other')),
         () => admin.trimLog(1),

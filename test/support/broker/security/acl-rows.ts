@@ -332,6 +332,7 @@ export const rows: readonly Row[] = [
   { op: 'switchLog', needs: cluster('alter'), fields: () => ({ spec: 'memory' }) },
   { op: 'confirmTime', needs: cluster('alter'), fields: () => ({ time: Date.now() }) },
   { op: 'sealLog', needs: cluster('alter'), fields: nothing },
+  { op: 'changeMirror', needs: cluster('alter'), fields: () => ({ action: 'remove' }) },
   {
     op: 'moveSegment',
     needs: cluster('alter'),

@@ -1,0 +1,161 @@
+// `logloom log mirror`: starts, shows, pauses, resumes and removes the copy of the log in a bucket.
+//
+// The brokers keep all state, so an interrupted command changes nothing and can be run again.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import type { Admin, MirrorStatus } from '../../../client/index.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
+import { withBroker } from '../base/broker-client.ts'
+import { exitCodes } from '../base/exit-codes.ts'
+import { warn } from '../base/failure.ts'
+import { type GlobalOptions, subcommandFactory } from '../base/options.ts'
+import { writeResult } from '../base/output.ts'
+import { printableLine } from '../base/printable.ts'
+import { progressLine } from '../base/progress.ts'
+import { onStopSignal } from '../base/stop-signal.ts'
+import { formatMirror, summarizeMirror } from './mirror-text.ts'
+import { warnIfStale } from './stale-warning.ts'
+
+interface MirrorOptions extends GlobalOptions {
+  readonly acks?: MirrorStatus['acks']
+  readonly wait: boolean
+}
+
+export const mirrorActions: readonly string[] = ['pause', 'resume', 'remove']
+
+const pollMs = 200
+
+export function addMirrorCommand(log: Command): void {
+  subcommandFactory(log)(
+    'mirror',
+    'keep a copy of the log in a bucket, or show its status',
+    'mirror s3://backups/orders',
+    'mirror s3://backups/orders --acks both',
+    'mirror',
+    'mirror pause',
+  )
+    .argument('[spec|action]', 'an s3:// URL, or pause, resume or remove', parseTarget)
+    .addOption(
+      new Option(
+        '--acks <sides>',
+        'which sides must have a write before its ack; a new mirror has primary',
+      ).choices(['primary', 'both']),
+    )
+    .option('--no-wait', 'do not wait until the mirror has caught up')
+    .action((target: string | undefined, _, command: Command) => {
+      const o = command.optsWithGlobals<MirrorOptions>()
+      if (o.acks !== undefined && (target === undefined || mirrorActions.includes(target)))
+        command.error("error: --acks needs the mirror's s3:// URL")
+      return withBroker(o.url, client => run(client.admin(), target, o)).catch(explainOldBroker)
+    })
+}
+
+function parseTarget(text: string): string {
+  if (text.includes('://') || mirrorActions.includes(text)) return text
+  throw new InvalidArgumentError('It must be an s3:// URL, pause, resume or remove.')
+}
+
+function explainOldBroker(cause: unknown): never {
+  if (!hasCode(cause, ['UNKNOWN_OP'])) throw cause
+  const hint = 'upgrade all brokers to 0.15.0 or later'
+  throw new LogloomError('UNKNOWN_OP', 'this broker does not support mirrors', {}, { cause, hint })
+}
+
+async function run(admin: Admin, target: string | undefined, o: MirrorOptions): Promise<void> {
+  if (target === undefined) return show(admin, o)
+  if (target === 'pause') return pause(admin, o)
+  if (target === 'remove') return remove(admin, o)
+  const started = await (target === 'resume'
+    ? admin.resumeMirror()
+    : admin.mirrorLog(target, { acks: o.acks }))
+  const mirror = o.wait ? await awaitCatchUp(admin, started, o) : checkRunning(started)
+  if (!o.wait && mirror.problem !== undefined) warn(mirror.problem, o.format)
+  await report(mirror, o)
+}
+
+async function show(admin: Admin, o: GlobalOptions): Promise<void> {
+  const log = await admin.describeLog()
+  const { mirror = null } = log
+  warnIfStale(log, o)
+  await writeResult(o.format, { mirror }, mirror ? formatMirror(mirror) : noMirror)
+}
+
+const noMirror = 'the log has no mirror\n'
+
+async function pause(admin: Admin, o: GlobalOptions): Promise<void> {
+  const mirror = await admin.pauseMirror()
+  if (mirror?.acks === 'both')
+    warn('acks no longer wait for the mirror, until it is resumed and has caught up', o.format)
+  await report(mirror, o)
+}
+
+async function remove(admin: Admin, o: GlobalOptions): Promise<void> {
+  const { mirror } = await admin.describeLog()
+  await admin.removeMirror()
+  const text =
+    mirror && `removed the mirror ${printableLine(mirror.spec)}; its objects stay in the bucket\n`
+  await writeResult(o.format, { mirror: null }, text ?? noMirror)
+}
+
+function report(mirror: MirrorStatus | undefined, { format }: GlobalOptions): Promise<void> {
+  const text = mirror ? summarizeMirror(mirror) : noMirror
+  return writeResult(format, { mirror: mirror ?? null }, text)
+}
+
+/** Waits until the mirror has all earlier writes and its `acks` hold, or for a stop signal. @returns the last status */
+async function awaitCatchUp(
+  admin: Admin,
+  started: MirrorStatus | undefined,
+  o: GlobalOptions,
+): Promise<MirrorStatus> {
+  const startedMs = performance.now()
+  const line = progressLine(o)
+  const stop = new AbortController()
+  const release = onStopSignal(signal => {
+    process.exitCode = exitCodes.stoppedBy[signal]
+    stop.abort()
+  })
+  try {
+    let mirror = checkRunning(started)
+    for (let reported: string | undefined; ; ) {
+      const { state, lagBytes, problem } = mirror
+      if (problem !== undefined && problem !== reported) warn(problem, o.format)
+      reported = problem
+      if (hasCaughtUp(mirror, performance.now() - startedMs)) return mirror
+      if (stop.signal.aborted) {
+        warn('stopped waiting, but the mirror keeps running: see `logloom log mirror`', o.format)
+        return mirror
+      }
+      line.show(`mirror: ${state}, ${formatBytes(lagBytes)} left`)
+      await sleep(pollMs)
+      mirror = checkRunning((await admin.describeLog()).mirror)
+    }
+  } finally {
+    line.end()
+    release()
+  }
+}
+
+/** A resumed mirror is `asynchronous` at once, however far it is behind, so the lag counts too. */
+function hasCaughtUp({ acks, state, lagMs }: MirrorStatus, waitedMs: number): boolean {
+  if (acks === 'both') return state === 'synchronous'
+  return state === 'asynchronous' && lagMs <= waitedMs
+}
+
+/** @throws INVALID_REQUEST if waiting would not help */
+function checkRunning(mirror: MirrorStatus | undefined): MirrorStatus {
+  const failure = (message: string, hint: string): LogloomError =>
+    new LogloomError('INVALID_REQUEST', message, {}, { hint })
+  if (mirror === undefined)
+    throw failure('another command removed the mirror', 'start it again if you need it')
+  if (mirror.state === 'paused')
+    throw failure('another command paused the mirror', 'run `logloom log mirror resume`')
+  if (mirror.state === 'diverged')
+    throw failure(
+      `the mirror ${mirror.spec} has diverged: ${mirror.problem ?? 'it has entries that the log lacks'}`,
+      'promote the mirror, or run `logloom log mirror remove` and start another',
+    )
+  return mirror
+}
