@@ -9,6 +9,8 @@ import { hardware } from './limits/hardware.ts'
 import { http } from './limits/http.ts'
 import { securityCost } from './limits/security-cost.ts'
 import { throughput } from './limits/throughput.ts'
+import { mirrorCost } from './mirror/cost.ts'
+import { promotion } from './mirror/promotion.ts'
 import { nodeScaling } from './nodes/scenario.ts'
 import { disaggregated } from './paper/disaggregated.ts'
 import { move } from './paper/move.ts'
@@ -80,5 +82,7 @@ export const scenarios: readonly Scenario[] = [
   storage,
   storageStart,
   onePartition,
+  mirrorCost,
+  promotion,
   kafkaLoglet,
 ]

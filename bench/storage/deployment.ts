@@ -33,7 +33,7 @@ export async function createDeployment(
 }
 
 export async function withAdmin<T>(
-  { url }: Server,
+  { url }: Pick<Server, 'url'>,
   work: (admin: Admin) => Promise<T>,
 ): Promise<T> {
   const client = await connect(url)

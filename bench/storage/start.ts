@@ -33,11 +33,11 @@ interface Result {
   readonly rows: readonly { readonly length: number; readonly starts: readonly Start[] }[]
 }
 
-const topic = 'bench'
-const shape = { topic, partitions: 16, recordBytes: 1024, batchBytes: 65_536 } as const
+export const topic = 'bench'
+export const shape = { topic, partitions: 16, recordBytes: 1024, batchBytes: 65_536 } as const
 const producers = 3
 /** Estimated fill rate, in bytes per second. */
-const fillRate = 80e6
+export const fillRate = 80e6
 
 export const storageStart = scenario<Params, Result>({
   name: 'storage-start',
@@ -84,7 +84,7 @@ export const storageStart = scenario<Params, Result>({
 })
 
 /** Appends at full speed, aiming for less than `bytes`. @returns the bytes of the acked record values */
-async function fill({ url }: Server, bytes: number): Promise<number> {
+export async function fill({ url }: Pick<Server, 'url'>, bytes: number): Promise<number> {
   const seconds = Math.min(20, bytes / (3 * fillRate))
   const inFlight = Math.min(128, Math.ceil(bytes / producers / shape.batchBytes))
   const options = { ...shape, url, hello: true, inFlight, seconds }
@@ -92,7 +92,7 @@ async function fill({ url }: Server, bytes: number): Promise<number> {
   return results.reduce((sum, result) => sum + result.bytes, 0)
 }
 
-async function sendOne({ url }: Server): Promise<void> {
+export async function sendOne({ url }: Server): Promise<void> {
   const client = await connect(url)
   try {
     await client.producer({ lingerMs: 0 }).send(topic, { value: 'first' })

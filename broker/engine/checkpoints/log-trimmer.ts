@@ -168,7 +168,8 @@ export class LogTrimmer {
     await this.ensureCheckpoint(safe, isUrgent)
     // An older state may cover the trim. Its replay then needs the entries that deleted or relocated the batches.
     if (checkpointer.isOutdated) await log.sync()
-    await log.prefixTrim(safe as Lsn)
+    // A mirror may have been started meanwhile.
+    await log.prefixTrim((mirror?.limit(safe, isRequired) ?? safe) as Lsn)
     await log.truncate()
     await this.announce()
     return checkpointer.lastChangedBytes

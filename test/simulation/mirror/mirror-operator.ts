@@ -197,6 +197,8 @@ export class MirrorOperator {
   private async destroyMirror(): Promise<void> {
     const { createBucket, driver, history, reached, site, world } = this.options
     this.version = Infinity
+    // A shipper that opens it during the deletion finds an earlier tail.
+    this.mayReseed = true
     history.forgetMirror()
     await this.bucket.destroy()
     await driver.latency(2000)
