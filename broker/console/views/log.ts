@@ -1,4 +1,4 @@
-// The Log view: the segment chain, a form to switch loglets, and the effect of switches on throughput and latency.
+// The Log view: the segment chain, the mirror, a form to switch loglets, and the effect of switches on the load.
 
 import type { LogDescription, LogSegment } from '../../../client/index.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
@@ -7,6 +7,7 @@ import { count } from '../format.ts'
 import { locationOf } from '../segment-location.ts'
 import { clusterDenial, showError, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
+import { mirrorCard } from './mirror.ts'
 import { switchForm } from './switch-form.ts'
 import { switchesCard } from './switches.ts'
 
@@ -20,12 +21,14 @@ export const logView: View = context => {
   if (denial !== undefined) return fill(main, heading(['Log']), denial)
   const errors = h('div')
   const chain = h('div')
+  const mirror = h('div')
   const segments = pagedTable('Segments', segmentColumns, '')
   fill(
     main,
     heading(['Log']),
     errors,
     card('Chain', chain, switchForm(context)),
+    mirror,
     loadPlots(context, 'p99 latency', [
       { name: 'append p99', color: '--purple', value: point => point.appendP99Ms },
       { name: 'produce p99', color: '--orange', value: point => point.p99Ms },
@@ -39,6 +42,7 @@ export const logView: View = context => {
     else showError(errors, error)
     if (log === undefined) return
     refill(chain, ...chainOf(log))
+    refill(mirror, log.mirror && mirrorCard(log.mirror))
     const color = colorsOf(log)
     segments.show(log.segments.map(s => ({ ...s, color: color(s.spec) })).reverse())
   }, signal)
