@@ -11,6 +11,7 @@ import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { type LogSources, logMetrics } from './log-metrics.ts'
+import { mirrorMetrics } from './mirror-metrics.ts'
 import { type SecuritySources, securityMetrics } from './security-metrics.ts'
 import { switchMetrics } from './switch-metrics.ts'
 import { topicMetrics } from './topic-metrics.ts'
@@ -82,6 +83,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   logMetrics(families, options)
   switchMetrics(families, broker, gateway)
   logDirMetrics(families, options)
+  mirrorMetrics(families, broker)
   connectionMetrics(families, gateway)
   securityMetrics(families, options)
   backendMetrics(families, options)

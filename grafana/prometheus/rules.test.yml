@@ -31,6 +31,73 @@ tests:
             exp_annotations:
               summary: 'a:1 cannot append to or read the log'
               runbook_url: docs/guides/alerts.md#logloomlogunavailable
+  # One alert per cluster. A paused mirror is neither lagging nor failing, and a healthy one fires nothing.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_mirror_lag_seconds{job="slow",instance="a:1"}'
+        values: '120x20'
+      - series: 'logloom_mirror_lag_seconds{job="slow",instance="a:2"}'
+        values: '90x20'
+      - series: 'logloom_mirror_lag_seconds{job="broken",instance="b:1"}'
+        values: '0x20'
+      - series: 'logloom_mirror_failing{job="broken",instance="b:1"}'
+        values: '1x20'
+      - series: 'logloom_mirror_lag_seconds{job="paused",instance="c:1"}'
+        values: '900x20'
+      - series: 'logloom_mirror_failing{job="paused",instance="c:1"}'
+        values: '1x20'
+      - series: 'logloom_mirror_lag_seconds{job="healthy",instance="d:1"}'
+        values: '1x20'
+      - series: 'logloom_mirror_failing{job="healthy",instance="d:1"}'
+        values: '0x20'
+      - series: 'logloom_mirror_state{job="slow",instance="a:1",acks="primary",state="paused"}'
+        values: '0x20'
+      - series: 'logloom_mirror_state{job="slow",instance="a:1",acks="primary",state="synchronous"}'
+        values: '0x20'
+      - series: 'logloom_mirror_state{job="paused",instance="c:1",acks="both",state="paused"}'
+        values: '1x20'
+      - series: 'logloom_mirror_state{job="paused",instance="c:1",acks="both",state="synchronous"}'
+        values: '0x20'
+      - series: 'logloom_mirror_state{job="healthy",instance="d:1",acks="both",state="synchronous"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomMirrorLagHigh
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: 'slow'
+            exp_annotations:
+              summary: 'the mirror is 2m 0s behind'
+              runbook_url: docs/guides/alerts.md#logloommirrorlaghigh
+      - alertname: LogloomMirrorFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: 'broken'
+            exp_annotations:
+              summary: 'the mirror cannot be written'
+              runbook_url: docs/guides/alerts.md#logloommirrorfailing
+      - alertname: LogloomMirrorStopped
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: 'paused'
+              state: 'paused'
+            exp_annotations:
+              summary: 'new writes are not copied to the mirror (paused)'
+              runbook_url: docs/guides/alerts.md#logloommirrorstopped
+      - alertname: LogloomMirrorNotSynchronous
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: 'paused'
+            exp_annotations:
+              summary: 'the mirror has acks=both, but may lack acknowledged writes'
+              runbook_url: docs/guides/alerts.md#logloommirrornotsynchronous
   - interval: 1m
     input_series:
       - series: 'logloom_log_damaged_ranges{instance="a:1"}'

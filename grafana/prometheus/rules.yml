@@ -142,6 +142,38 @@ groups:
         annotations:
           summary: '{{ $labels.engine }} has not responded to {{ $labels.instance }} for {{ $value | humanizeDuration }}'
           runbook_url: docs/guides/alerts.md#logloomenginesilent
+      - alert: LogloomMirrorLagHigh
+        expr: 'max by (job) (logloom_mirror_lag_seconds) > 60 unless on (job) max by (job, state) (logloom_mirror_state{state=~"paused|diverged"}) == 1'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the mirror is {{ $value | humanizeDuration }} behind'
+          runbook_url: docs/guides/alerts.md#logloommirrorlaghigh
+      - alert: LogloomMirrorFailing
+        expr: 'max by (job) (logloom_mirror_failing) == 1 unless on (job) max by (job, state) (logloom_mirror_state{state=~"paused|diverged"}) == 1'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the mirror cannot be written'
+          runbook_url: docs/guides/alerts.md#logloommirrorfailing
+      - alert: LogloomMirrorStopped
+        expr: 'max by (job, state) (logloom_mirror_state{state=~"paused|diverged"}) == 1'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'new writes are not copied to the mirror ({{ $labels.state }})'
+          runbook_url: docs/guides/alerts.md#logloommirrorstopped
+      - alert: LogloomMirrorNotSynchronous
+        expr: 'max by (job) (logloom_mirror_state{acks="both", state="synchronous"}) == 0'
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'the mirror has acks=both, but may lack acknowledged writes'
+          runbook_url: docs/guides/alerts.md#logloommirrornotsynchronous
       - alert: LogloomEventLoopBlocked
         expr: '(nodejs_eventloop_lag_p99_seconds and on (job, instance) logloom_build_info) > 0.5'
         for: 5m

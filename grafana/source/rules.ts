@@ -49,6 +49,8 @@ const jobDeliveries =
   '"topic", "$1", "group", "(.+)[.]workers")'
 const activeOrPaused = `(${jobsIn('running')} > 0 or ${jobDeliveries} > 0 or logloom_jobs_paused > 0)`
 
+const stoppedMirror = 'max by (job, state) (logloom_mirror_state{state=~"paused|diverged"})'
+
 /** Applies `of` to the free space of each directory. Older brokers report only their data directory. */
 function perDisk(of: (freeBytes: string) => string): string {
   return `(${of('logloom_log_dir_free_bytes')} or on (job, instance) ${of('logloom_storage_disk_free_bytes')})`
@@ -214,6 +216,38 @@ export const alerts: readonly Alert[] = [
     severity: 'critical',
     summary:
       '{{ $labels.engine }} has not responded to {{ $labels.instance }} for {{ $value | humanizeDuration }}',
+  },
+  {
+    name: 'LogloomMirrorLagHigh',
+    value: 'max by (job) (logloom_mirror_lag_seconds)',
+    condition: `> 60 unless on (job) ${stoppedMirror} == 1`,
+    for: '5m',
+    severity: 'warning',
+    summary: 'the mirror is {{ $value | humanizeDuration }} behind',
+  },
+  {
+    name: 'LogloomMirrorFailing',
+    value: 'max by (job) (logloom_mirror_failing)',
+    condition: `== 1 unless on (job) ${stoppedMirror} == 1`,
+    for: '2m',
+    severity: 'warning',
+    summary: 'the mirror cannot be written',
+  },
+  {
+    name: 'LogloomMirrorStopped',
+    value: stoppedMirror,
+    condition: '== 1',
+    for: '5m',
+    severity: 'warning',
+    summary: 'new writes are not copied to the mirror ({{ $labels.state }})',
+  },
+  {
+    name: 'LogloomMirrorNotSynchronous',
+    value: 'max by (job) (logloom_mirror_state{acks="both", state="synchronous"})',
+    condition: '== 0',
+    for: '15m',
+    severity: 'critical',
+    summary: 'the mirror has acks=both, but may lack acknowledged writes',
   },
   {
     name: 'LogloomEventLoopBlocked',

@@ -1,4 +1,4 @@
-// The dashboard for switches, loglets, log directories, the segment chain, cleaning and tiered storage.
+// The dashboard for switches, loglets, log directories, the segment chain, cleaning, tiered storage and the mirror.
 
 import { VisibilityMode } from '@grafana/grafana-foundation-sdk/common'
 import {
@@ -311,6 +311,20 @@ export const log = baseDashboard(
       .withPanel(
         graph('Tiering failures', 'They are retried; `logloom health` shows the cause.', 'ops', {
           failures: orZero(rate(ofCluster('logloom_tier_failures_total'))),
+        }),
+      ),
+  )
+
+  .withRow(
+    collapsedRow('Mirror')
+      .withPanel(
+        graph('Mirror lag', 'Age of the oldest write that a promotion would lose.', 's', {
+          lag: max('logloom_mirror_lag_seconds'),
+        }),
+      )
+      .withPanel(
+        graph('Mirror backlog', 'Log bytes that are not in the bucket yet.', 'bytes', {
+          lag: max('logloom_mirror_lag_bytes'),
         }),
       ),
   )

@@ -31,6 +31,13 @@ const read = (path: string): string => readFileSync(join(rootDirectory, path), '
 /** Queries that return no data on a healthy cluster, with the fault that each needs. */
 const needsFault: Readonly<Record<string, string>> = {
   'alert LogloomCertExpiring': 'nodes with certificates',
+  // See mirror.long.test.ts.
+  'alert LogloomMirrorLagHigh': 'a mirror',
+  'alert LogloomMirrorFailing': 'a mirror',
+  'alert LogloomMirrorStopped': 'a mirror',
+  'alert LogloomMirrorNotSynchronous': 'a mirror',
+  'log: Mirror lag': 'a mirror',
+  'log: Mirror backlog': 'a mirror',
 }
 
 describe('the dashboards and rules', () => {
