@@ -10,20 +10,16 @@ export function formatMirrorLag({ lagMs, lagBytes }: MirrorStatus): string {
 
 /** What the mirror's state means for the data, as a sentence without the final period. */
 export function mirrorGuarantee({ state, acks, tail }: MirrorStatus): string {
-  switch (state) {
-    case 'connecting':
-      return 'the bucket has not been checked yet'
-    case 'seeding':
-      return tail === undefined
+  const guarantees: Readonly<Record<MirrorStatus['state'], string>> = {
+    connecting: 'the bucket has not been checked yet',
+    seeding:
+      tail === undefined
         ? 'it cannot be promoted until the first copy is complete'
-        : `a promotion would lose the log from position ${tail} on`
-    case 'asynchronous':
-      return `acks do not wait for it${acks === 'both' ? ' yet' : ''}, so a promotion can lose the latest writes`
-    case 'synchronous':
-      return 'it has every acknowledged write'
-    case 'paused':
-      return 'new writes are not copied'
-    case 'diverged':
-      return 'it has entries that the log lacks, and is no longer written'
+        : `a promotion would lose the log from position ${tail} on`,
+    asynchronous: `acks do not wait for it${acks === 'both' ? ' yet' : ''}, so a promotion can lose the latest writes`,
+    synchronous: 'it has every acknowledged write',
+    paused: 'new writes are not copied',
+    diverged: 'it has entries that the log lacks, and is no longer written',
   }
+  return guarantees[state]
 }
