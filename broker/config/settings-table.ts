@@ -118,7 +118,7 @@ const storage = {
     '',
     'the `storage` of a log that an empty standalone broker takes over, and continues on its disks',
   ),
-  removeMirror: text('', 'id of a mirror to remove at startup, from the message of a failed start'),
+  removeMirror: text('', 'id of a mirror to remove at startup, if the broker cannot start with it'),
   data: text('./.logloom', 'data directory; optional for a `memory` log'),
   logDirs: list(
     'directories for `file` loglets and replicas, one per disk; by default the data directory',

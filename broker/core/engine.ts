@@ -244,7 +244,8 @@ export class Engine {
       machine,
       checkpointer: this.checkpointer,
       knownTail: () => this.applier.tail,
-      checkTail: () => this.barrier.checkTail(),
+      // A shutdown waits for the mirror, but no longer reconfigures the log.
+      checkTail: () => (this.stopping.signal.aborted ? log.checkTail() : this.barrier.checkTail()),
     })
     this.mirroring = new Mirroring(this.mirrorContext, {
       cluster: options.mirror?.cluster,

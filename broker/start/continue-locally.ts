@@ -18,14 +18,17 @@ export async function continueLocally(
   await awaitBackend(reconfigure, { clock: nodeClock, logger, shouldWait: isOutage })
 }
 
-/** Call it once the broker is open. The oldest of the bucket's sessions would otherwise remain the maintenance leader. */
+/** Call it once the broker is open. A session from the bucket would otherwise remain the maintenance leader. */
 export async function finishLeaving(
   log: VirtualLog,
   broker: Broker,
   logger: BrokerLogger,
 ): Promise<void> {
   await broker.endSessions(() => true)
-  await log.annotate(({ location: _, ...chain }) => ({ ...chain, version: chain.version + 1 }))
+  await log.annotate(chain => {
+    const { location: _, ...local } = chain
+    return { ...local, version: chain.version + 1 }
+  })
   const hint = `run \`logloom log move all ${lastSegment(log.chain).spec}\` for the earlier records`
   logger.info({ hint }, 'the log has left the bucket')
 }

@@ -91,6 +91,8 @@ type HoldRow = [hold: string, begunAt: number, until: number]
 
 /** How far producer ids jump over discarded entries. */
 const lostProducerIds = 2 ** 24
+/** How far the ids of topics and ACLs jump at a promotion. */
+const lostTopicIds = 2 ** 22
 const noEffect: ApplyResult = { applied: [] }
 /**
  * The meta row's `version` at `baseLevel`. At higher levels, `version` is the finalized level, because releases up to
@@ -300,6 +302,10 @@ export class StateMachine {
       this.lose(at, Math.min(to, at + lostSpan), isPromotion)
       this.topics.firstOffset += lostOffsets
       this.producers.nextProducerId += lostProducerIds
+      if (!isPromotion) continue
+      // Clients keep running through a promotion, with the ids that they know.
+      this.topics.nextTopicId += lostTopicIds
+      this.security.registry.nextAclId += lostTopicIds
     }
   }
 

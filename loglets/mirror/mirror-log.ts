@@ -199,9 +199,11 @@ export class MirrorLog {
     if (failure !== undefined) throw failure
   }
 
-  /** Ends all calls. */
+  /** Ends all calls. A write of the chain that was already sent may still take effect. */
   close(): Promise<void> {
-    return this.view.close()
+    const closed = this.view.close()
+    void this.view.endWrites()
+    return closed
   }
 
   private get loglet(): Loglet {

@@ -14,6 +14,7 @@ const exceptions: Readonly<Record<string, string>> = {
     '`storage` is a bucket, where a node looks for a metastore that has moved',
   'broker/config/storage-defaults.ts': '`storage` is a bucket',
   'broker/start/move-segments.ts': '`storage` is a bucket, to which the segments must move',
+  'broker/start/open-mirror.ts': 'a mirror is promoted with `storage`, which is a bucket',
   'broker/start/startup-errors.ts': '`storage` is a bucket, which a hint names',
   'broker/start/start-broker.ts': '`memory` without `data` selects a broker without a directory',
   'broker/start/open-log.ts': 'constructs the native loglet, which needs no check on other nodes',

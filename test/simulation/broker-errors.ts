@@ -3,8 +3,8 @@
 import { chainChangeErrors, diskErrors, proposeErrors, unavailable } from './expected-errors.ts'
 import type { Codes, LogLines } from './strict.ts'
 
-/** The broker has stopped, because the log was trimmed past its state or because of its disk. */
-const stopped = ['SHUTTING_DOWN', 'STATE_BEHIND']
+/** The broker has stopped, because the log was trimmed past its state, because of its disk, or for a promotion. */
+const stopped = ['SHUTTING_DOWN', 'STATE_BEHIND', 'NODE_FENCED']
 const read = [...unavailable, ...stopped]
 const background = [...chainChangeErrors, ...proposeErrors, ...stopped, 'LOG_UNAVAILABLE']
 

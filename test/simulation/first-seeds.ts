@@ -89,6 +89,18 @@ export const otherSeeds: SeedTable = {
       'trimmed',
     ],
   },
+  mirror: {
+    seeds: 12,
+    states: [
+      'promoted a synchronous mirror',
+      'promoted an asynchronous mirror',
+      'primary destroyed',
+      'old primary fenced',
+      'records lost',
+      'task: destroy',
+      'failed back',
+    ],
+  },
   register: {
     seeds: 100,
     states: [

@@ -5,7 +5,6 @@ import { type Content, contentOf } from '../../../loglets/metastore/handover.ts'
 import { compareWithLog } from '../../../loglets/mirror/compare.ts'
 import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
-import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -59,7 +58,7 @@ export function checkAgainstMirror(context: Pick<MirrorContext, 'log'>, spec: st
   }
   if (canLoseEntries(context, spec))
     reject('can lose entries that the mirror already has', 'run `logloom log mirror remove` first')
-  if (locationOf(spec) === locationOf(mirror.spec))
+  if (isSameLocation(context, spec, mirror.spec))
     reject('is the address of the mirror', 'choose another prefix')
 }
 
@@ -89,15 +88,15 @@ function checkLog(
   current: MirrorConfig | undefined,
 ): void {
   const { log, settings } = options
-  const location = locationOf(spec)
-  if (current !== undefined && (locationOf(current.spec) !== location || current.failure))
+  const isThere = (other: string): boolean => other !== '' && isSameLocation(options, spec, other)
+  if (current !== undefined && (!isThere(current.spec) || current.failure))
     throw invalid(`the log has the mirror ${current.spec}`, 'run `logloom log mirror remove` first')
   const used = [
     ...logletsOf(log.chain).map(loglet => loglet.spec),
     settings.tierTo,
     settings.storage,
   ]
-  if (used.some(each => each !== '' && locationOf(each) === location))
+  if (used.some(isThere))
     throw invalid(`the log itself uses ${spec}`, 'choose another bucket or prefix')
   const lost = log.lostSegments()
   const weak = [lastSegment(log.chain), ...log.volatileSegments()].find(
@@ -173,6 +172,10 @@ async function withMirror<T>(
   } finally {
     await mirror.close()
   }
+}
+
+function isSameLocation({ log }: Pick<MirrorContext, 'log'>, a: string, b: string): boolean {
+  return log.registry.properties(a).location === log.registry.properties(b).location
 }
 
 function invalid(message: string, hint: string): LogloomError {

@@ -23,6 +23,7 @@ export interface MirrorMaintenanceOptions extends MirrorContext {
 }
 
 const checkIntervalMs = 100
+const collectIntervalMs = 1000
 const retryBackoff = { baseMs: 200, maxMs: 30_000 }
 /** Acks begin to wait for the mirror once it is this close. */
 const enforceLagMsMax = 3000
@@ -39,12 +40,12 @@ export class MirrorMaintenance {
     // A deletion takes seconds.
     const { mirror } = this.options
     return Promise.race([
-      this.repeat(() => this.check()),
-      this.repeat(() => mirror.collectGarbage()),
+      this.repeat(checkIntervalMs, () => this.check()),
+      this.repeat(collectIntervalMs, () => mirror.collectGarbage()),
     ])
   }
 
-  private async repeat(work: () => Promise<void>): Promise<never> {
+  private async repeat(intervalMs: number, work: () => Promise<void>): Promise<never> {
     const { clock, reporter, signal } = this.options
     for (let failures = 0; ; ) {
       try {
@@ -56,7 +57,7 @@ export class MirrorMaintenance {
         reporter.failed(error as Error)
         await clock.sleep(backoffMs(retryBackoff, failures++), signal)
       }
-      await clock.sleep(checkIntervalMs, signal)
+      await clock.sleep(intervalMs, signal)
     }
   }
 

@@ -72,7 +72,7 @@ export function mirrorFindings(
   } else if (state === 'paused')
     findings.push(degraded(`run \`logloom log mirror resume\`: ${mirror} is paused, and is ${lag}`))
   else if (problem !== undefined)
-    findings.push(degraded(`check the bucket and its credentials: ${mirror} is ${lag}${cause}`))
+    findings.push(degraded(`repair the mirror, or replace it: ${mirror} is ${lag}${cause}`))
   else if (state === 'seeding' && tail === undefined)
     findings.push(
       noted(`${mirror} cannot be promoted yet: ${formatBytes(lagBytes)} are left to copy`),

@@ -4,6 +4,7 @@
 import { LogletSealedError } from '../../../loglets/contract.ts'
 import { MirrorPromotedError } from '../../../loglets/mirror/mirror-metastore.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { NotOwnerError } from '../../../loglets/virtual-log/ownership.ts'
 import { sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
@@ -11,6 +12,7 @@ import type { Finding } from '../../host/health.ts'
 import { LogThrottle } from '../../host/log-throttle.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import type { MirrorOptions } from '../broker-options.ts'
+import { notOwner } from '../not-owner.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import { MirrorGate } from './mirror-gate.ts'
 import { MirrorPeers, type PeerStatus } from './mirror-peers.ts'
@@ -204,7 +206,8 @@ export class Mirroring {
     this.failingSince ??= clock.now()
     const isDiverged = error instanceof MirrorDivergedError
     if (isDiverged || clock.now() - this.failingSince >= reportAfterMs) {
-      progress.problem = error.message
+      const hint = error instanceof NotOwnerError ? `; ${notOwner(error).hint}` : ''
+      progress.problem = error.message + hint
       if (this.logThrottle.isDue)
         logger?.warn({ spec, error: error.message }, 'cannot write to the mirror')
     }

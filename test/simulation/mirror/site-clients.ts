@@ -13,7 +13,6 @@ import type { Site } from './site.ts'
 /** Its old records are deleted. The other partition keeps all, so they are relocated. */
 const shortLived = 1
 const responseTimeoutMs = 1000
-const readErrors = [...brokerErrors.staleRead, 'NODE_FENCED']
 
 export class SiteClients {
   /** While false, they send nothing. */
@@ -42,7 +41,7 @@ export class SiteClients {
       this.repeat(partition === 0 ? 800 : 200, proposeErrors, broker =>
         this.produce(broker, topicId, partition),
       )
-    this.repeat(500, readErrors, broker => this.read(broker))
+    this.repeat(500, brokerErrors.staleRead, broker => this.read(broker))
     this.repeat(800, proposeErrors, broker => this.deleteRecords(broker, topicId))
   }
 

@@ -5,6 +5,7 @@ import { assertionBugs } from './assertion-bugs.ts'
 import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
 import { limitBugs } from './limit-bugs.ts'
+import { mirrorBugs } from './mirror-bugs.ts'
 import { operatorBugs } from './operator-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
 import { spaceBugs } from './space-bugs.ts'
@@ -30,6 +31,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...assertionBugs,
   ...kafkaBugs,
   ...limitBugs,
+  ...mirrorBugs,
   ...serviceBugs,
   ...zookeeperServerBugs,
   {

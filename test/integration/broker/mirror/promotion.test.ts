@@ -82,6 +82,7 @@ it('clients that were ahead get a gap and continue, and the old primary stays fe
   await primary.broker.changeMirror({ action: 'pause' })
   const { id = '' } = primary.broker.describeMirror() ?? {}
   const lost = await producer.send('t', { value: 'lost' })
+  const lostTopic = await client.admin().createTopic('lost')
   const gaps: ReadGap[] = []
   const reader = client.read('t', { from: 'beginning', onGap: gap => void gaps.push(gap) })
   const records = reader[Symbol.asyncIterator]()
@@ -94,6 +95,7 @@ it('clients that were ahead get a gap and continue, and the old primary stays fe
   expect(later.offset).toBe(lost.offset + 2 ** 32)
   expect(await next()).toBe('later')
   expect(gaps).toMatchObject([{ type: 'lost', offset: lost.offset + 1, next: later.offset }])
+  expect((await client.admin().createTopic('new')).topicId).toBeGreaterThan(lostTopic.topicId)
   await client.close()
   expect(await readAll(promoted)).toEqual(['kept', 'later'])
 
@@ -106,6 +108,18 @@ it('clients that were ahead get a gap and continue, and the old primary stays fe
     'kept',
     'lost',
   ])
+})
+
+it('a trim keeps the relocated records that precede the offset jump', async () => {
+  const { start } = await mirrored('both', {}, broker => send(broker, 'a'))
+  const promoted = await start({ promote: true })
+  const { broker } = promoted
+  const { maintenance, persister, stopping } = broker['engine']
+  const { applied } = broker
+  await persister.flush()
+  await maintenance.cleaner.relocateRange(0, applied, stopping.signal)
+  expect(await broker.trimLog(applied, false)).toBe(applied)
+  expect(await readAll(promoted)).toEqual(['a'])
 })
 
 it('an incomplete mirror is rejected before its primary is fenced', async () => {

@@ -4,7 +4,14 @@ import { cp, rm } from 'node:fs/promises'
 import { expect, it } from 'vitest'
 import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
-import { readAll, send, withClient } from '../../../support/broker/cluster/storage-brokers.ts'
+import { disasterRecoveryLevel } from '../../../../broker/state/feature-level.ts'
+import {
+  copyPrefix,
+  readAll,
+  send,
+  storageBrokers,
+  withClient,
+} from '../../../support/broker/cluster/storage-brokers.ts'
 import { mirrored, untilMirrored } from '../../../support/broker/start/mirrored.ts'
 import { until } from '../../../support/until.ts'
 
@@ -133,7 +140,7 @@ it('neither a copy of the directory nor a restored one overwrites it', async () 
   await rm(primary.data, { recursive: true })
   s3.requests.length = 0
   const copy = await startLocal({ data })
-  await until(() => problemsOf(copy).includes('copy'))
+  await until(() => problemsOf(copy).includes('logloom log takeover'))
   for (let i = 0; i < 5; i++) await send(copy, 'other')
   await copy.close()
   const directory = await openDataDirectory(data)
@@ -179,7 +186,7 @@ it('rejects other addresses, other logs, and loglets that can lose entries', asy
   )
   const plain = await start({ storage: spec('plain') })
   const [other, unsynced] = [await startLocal(), await startLocal({ loglet: 'file,sync=100ms' })]
-  await until(() => plain.broker.levels.has(28))
+  await until(() => plain.broker.levels.has(disasterRecoveryLevel))
   const cases = [
     [primary, spec('second'), 'INVALID_REQUEST', 'has the mirror'],
     [other, spec(), 'INVALID_REQUEST', 'holds another log'],
@@ -193,4 +200,20 @@ it('rejects other addresses, other logs, and loglets that can lose entries', asy
     await expect(broker.changeMirror({ action: 'start', spec: address })).rejects.toMatchObject(
       failure(code, text),
     )
+})
+
+it('mirrors a log that is in a bucket itself, whose copies have no mirror', async () => {
+  const setup = await storageBrokers()
+  const { spec, start } = setup
+  const primary = await start()
+  await until(() => primary.broker.levels.has(disasterRecoveryLevel))
+  await primary.broker.changeMirror({ action: 'start', spec: spec('second'), acks: 'both' })
+  await untilMirrored(primary)
+  await send(primary, 'a')
+  await primary.close()
+  copyPrefix(setup, 'copy')
+  for (const options of [{ readOnly: true }, { storage: spec('copy') }])
+    expect((await start(options)).broker.describeMirror()).toBeUndefined()
+  await send(await start(), 'b')
+  expect(await readAll(await start({ storage: spec('second'), promote: true }))).toEqual(['a', 'b'])
 })

@@ -1,0 +1,73 @@
+// Planted bugs in the fence, the ack and the trim limits of a mirror.
+
+import type { PlantedBug } from './bugs.ts'
+
+const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
+  {
+    name: 'mirror fence: a promotion does not seal',
+    file: 'loglets/mirror/promote.ts',
+    find: '(await sealAndDrain(reader.loglet)).tail',
+    replace: '(await reader.loglet.checkTail()).tail',
+  },
+  {
+    name: 'mirror fence: a primary takes a promotion for an outage',
+    file: 'broker/engine/mirror/mirroring.ts',
+    find: 'if (error instanceof MirrorPromotedError) return this.onPromoted(config)',
+    replace: '',
+    failure: 'the fence',
+  },
+  {
+    name: 'mirror fence: a promotion reuses offsets',
+    file: 'broker/engine/applier.ts',
+    find: 'machine.discard(item.from, item.to, isPromotionGap(log.chain, item.from))',
+    replace: 'machine.skip(item.from, item.to)',
+  },
+  {
+    name: 'mirror ack: one entry is applied before the mirror has it',
+    file: 'broker/engine/mirror/mirror-gate.ts',
+    find: 'lsn < (progress.report?.tail ?? 0)',
+    replace: 'lsn <= (progress.report?.tail ?? 0)',
+  },
+  {
+    name: 'mirror ack: an entry counts once it is queued',
+    file: 'broker/engine/mirror/shipper.ts',
+    find: '      await mirror.flush()',
+    replace: '      mirror.tail = mirror.next; this.publish(); await mirror.flush()',
+  },
+  {
+    name: 'mirror ack: entries from the log are not held',
+    file: 'broker/engine/applier.ts',
+    find: 'if (this.isHeld(item.lsn, entry)) return false',
+    replace: 'this.options.hold?.(item.lsn, entry)?.catch(() => {})',
+  },
+  {
+    name: 'mirror trim: the cleaner ignores the mirror',
+    file: 'broker/engine/mirror/mirror-trim.ts',
+    find: 'isRequired || isTooMuch ? before : limit',
+    replace: 'before',
+    failure: 'trimmed past a mirror',
+  },
+  {
+    name: 'mirror trim: a paused mirror holds the log without a limit',
+    file: 'broker/engine/mirror/mirror-trim.ts',
+    find: 'isRequired || isTooMuch ? before : limit',
+    replace: 'isRequired ? before : limit',
+    failure: 'the trim past the mirror',
+    lowersLimits: true,
+  },
+  {
+    name: 'mirror trim: it is trimmed up to its checkpoint, with live records',
+    file: 'broker/engine/mirror/mirror-maintenance.ts',
+    find: 'Math.min(trimPoint, trimLimitOf(kept))',
+    replace: 'trimLimitOf(kept)',
+  },
+  {
+    name: 'mirror: an incomplete copy replaces the previous one',
+    file: 'loglets/mirror/mirror-chain.ts',
+    find: 'if (chain.mirrorOf?.seedingFrom === undefined) return chain',
+    replace:
+      'if (chain.mirrorOf?.seedingFrom === undefined || chain.mirrorOf.previous) return chain',
+  },
+]
+
+export const mirrorBugs: readonly PlantedBug[] = bugs.map(bug => ({ ...bug, scenario: 'mirror' }))
