@@ -1,5 +1,6 @@
 // Connects a broker to what it needs for its mirror: the bucket's metastore, and the other brokers.
 
+import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { parseS3Address } from '../../loglets/s3/s3-address.ts'
 import { redactSpec } from '../../loglets/spec.ts'
@@ -18,7 +19,18 @@ export function openMirrorMetaStore(spec: string, backends: OpenBackends): MetaS
     throw new LogloomError('INVALID_SPEC', `${shown} is not a bucket`, { spec: shown }, { hint })
   }
   parseS3Address(spec.slice('s3://'.length))
-  return openDetachedMetaStore(spec, backends)
+  let metaStore = openDetachedMetaStore(spec, backends)
+  // A promotion through another address of the bucket changes the metastore's id. The chain identifies the mirror.
+  const call = <T>(request: () => Promise<T>): Promise<T> =>
+    request().catch((error: unknown) => {
+      if (!(error instanceof ForeignMetaStoreError)) throw error
+      metaStore = openDetachedMetaStore(spec, backends)
+      return request()
+    })
+  return {
+    read: () => call(() => metaStore.read()),
+    write: (value, version) => call(() => metaStore.write(value, version)),
+  }
 }
 
 export function mirrorPeersOf(cluster: ClusterNode): MirrorOptions['cluster'] {

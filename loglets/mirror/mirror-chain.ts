@@ -85,7 +85,10 @@ export function completeCopyOf(chain: Chain): Chain {
       `the first copy to the mirror ${chain.location} has not finished; nothing was changed`,
     )
   const kept = new Set(previous.segments.map(({ id }) => id))
-  const dropped = chain.segments.map(({ id }) => id).filter(id => !kept.has(id))
+  // The notes have the segments of an earlier attempt that are not deleted yet.
+  const dropped = [...chain.segments, ...(chain.notes ?? [])]
+    .map(({ id }) => id)
+    .filter(id => !kept.has(id))
   const mirrorOf = { ...source, reached: seedingFrom }
   return { ...chain, ...previous, mirrorOf, abandoned: [...(chain.abandoned ?? []), ...dropped] }
 }

@@ -22,8 +22,9 @@ export function restrictToMirror(metaStore: MetaStore, id: string): MetaStore {
   const check = (value: Uint8Array | undefined): void => {
     if (value === undefined) throw new MirrorMissingError('its metastore does not exist')
     const notice = noticeIn(value)
-    const { mirrorOf, promotion } = notice === undefined ? decodeChain(value) : {}
-    if (mirrorOf?.id === id && mirrorOf.isFenced !== true) return
+    const { mirrorOf, promotion, copyId } = notice === undefined ? decodeChain(value) : {}
+    // A promotion through another address of the bucket begins by giving the chain a new `copyId`.
+    if (mirrorOf?.id === id && mirrorOf.isFenced !== true && copyId === id) return
     // Only a promoted log can leave its bucket.
     if ((mirrorOf?.id ?? promotion?.mirrorId) === id || notice?.notice === 'left')
       throw new MirrorPromotedError('it was promoted')

@@ -5,6 +5,7 @@ import { type Content, contentOf } from '../../../loglets/metastore/handover.ts'
 import { compareWithLog } from '../../../loglets/mirror/compare.ts'
 import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { isCopied } from '../../../loglets/relocate-chain.ts'
 import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -128,8 +129,14 @@ async function attach(
     await withMirror(options, fresh, mirror => mirror.create(log.trimPoint, identity))
     return fresh.id
   }
-  const { id, isFenced } = (value && decodeChain(value).mirrorOf) ?? {}
-  if (id === undefined || isFenced) throw occupied
+  const chain = value && decodeChain(value)
+  const { id, isFenced } = chain?.mirrorOf ?? {}
+  if (chain === undefined || id === undefined || isFenced) throw occupied
+  if (isCopied(chain, spec))
+    throw invalid(
+      `${spec} holds a mirror that was written to ${chain.location}; nothing was changed`,
+      'use that address, or an unused prefix',
+    )
   if (id === current?.id) return id
   // It may be a mirror that was removed, or that an interrupted command has created.
   return withMirror(options, { id, spec }, async mirror => {

@@ -90,13 +90,14 @@ export class MirrorOperator {
     await driver.latency(500)
   }
 
-  /** The trim of the dead heartbeats is an entry too, so the quiet periods are short. */
+  /** The cleaner's commands for the dead heartbeats are shipped, so the quiet periods are short. */
   private async untilIdle(): Promise<void> {
     const { driver, reached, site } = this.options
     for (;;) {
       const [{ requests }, tail] = [this.bucket, site.brokers[0]?.tail ?? 0]
-      await driver.sleep(500)
-      const hasHeartbeats = (site.brokers[0]?.tail ?? 0) > tail
+      await driver.latency(500)
+      const [broker] = site.brokers
+      const hasHeartbeats = (broker?.tail ?? 0) > tail && broker?.describeMirror()?.lagMs === 0
       if (this.bucket.requests === requests && hasHeartbeats) return reached('idle')
     }
   }

@@ -158,6 +158,16 @@ it('a copy of the mirror is promoted without fencing the primary', async () => {
   expect(await readAll(await setup.start({ readOnly: true }))).toEqual(['a', 'original'])
 })
 
+it('a promotion through another address of the bucket fences the primary', async () => {
+  const { primary, spec, start } = await mirrored('primary', {}, broker => send(broker, 'a'))
+  const promoted = await start({ storage: spec().replace('127.0.0.1', 'localhost'), promote: true })
+  const create = { topic: 'late', partitions: 1, config: {}, ifNotExists: false }
+  await primary.broker.propose({ type: 'createTopic', ...create })
+  await until(() => primary.fatal.length > 0)
+  expect(primary.fatal).toMatchObject([{ code: 'NODE_FENCED' }])
+  expect(await readAll(promoted)).toEqual(['a'])
+})
+
 it.each(['storage', 'fromStorage'])(
   'fails back to local disks after a promotion with %s',
   async how => {

@@ -175,7 +175,9 @@ it('a removed mirror continues where it was, and a destroyed one is reported and
 })
 
 it('rejects other addresses, other logs, and loglets that can lose entries', async () => {
-  const { primary, spec, start, startLocal } = await mirrored('primary')
+  const setup = await mirrored('primary')
+  const { primary, spec, start, startLocal } = setup
+  copyPrefix(setup, 'copy')
   const failure = (code: string, text: string) => ({ code, message: expect.stringContaining(text) })
   for (const weak of ['memory', 'file,sync=100ms'])
     await expect(primary.broker.switchLog(weak)).rejects.toMatchObject(
@@ -191,6 +193,7 @@ it('rejects other addresses, other logs, and loglets that can lose entries', asy
     [primary, spec('second'), 'INVALID_REQUEST', 'has the mirror'],
     [other, spec(), 'INVALID_REQUEST', 'holds another log'],
     [other, spec('plain'), 'INVALID_REQUEST', 'holds another log'],
+    [other, spec('copy'), 'INVALID_REQUEST', 'a mirror that was written to'],
     [other, 'file', 'INVALID_SPEC', 'not a bucket'],
     [other, 's3://X', 'INVALID_SPEC', 'bucket name'],
     [plain, spec('plain'), 'INVALID_REQUEST', 'the log itself uses'],
