@@ -54,7 +54,7 @@ export const runList: TestList = {
     workers: 1,
     files: longFiles({
       'compatibility/upgrade': `grouped-blocks resume-tokens rolling-upgrade stored-buckets stored-layouts
-        stored-loglets stored-recovery`,
+        stored-loglets stored-mirrors stored-recovery`,
     }),
   },
   guard: { guard: lastRelease },

@@ -29,7 +29,7 @@ export interface Expected {
   readonly kafkaState?: unknown
 }
 
-/** Written by write-bucket-fixture.ts. */
+/** Written by write-bucket-fixture.ts and write-mirror-fixture.ts. */
 export interface BucketFixture {
   readonly objects: BackendDump
   readonly contents: Contents
