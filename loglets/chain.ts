@@ -16,6 +16,7 @@ import {
 } from './checkpoint-record.ts'
 import { type Lsn, lsn } from './contract.ts'
 import { type Notice, parseNotice } from './metastore/notice.ts'
+import type { NodeTopology } from './native/topology.ts'
 
 export interface Segment {
   /** Increases by one per reconfiguration; never reused. */
@@ -90,6 +91,8 @@ export interface Chain {
   readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
   readonly draining?: readonly string[]
+  /** The nodes that have a rack or labels, as they last announced them. */
+  readonly topology?: readonly NodeTopology[]
 }
 
 /** The fields that identify a loglet's store. */
@@ -341,6 +344,8 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of notes')
   if (!isListOf(chain.draining, node => typeof node === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of draining nodes')
+  if (!isListOf(chain.topology, each => typeof each?.node === 'string'))
+    throw new ChainInvalidError('the chain has an invalid list of racks and labels')
   if (!isListOf(chain.abandoned, id => typeof id === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of abandoned loglets')
   if (segments.length === 0) throw new ChainInvalidError('the chain has no segment')

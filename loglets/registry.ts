@@ -383,7 +383,7 @@ function stripePlacement(
 }
 
 /** The outermost `servers` option applies; by default stripes share their servers. */
-function serversOf(spec: LogletSpec): PlaceRequest['servers'] {
+export function serversOf(spec: LogletSpec): PlaceRequest['servers'] {
   if (isAuto(spec)) return 'rotating'
   if (!isStriped(spec)) return 'shared'
   const { servers } = spec.options

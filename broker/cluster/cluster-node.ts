@@ -8,6 +8,7 @@ import type { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
 import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
+import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -31,7 +32,14 @@ import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
 import { ChainNotifier } from './node/chain-notifier.ts'
-import { canWrite, changeFindings, membershipFindings, missingQuorum } from './node/node-health.ts'
+import { ClusterTopology } from './node/cluster-topology.ts'
+import {
+  canWrite,
+  changeFindings,
+  membershipFindings,
+  missingQuorum,
+  placementFindings,
+} from './node/node-health.ts'
 import { NodeLevels } from './node/node-levels.ts'
 import { type MembershipOptions, NodeMembership } from './node/node-membership.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
@@ -75,6 +83,7 @@ export class ClusterNode {
   readonly certificate: Certificate | undefined
   /** @throws DATA_DIR_FOREIGN when a majority of the nodes says that the data directory belongs to another cluster */
   readonly checkDirectory: () => void
+  private readonly topology: ClusterTopology
   private readonly tlsProbe: TlsProbe | undefined
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
@@ -118,15 +127,24 @@ export class ClusterNode {
       localServer: this.logServer,
       onReplicated: options.onReplicated,
     })
-    const node = { net, peers, incarnation, members }
+    const topologyOf = (name: NodeId): NodeTopology => this.topology.of(name)
+    const node = { net, peers, incarnation, members, topologyOf }
     const membership = new NodeMembership(options, node, () => this.availability)
     const { metaStore } = membership
     this.membership = membership
     this.metaStore = metaStore
     this.levels = new NodeLevels(membership, standaloneLog?.isLocal === true)
     this.chainNotifier = new ChainNotifier(net, membership)
+    this.topology = new ClusterTopology({
+      membership,
+      lastSeen: name => this.roster.lastSeen(name),
+      notifyChain: changed => this.chainNotifier.notify(changed),
+      clock,
+      signal: this.stopping.signal,
+    })
     this.replication = new Replication({
       ...membership.view,
+      topologyOf,
       net,
       clock,
       logger,
@@ -149,7 +167,7 @@ export class ClusterNode {
       nodes: () => [...peers.all.keys()],
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
-        node: config.self,
+        ...config.topology,
         incarnation,
         version,
         level: featureLevel,
@@ -172,6 +190,7 @@ export class ClusterNode {
         this.brokers.update()
         this.announced?.gateway.announceBrokers()
         this.replication.wake()
+        this.topology.update()
       },
     })
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
@@ -182,9 +201,12 @@ export class ClusterNode {
       clock,
       random,
       sequencers: this.sequencers,
-      members: () => this.roster.hosts().filter(({ node }) => !membership.isDraining(node)),
-      serversTotal: () =>
-        this.roster.logServerNodes().filter(node => !membership.isDraining(node)).length,
+      members: () => membership.placeable(),
+      serversTotal: label =>
+        this.roster
+          .logServerNodes()
+          .filter(node => !membership.isDraining(node) && matchesLabel(topologyOf(node), label))
+          .length,
       sealProblem: () => missingQuorum(membership),
     })
     this.reconcilingMembers = membership.reconcile(clock, this.stopping.signal)
@@ -313,6 +335,7 @@ export class ClusterNode {
     return [
       ...membershipFindings(this),
       ...this.replication.findings(),
+      ...placementFindings(this),
       ...(this.availability?.findings() ?? []),
       ...changeFindings(this.membership),
       ...(this.certificate?.findings(Date.now()) ?? []),
@@ -391,6 +414,7 @@ export class ClusterNode {
     this.membership.log = log
     // A node without a log server runs sequencers too.
     log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
+    log.onChain(() => this.topology.update())
     await this.pendingImport?.fence(log)
     this.watching = this.replication.run(log)
   }
@@ -405,7 +429,7 @@ export class ClusterNode {
     this.membership.isClosing = true
     this.closing ??= (async () => {
       this.release()
-      await Promise.all([this.watching, this.reconcilingMembers])
+      await Promise.all([this.watching, this.reconcilingMembers, this.topology.close()])
       await this.membership.discovery?.close()
       await this.roster.close()
       this.checkpoints.close()

@@ -2,6 +2,13 @@
 
 import { createHash } from 'node:crypto'
 import { hostname } from 'node:os'
+import {
+  labelsMax,
+  type NodeTopology,
+  pickTopology,
+  topologyNamePattern,
+  topologyNameRule,
+} from '../../loglets/native/topology.ts'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import { nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -34,6 +41,7 @@ export interface ClusterConfig {
   /** Also accepted during a rolling secret rotation: the previous or the next secret. */
   readonly otherClusterSecret?: string
   readonly roles: ReadonlySet<Role>
+  readonly topology: NodeTopology
   /** Files for TLS between nodes; undefined without TLS. */
   readonly tls: PeerTlsFiles | undefined
   /** This node joins an existing cluster, and has no vote until it is added. */
@@ -61,6 +69,8 @@ const clusterOnly = [
   'clusterSecretFile',
   'otherClusterSecretFile',
   'roles',
+  'rack',
+  'label',
   'peerTlsCertFile',
   'peerTlsKeyFile',
   'peerTlsCaFile',
@@ -125,6 +135,7 @@ function storageConfigOf(settings: Settings): ClusterConfig {
     clusterId,
     clusterSecret: '',
     roles: rolesOf(settings),
+    topology: parseTopology(self, settings),
     join: false,
     warnings: [],
   }
@@ -176,6 +187,7 @@ function configWithPeers(
     clusterSecret: secret.text,
     ...(other === undefined ? {} : { otherClusterSecret: other.text }),
     roles: rolesOf(settings),
+    topology: parseTopology(node, settings),
     join: settings.join,
     warnings: [...secret.warnings, ...(other?.warnings ?? []), ...plaintextWarnings(peerHost, tls)],
   }
@@ -335,6 +347,21 @@ function rolesOf(settings: Settings): ReadonlySet<Role> {
   })
   if (found.length === 0) throw invalid('roles', `a node needs a role: ${roles.join(', ')}`)
   return new Set(found)
+}
+
+function parseTopology(node: NodeId, { rack, label }: Settings): NodeTopology {
+  const labels = [...new Set(label)].sort()
+  const check = (key: SettingName, name: string): void => {
+    if (topologyNamePattern.test(name)) return
+    throw invalid(key, `${JSON.stringify(name)} is not a valid ${key}`, topologyNameRule)
+  }
+  if (rack !== '') check('rack', rack)
+  for (const name of labels) check('label', name)
+  if (labels.length > labelsMax) {
+    const message = `node ${node} has ${labels.length} labels, the limit is ${labelsMax}`
+    throw invalid('label', message, 'remove the labels that no spec uses')
+  }
+  return pickTopology({ node, rack, labels })
 }
 
 function invalid(key: string, message: string, hint = `correct ${key}`): LogloomError {

@@ -1,6 +1,7 @@
 // Keeps the open segment fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was
-// removed or lost, or has started to drain, the log continues in a loglet with a new placement. Sealed segments are the
-// task of repair/. Only before feature level 21 are they copied here, whole, if a replica is lost, corrupt or missing.
+// removed or lost, has started to drain, or has another rack or label, the log continues in a loglet with a new
+// placement. Sealed segments are the task of repair/. Only before feature level 21 are they copied here, whole, if a
+// replica is lost, corrupt or missing.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. For the same reason, brokers in a partial partition are skipped.
@@ -14,6 +15,7 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { lostLabel, type PlacementView, unevenRacks } from './placement-rules.ts'
 import type { NodeDescription } from './roster.ts'
 import {
   corruptNodes,
@@ -23,12 +25,10 @@ import {
   possibleAt,
 } from './segment-replicas.ts'
 
-export interface PlacementMonitorOptions extends MembershipView {
+export interface PlacementMonitorOptions extends MembershipView, PlacementView {
   readonly log: VirtualLog
   readonly clock: Clock
   readonly self: string
-  /** Where a new loglet with this spec would be placed now. @throws if no placement is possible */
-  readonly place: (spec: string) => readonly string[] | undefined
   readonly logger: BrokerLogger
   /** Whether repair/ takes care of sealed segments and corrupt entries. */
   readonly isRepaired: () => boolean
@@ -121,6 +121,8 @@ function findProblem(
     lostReplicas(options, last) ??
     changedWidth(options, last) ??
     drainingNodes(options, last) ??
+    lostLabel(options, last) ??
+    unevenRacks(options, last) ??
     (options.isRepaired() ? unusableReplicas(options, last) : corruptReplicas(options, last))
   if (reason !== undefined) return { segment: last, reason }
   if (options.isRepaired()) return undefined

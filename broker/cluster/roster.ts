@@ -4,7 +4,7 @@
 // It is only a hint: a node that appears dead may be alive. It is used to place new loglets and to advertise brokers to
 // clients, where a mistake costs a retry.
 
-import type { ClusterMember } from '../../loglets/native/native-provider.ts'
+import { type NodeTopology, pickTopology } from '../../loglets/native/topology.ts'
 import {
   type Message,
   type MessageValue,
@@ -23,7 +23,7 @@ import { PeerClocks } from './peer-clocks.ts'
 export const describeVerb = 'cluster.describe'
 
 /** Changes of `reaches` do not count as changes of the membership. */
-export interface NodeDescription extends Connectivity {
+export interface NodeDescription extends Connectivity, NodeTopology {
   readonly incarnation: string
   /** The id of the data directory, as in the metastore. */
   readonly directory?: string
@@ -133,14 +133,9 @@ export class Roster implements PeerClockSource {
     return this.clocks.read(this.options.links.connected())
   }
 
-  /** The live members, in the form needed to place loglets. */
-  hosts(): readonly ClusterMember[] {
-    return this.members().map(({ node, incarnation, store, isPartitioned }) => ({
-      node,
-      incarnation,
-      ...(store === undefined ? {} : { store }),
-      ...(isPartitioned === undefined ? {} : { isPartitioned }),
-    }))
+  /** The last description of another node, up or not; undefined if it has sent none to this process. */
+  lastSeen(node: NodeId): NodeDescription | undefined {
+    return this.known.get(node)
   }
 
   /** Number of nodes with a log server: all except those that reported having none. */
@@ -254,8 +249,10 @@ function parseDescription(message: Message): NodeDescription | undefined {
   const { node, incarnation, directory, store, full, brings, broker, url, version, peers } = message
   const { adminToken, madeToken, level, finalized, lostReplicas, corruptReplicas } = message
   if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
+  const rack = typeof message.rack === 'string' ? message.rack : ''
+  const labels = Array.isArray(message.labels) ? message.labels.map(String) : []
   return {
-    node,
+    ...pickTopology({ node, rack, labels }),
     incarnation,
     ...(typeof directory === 'string' ? { directory } : {}),
     ...(typeof store === 'string' ? { store } : {}),

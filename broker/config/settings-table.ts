@@ -96,6 +96,8 @@ const cluster = {
   clusterSecret: text('', 'the secret itself; prefer `clusterSecretFile`'),
   otherClusterSecretFile: text('', 'file with a second accepted secret, for rotation'),
   roles: { ...list('`broker`, `logserver` or both'), default: ['broker', 'logserver'] },
+  rack: text('', "this node's rack or availability zone; replicas are spread over racks"),
+  label: list("this node's labels, which `native,on=LABEL` selects"),
   peerTlsCertFile: text('', 'certificate (PEM); enables TLS between nodes'),
   peerTlsKeyFile: text('', 'private key (PEM) for `peerTlsCertFile`'),
   peerTlsCaFile: text('', 'CA (PEM) that signs the node certificates'),

@@ -17,6 +17,7 @@ export interface Endpoint {
 
 export interface BrokerNode extends Endpoint {
   readonly nodeId: number
+  readonly rack: string | null
 }
 
 /** The node id of a standalone broker. */
@@ -50,14 +51,17 @@ export class ClusterMetadata {
       return [
         {
           nodeId: standaloneNodeId,
+          rack: settings.rack || null,
           ...(advertisedUrl === '' ? localEndpoint : endpointOf(advertisedUrl)),
         },
       ]
     }
     const nodeIds = this.nodeIds()
+    const racks = new Map(this.context.nodes().map(({ node, rack }) => [node, rack]))
     return live
       .map(({ nodeId, url }) => ({
         nodeId: nodeIds.get(nodeId) ?? hashNodeId(nodeId),
+        rack: racks.get(nodeId) ?? null,
         ...endpointOf(url),
       }))
       .sort((a, b) => a.nodeId - b.nodeId)

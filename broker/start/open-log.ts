@@ -26,6 +26,7 @@ import { isOverloaded } from '../backends/await-backend.ts'
 import { checkBackendOnAllBrokers, serveBackendChecks } from '../cluster/backend-check.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { cordonOnNode } from '../cluster/cordon.ts'
+import { requireLabeledServers } from '../cluster/labeled-servers.ts'
 import { machinePorts } from '../cluster/node-ports.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
@@ -217,7 +218,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   const probe = async (spec: string): Promise<void> => {
     rejectLocalSpec({ storage: cluster.membership.movedTo ?? settings.storage }, spec)
     registry.validate(spec)
-    if (isNative(spec)) return
+    if (isNative(spec)) return requireLabeledServers(spec, cluster.membership.placeable())
     log.requireOwnership(spec)
     const brokers = cluster.members().filter(({ url }) => url !== undefined)
     await checkBackendOnAllBrokers(

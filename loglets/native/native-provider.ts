@@ -25,18 +25,26 @@ import { isUnknownLoglet, parseState, verbs } from './messages.ts'
 import { NativeLoglet } from './native-loglet.ts'
 import {
   decodePlacement,
+  defaultReplicasMin,
   encodePlacement,
   type LogServerId,
   type NativePlacement,
   replicasMax,
 } from './placement.ts'
 import { callQuorum, callServer, type LogletContext } from './quorum.ts'
+import { chooseAcrossRacks, disjointGroup, interleaveRacks } from './racks.ts'
 import { ReadOrder, SuspectedNodes } from './read-order.ts'
 import type { Sequencers } from './sequencers.ts'
+import {
+  describeLabel,
+  matchesLabel,
+  type NodeTopology,
+  topologyNamePattern,
+  topologyNameRule,
+} from './topology.ts'
 
 /** A cluster node that the membership view reports as up. */
-export interface ClusterMember {
-  readonly node: NodeId
+export interface ClusterMember extends NodeTopology {
   readonly incarnation: string
   /** The id of its log server's data directory; undefined if it runs no log server. */
   readonly store?: string
@@ -52,21 +60,21 @@ export interface NativeProviderOptions {
   /** The nodes that are up now, including this one. */
   readonly members: () => readonly ClusterMember[]
   /**
-   * Number of log servers in the cluster, up or not. A new loglet needs a majority of them, so that a minority cannot
-   * continue on its own.
+   * Number of log servers in the cluster, up or not; with a label, of those that have it. A new loglet without a label
+   * needs a majority of them, so that a minority cannot continue on its own.
    */
-  readonly serversTotal: () => number
+  readonly serversTotal: (label: string | undefined) => number
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
 }
 
 /** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
-const rotatingReplicas = 3
+const rotatingReplicas = defaultReplicasMin
 const createTimeoutMs = 3000
 const createGraceMs = 500
 const removeTimeoutMs = 2000
 const openTimeoutMs = 1000
-const optionNames: readonly string[] = ['replicas', 'segment.bytes', syncOption]
+const optionNames: readonly string[] = ['replicas', 'on', 'segment.bytes', syncOption]
 
 export class NativeLogletProvider implements LogletProvider {
   readonly kind = 'native'
@@ -84,6 +92,9 @@ export class NativeLogletProvider implements LogletProvider {
   validate(params: LogletParams): void {
     parseReplicas(params)
     syncIntervalOf(params)
+    const { on } = params.options
+    if (on !== undefined && !topologyNamePattern.test(on))
+      throw new LogletSpecError(`on=${on} is not a valid label: ${topologyNameRule}`)
     for (const key of Object.keys(params.options))
       if (!optionNames.includes(key))
         throw new LogletSpecError(`native has no option ${key}: use ${optionNames.join(', ')}`)
@@ -101,8 +112,8 @@ export class NativeLogletProvider implements LogletProvider {
     return { durability, replicas, unsyncedMs: ms }
   }
 
-  width(): number {
-    return preferConnected(this.options.members().filter(isServer)).length
+  width(params: LogletParams): number {
+    return preferConnected(this.eligibleMembers(params).filter(isServer)).length
   }
 
   /**
@@ -110,39 +121,57 @@ export class NativeLogletProvider implements LogletProvider {
    * servers, each leaf has its own group, which includes its sequencer. With rotating servers, leaf `i` has
    * its sequencer on server `i` and its replicas on the servers from there on, which balances the load. Nodes in
    * a partial partition get no sequencer, and rotating replicas only if there are too few other servers.
+   *
+   * Each replica set is spread over the racks of the servers that are up, as far as they allow. With `on=LABEL`, the
+   * nodes without that label are ignored.
    */
   place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
-    const { members, serversTotal, net } = this.options
-    const live = sortedFrom(members(), net.self)
+    const { on: label } = params.options
+    const live = this.eligibleMembers(params)
     const hosts = live.filter(isServer)
-    const needed = majority(serversTotal())
+    const total = this.options.serversTotal(label)
+    const replicas =
+      parseReplicas(params) ?? (servers === 'rotating' ? rotatingReplicas : defaultReplicas(total))
+    // Most nodes with a label may be in one rack, whose loss must not prevent a failover.
+    const needed = majority(label === undefined ? total : Math.min(total, replicas))
+    const logServers = `log servers${describeLabel(label)}`
     if (hosts.length < needed)
       throw new LogletUnavailableError(
-        `${hosts.length} of ${serversTotal()} log servers are up, a new native loglet needs ${needed}`,
+        `${hosts.length} of ${total} ${logServers} are up, a new native loglet needs ${needed}`,
       )
     const problem = this.options.sealProblem?.()
     if (problem !== undefined) throw new LogletUnavailableError(problem)
     if (servers === 'rotating') {
       const preferred = preferConnected(hosts)
       const first = preferred[leaf % preferred.length] as ClusterMember
-      const ordered = new Set([...sortedFrom(preferred, first.node), ...hosts])
-      return placementOf(first, [...ordered].slice(0, parseReplicas(params) ?? rotatingReplicas))
+      const ordered = new Set([...rotateTo(preferred, first.node), ...hosts])
+      return placementOf(first, chooseAcrossRacks([...ordered], replicas))
     }
     const groups = servers === 'disjoint' ? leaves : 1
-    const group = hosts.filter((_, i) => i % groups === leaf % groups)
+    const group = disjointGroup(hosts, leaf % groups, groups)
     if (group.length === 0)
       throw new LogletUnavailableError(
-        `${leaves} stripes on disjoint servers need ${leaves} log servers, ${hosts.length} are up`,
+        `${leaves} stripes on disjoint servers need ${leaves} ${logServers}, ${hosts.length} are up`,
       )
-    const chosen = group.slice(0, parseReplicas(params) ?? defaultReplicas(serversTotal()))
+    const chosen = chooseAcrossRacks(group, replicas)
     const sequencers = preferConnected(groups > 1 ? chosen : live)
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
     return placementOf(sequencer, chosen)
   }
 
+  /** The live nodes that the spec may use. All nodes choose the same order apart from its start, which is this node. */
+  private eligibleMembers({ options }: LogletParams): readonly ClusterMember[] {
+    const live = this.options.members().filter(member => matchesLabel(member, options.on))
+    const others = live.filter(member => !isServer(member))
+    return rotateTo(
+      interleaveRacks<ClusterMember>(live.filter(isServer), others),
+      this.options.net.self,
+    )
+  }
+
   async create(id: string, params: LogletParams): Promise<Loglet> {
     const context = this.contextOf(id, params)
-    const { replicas: _, ...options } = params.options
+    const { replicas: _, on: _on, ...options } = params.options
     const fields = { options, placement: params.placement }
     try {
       const responses = await callQuorum(context, verbs.create, fields, parseState, {
@@ -254,7 +283,7 @@ function placementOf(
 
 /** Three replicas survive the loss of one node and five the loss of two, as expected of clusters of these sizes. */
 function defaultReplicas(serversTotal: number): number {
-  return serversTotal < 5 ? 3 : 5
+  return serversTotal < 5 ? defaultReplicasMin : 5
 }
 
 /** The replication factor in the spec; undefined means that it depends on the cluster size. */
@@ -267,14 +296,13 @@ function parseReplicas({ options }: LogletParams): number | undefined {
   return value
 }
 
-/** Sorted by name, starting with `self`, so that all nodes choose the same order apart from its start. */
-function sortedFrom<T extends ClusterMember>(members: readonly T[], self: NodeId): readonly T[] {
-  const sorted = [...members].sort((a, b) => (a.node < b.node ? -1 : 1))
+/** The same cyclic order, starting with `first` if that is one of the members. */
+function rotateTo<T extends ClusterMember>(members: readonly T[], first: NodeId): readonly T[] {
   const at = Math.max(
     0,
-    sorted.findIndex(member => member.node === self),
+    members.findIndex(member => member.node === first),
   )
-  return [...sorted.slice(at), ...sorted.slice(0, at)]
+  return [...members.slice(at), ...members.slice(0, at)]
 }
 
 /** The members that are in no partial partition; all of them if there is no such member. */

@@ -28,6 +28,8 @@ export interface NativePlacement {
 }
 
 export const replicasMax = 9
+/** The fewest replicas that survive the loss of a node. */
+export const defaultReplicasMin = 3
 const tokenPattern = /^[A-Za-z0-9_-]{1,64}$/
 
 /** `sequencer@incarnation;server@store,server@store` */

@@ -111,6 +111,9 @@ export interface ClusterNodeStatus {
   /** The highest feature level that it supports. Absent if it is down, and before broker 0.7.0. */
   readonly featureLevel?: number
   readonly logServer?: boolean
+  /** Its `--rack` and `--label` settings, also while it is down. Each is absent unless it is set. */
+  readonly rack?: string
+  readonly labels?: readonly string[]
   /** Absent if the node is down or runs an older version. */
   readonly logDirs?: readonly LogDirStatus[]
 }

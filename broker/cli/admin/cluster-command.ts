@@ -128,6 +128,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     if (nodes.length === 0) {
       return writeText('this is a standalone broker, not part of a cluster\n')
     }
+    const hasTopology = nodes.some(({ rack, labels }) => rack ?? labels)
     const rows = nodes.map(node => {
       const sequencers = placement.filter(text => text.startsWith(`${node.node}@`)).length
       const replicas = placement.filter(text => serversOf(text).includes(node.node)).length
@@ -138,9 +139,11 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
         node.version ?? null,
         sequencers,
         replicas,
+        ...(hasTopology ? [node.rack ?? null, node.labels?.join() ?? null] : []),
       ]
     })
     const header = ['NODE', 'STATE', 'CLIENT URL', 'VERSION', 'SEQUENCERS', 'REPLICAS']
+    if (hasTopology) header.push('RACK', 'LABELS')
     await writeText(formatTable(header, rows) + formatLogDirsByNode(nodes))
     const behind = lagging.map(segment => [segment.index, segment.nodes.join(', ')])
     if (behind.length > 0)

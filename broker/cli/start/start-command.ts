@@ -71,7 +71,11 @@ function optionOf(name: string, { type, unit, default: value, doc }: Setting): O
     Object.hasOwn(settingsTable, code) ? `--${flagName(code)}` : code,
   )
   const shown = String(value) === '' ? '' : ` (default: ${String(value)})`
-  return new Option(`--${flagName(name)}${placeholders[unit ?? type]}`, `${text}${shown}`)
+  const option = new Option(`--${flagName(name)}${placeholders[unit ?? type]}`, `${text}${shown}`)
+  // Other tools take one label per flag, and a dropped label would move replicas.
+  return name === 'label'
+    ? option.argParser((next: string, given: string = '') => `${given},${next}`)
+    : option
 }
 
 const placeholders = {

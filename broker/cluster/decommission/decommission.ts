@@ -10,7 +10,7 @@
 import { lastSegment } from '../../../loglets/chain.ts'
 import { majority } from '../../../loglets/majority.ts'
 import { type MetaStoreMember, nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
-import { encodePlacement } from '../../../loglets/native/placement.ts'
+import { encodePlacement, isNative } from '../../../loglets/native/placement.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { usesNode } from '../../../loglets/virtual-log/draining.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
@@ -22,6 +22,7 @@ import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import { type Finding, noted } from '../../host/health.ts'
 import { operationsLevel } from '../../state/feature-level.ts'
+import { requireLabeledServers } from '../labeled-servers.ts'
 import { checkRemoval, type Membership } from '../membership.ts'
 import { nativeLeaves } from '../repair/leaves.ts'
 import type { Replication } from '../repair/replication.ts'
@@ -222,6 +223,8 @@ export class Decommission {
     const disjoint = open.spec.includes('servers=disjoint') ? nativeLeaves(open).length : 0
     if (log.chain.segments.some(segment => nativeLeaves(segment).length > 0))
       check('log server', servers, Math.max(majority(servers.length), disjoint))
+    const staying = members().filter(member => stays(member.node))
+    if (isNative(open.spec) && usesNode(open, node)) requireLabeledServers(open.spec, staying)
   }
 
   private checkVotes(voters: readonly MetaStoreMember[], node: NodeId): void {

@@ -1,17 +1,23 @@
 // Whether a node can write, and its findings for `health`, from its current view of the cluster.
 
+import { nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, noted } from '../../host/health.ts'
+import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { possibleServers } from '../placement-monitor.ts'
 import type { Replication } from '../repair/replication.ts'
+import type { Roster } from '../roster.ts'
 import { describeMissingQuorum } from '../segment-replicas.ts'
+import { topologyFindings } from '../topology-findings.ts'
 import { votesOf } from '../votes.ts'
 import type { NodeMembership } from './node-membership.ts'
 
 interface HealthSources {
   readonly membership: NodeMembership
   readonly replication: Replication
+  readonly roster: Pick<Roster, 'logServerNodes'>
   readonly net: PeerNetwork
   readonly isReplayable: boolean
 }
@@ -53,6 +59,26 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
     metaStoreError: metaStore.trouble,
     rejections: net.rejections(),
     notMemberError,
+  })
+}
+
+/** The findings about racks and labels. Brokers with `storage` have neither replicas nor votes. */
+export function placementFindings(sources: HealthSources): readonly Finding[] {
+  const { membership, replication, roster } = sources
+  const { discovery, log, metaStore, notMemberError, peers, topologyOf } = membership
+  if (discovery !== undefined || notMemberError !== undefined) return []
+  const hasJoined = (node: NodeId): boolean => !peers.joining.has(node)
+  return topologyFindings({
+    place: replication.place,
+    topologyOf,
+    segments: log?.chain.segments ?? [],
+    nodes: [...peers.all.keys()].filter(hasJoined),
+    logServers: roster.logServerNodes().filter(hasJoined),
+    liveServers: membership
+      .placeable()
+      .flatMap(({ node, store }) => (store === undefined ? [] : node)),
+    voters: metaStore.isVoted ? metaStore.members.map(nodeOf) : [],
+    isEnforced: membership.members().every(({ level = 0 }) => level >= disasterRecoveryLevel),
   })
 }
 

@@ -7,6 +7,7 @@ import type { ClusterMetaStore } from '../../../loglets/metastore/cluster-metast
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { ForwardingMetaStore } from '../../../loglets/metastore/forwarding-metastore.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
+import { type NodeTopology, pickTopology } from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
@@ -27,7 +28,7 @@ import { addNode, type Membership, reconcileMembers } from '../membership.ts'
 import type { MetaStoreKind } from '../metastore-kind.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import type { ReplicaDirsOptions } from '../node-replicas.ts'
-import type { Roster } from '../roster.ts'
+import type { NodeDescription, Roster } from '../roster.ts'
 import type { PeerList } from '../rpc/peer-list.ts'
 import {
   type MembershipView,
@@ -48,13 +49,18 @@ export interface MembershipOptions extends ReplicaDirsOptions {
   readonly logger: BrokerLogger
 }
 
-type LocalNode = Pick<Membership, 'peers' | 'members'> & { net: PeerNetwork; incarnation: string }
+interface LocalNode extends Pick<NodeMembership, 'peers' | 'members' | 'topologyOf'> {
+  readonly net: PeerNetwork
+  readonly incarnation: string
+}
 
 export class NodeMembership implements Membership {
   readonly config: ClusterConfig
   readonly metaStore: ClusterMetaStore
   readonly peers: PeerList
   readonly members: Membership['members']
+  /** The rack and the labels of a node, up or not. */
+  readonly topologyOf: (node: NodeId) => NodeTopology
   readonly logger: BrokerLogger
   readonly view: MembershipView
   /** Set once the node has opened the log. */
@@ -74,7 +80,7 @@ export class NodeMembership implements Membership {
 
   constructor(
     options: MembershipOptions,
-    { net, peers, incarnation, members }: LocalNode,
+    { net, peers, incarnation, members, topologyOf }: LocalNode,
     availability: () => Availability | undefined,
   ) {
     const { config, disk, previousIncarnation, logger, onFatal } = options
@@ -82,6 +88,7 @@ export class NodeMembership implements Membership {
     this.config = config
     this.peers = peers
     this.members = members
+    this.topologyOf = topologyOf
     this.logger = logger
     this.view = { members, nodes: () => new Set(peers.all.keys()) }
     const origin = options.metaStoreKind.open({
@@ -169,7 +176,7 @@ export class NodeMembership implements Membership {
       const member = up.get(node)
       const { url, version, logDirs } = member ?? {}
       return {
-        node,
+        ...pickTopology(this.topologyOf(node)),
         up: member !== undefined,
         self: node === this.config.self,
         joining: this.peers.joining.has(node),
@@ -182,6 +189,11 @@ export class NodeMembership implements Membership {
         ...(logDirs === undefined ? {} : { logDirs }),
       }
     })
+  }
+
+  /** The nodes that can get new replicas and sequencers: those that are up and not draining. */
+  placeable(): readonly NodeDescription[] {
+    return this.members().filter(({ node }) => !this.isDraining(node))
   }
 
   /** Whether nothing shows that the node's broker is serving. */

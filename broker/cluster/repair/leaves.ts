@@ -2,6 +2,7 @@
 
 import { lostEndOf, type Segment } from '../../../loglets/chain.ts'
 import { type NativePlacement, nativePlacements } from '../../../loglets/native/placement.ts'
+import { labelOf } from '../../../loglets/native/topology.ts'
 import { leafIdsOf } from '../../../loglets/registry.ts'
 import { isStriped, parseSpec, withLeaves } from '../../../loglets/spec.ts'
 import { globalOf, localBelow } from '../../../loglets/striped/stripe-map.ts'
@@ -11,6 +12,8 @@ export interface Leaf extends NativePlacement {
   /** Its index in the segment's placement. */
   readonly leaf: number
   readonly id: string
+  /** Only nodes with this label may hold it. */
+  readonly label: string | undefined
   /** The chain records the positions below as trimmed. */
   readonly from: number
   /** The end of its entries, which is `end` unless the last ones were lost. Both are undefined while it is open. */
@@ -34,6 +37,7 @@ function findLeaves(segment: Segment): readonly Leaf[] {
   const { spec, placement = [], start, end } = segment
   const placements = nativePlacements(segment)
   if (placements.length === 0) return []
+  const label = labelOf(spec)
   const widths: number[] = []
   for (let at = withLeaves(parseSpec(spec), placement.length); isStriped(at); at = at.inner)
     widths.push(at.stripes)
@@ -51,6 +55,7 @@ function findLeaves(segment: Segment): readonly Leaf[] {
       segment,
       leaf,
       id,
+      label,
       from: toPosition((segment.isTrimmed === true ? end : segment.trimmedTo) ?? start),
       to: end === undefined ? undefined : toPosition(lostEndOf(segment)?.from ?? end),
       end: end === undefined ? undefined : toPosition(end),

@@ -2,12 +2,14 @@
 //
 //   a server of its placement lacks entries           that server fetches them
 //   a server is gone or draining, or one is missing   another server fetches all entries, then the placement changes
+//   a server lacks the label, or a rack has too many  the same
 //
 // A server that is only down keeps its replicas. The placement of the open segment is the placement monitor's task.
 
 import type { Segment } from '../../../loglets/chain.ts'
 import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-messages.ts'
-import type { LogServerId } from '../../../loglets/native/placement.ts'
+import { defaultReplicasMin, type LogServerId } from '../../../loglets/native/placement.ts'
+import { chooseAcrossRacks, rackExcess } from '../../../loglets/native/racks.ts'
 import {
   countPositions,
   covers,
@@ -17,6 +19,12 @@ import {
   subtract,
   union,
 } from '../../../loglets/native/ranges.ts'
+import {
+  describeLabel,
+  matchesLabel,
+  type NodeTopology,
+  pickTopology,
+} from '../../../loglets/native/topology.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import {
   isSurveyed,
@@ -31,6 +39,8 @@ export interface PlanInput {
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: readonly NodeId[]
   readonly draining: readonly NodeId[]
+  /** The rack and the labels of a node, up or not. */
+  readonly topologyOf: (node: NodeId) => NodeTopology
   /** How many replicas a leaf should get if its segment was created with too few; otherwise 0. */
   readonly growTo: (segment: Segment, leaf: number) => number
 }
@@ -71,16 +81,19 @@ export function planLeaf(leaf: LeafSurvey, input: PlanInput): LeafPlan | undefin
   const { replicas, required } = leaf
   const isSealed = leaf.end !== undefined
   const present = replicas.filter(({ server }) => !isGone(server, input))
-  const kept = present.filter(replica => !isSealed || !shouldLeave(replica, input))
-  const count = isSealed ? replicasWanted(leaf, input) : kept.length
-  const isMisplaced = isSealed && (kept.length < replicas.length || kept.length < count)
-  if (
-    !isMisplaced &&
-    !kept.filter(isReported).some(({ status }) => needsBackfill(leaf, status, required))
-  )
-    return undefined
+  const usable = present.filter(replica => !isSealed || !shouldLeave(leaf, replica, input))
+  const count = isSealed ? replicasWanted(leaf, input) : usable.length
+  const needsServers = isSealed && (usable.length < replicas.length || usable.length < count)
+  const isBehind = usable
+    .filter(isReported)
+    .some(({ status }) => needsBackfill(leaf, status, required))
+  // Missing replicas and entries come first: a move to another rack may wait for space for a long time.
+  const spread = isSealed && !needsServers && !isBehind ? spreadOverRacks(leaf, input) : undefined
+  const isMisplaced = needsServers || spread !== undefined
+  if (!isMisplaced && !isBehind) return undefined
 
-  const added = isMisplaced ? chooseServers(leaf, kept, input).slice(0, count - kept.length) : []
+  const kept = spread?.kept ?? usable
+  const added = spread?.added ?? (needsServers ? chooseServers(leaf, kept, count, input) : [])
   const available = intersect(
     required,
     union([...replicas, ...added].map(({ status }) => status?.held ?? [])),
@@ -142,15 +155,28 @@ function isGone({ node, store }: LogServerId, { logServers, reports }: PlanInput
 }
 
 /** A server that fails to restore its replica is chosen again only if no other can take it. */
-function shouldLeave({ server, status }: ReplicaSurvey, { draining }: PlanInput): boolean {
+function shouldLeave(
+  leaf: LeafSurvey,
+  { server, status }: ReplicaSurvey,
+  input: PlanInput,
+): boolean {
   const cannotRestore =
     status?.condition !== 'ready' && status?.held.length === 0 && status.problem !== ''
-  return cannotRestore || draining.includes(server.node)
+  return cannotRestore || !isEligible(leaf, server.node, input)
 }
 
-function replicasWanted({ segment, leaf, servers }: LeafSurvey, input: PlanInput): number {
-  const eligible = input.logServers.filter(node => !input.draining.includes(node)).length
-  return Math.max(1, Math.min(eligible, Math.max(servers.length, input.growTo(segment, leaf))))
+function isEligible({ label }: LeafSurvey, node: NodeId, input: PlanInput): boolean {
+  return !input.draining.includes(node) && matchesLabel(input.topologyOf(node), label)
+}
+
+/** A leaf shrinks with the cluster. With its label it shrinks only to three replicas, and then waits for a node. */
+function replicasWanted(survey: LeafSurvey, input: PlanInput): number {
+  const { segment, leaf, servers } = survey
+  const staying = input.logServers.filter(node => !input.draining.includes(node))
+  const eligible = staying.filter(node => isEligible(survey, node, input)).length
+  const least = Math.min(servers.length, staying.length, defaultReplicasMin)
+  const wanted = Math.max(servers.length, input.growTo(segment, leaf))
+  return Math.max(1, least, Math.min(eligible, wanted))
 }
 
 /** The sequencer of an open leaf creates missing replicas, and sends what is past their tails. */
@@ -165,16 +191,57 @@ function needsBackfill(leaf: LeafSurvey, status: ReplicaStatus, positions: Range
   return hasMissedRequest || !isComplete(status, wantedOn(leaf, status, positions))
 }
 
-/** The servers that could take a new replica, the best first. */
+/** The servers that bring `kept` to `count`. One that has just failed comes last, even if its rack is the best. */
 function chooseServers(
+  leaf: LeafSurvey,
+  kept: readonly ReplicaSurvey[],
+  count: number,
+  input: PlanInput,
+): readonly Reported[] {
+  const candidates = withTopology(rankServers(leaf, kept, input), input)
+  const working = candidates.filter(({ status }) => status.problem === '')
+  const failing = candidates.filter(({ status }) => status.problem !== '')
+  const first = chooseAcrossRacks(working, count, withTopology(kept, input))
+  return [...first, ...chooseAcrossRacks(failing, count, [...withTopology(kept, input), ...first])]
+}
+
+/** Exchanges the fewest replicas that spread the leaf best. Undefined if no exchange would improve it. */
+function spreadOverRacks(
+  leaf: LeafSurvey,
+  input: PlanInput,
+): { readonly kept: readonly ReplicaSurvey[]; readonly added: readonly Reported[] } | undefined {
+  const { replicas, required } = leaf
+  const excess = rackExcess(replicas.map(({ server }) => input.topologyOf(server.node)))
+  if (excess === 0) return undefined
+  const complete = replicas.filter(({ status }) => isComplete(status, required))
+  if (complete.length === 0) return undefined
+  const candidates = rankServers(leaf, replicas, input)
+  // Of the replicas in one rack, those that are down leave first.
+  const ordered = new Set<ReplicaSurvey | Reported>([...complete, ...replicas, ...candidates])
+  const best = chooseAcrossRacks(withTopology([...ordered], input), replicas.length)
+  if (rackExcess(best) >= excess) return undefined
+  const isChosen = ({ server }: ReplicaSurvey | Reported): boolean =>
+    best.some(({ node }) => node === server.node)
+  return { kept: replicas.filter(isChosen), added: candidates.filter(isChosen) }
+}
+
+function withTopology<T extends { readonly server: LogServerId }>(
+  replicas: readonly T[],
+  { topologyOf }: PlanInput,
+): readonly (T & NodeTopology)[] {
+  return replicas.map(each => ({ ...each, ...pickTopology(topologyOf(each.server.node)) }))
+}
+
+/** The servers that could take a new replica, the best first, regardless of their racks. */
+function rankServers(
   leaf: LeafSurvey,
   kept: readonly ReplicaSurvey[],
   input: PlanInput,
 ): readonly Reported[] {
-  const { reports, logServers, draining } = input
+  const { reports, logServers } = input
   const isFree = (node: NodeId): boolean =>
     logServers.includes(node) &&
-    !draining.includes(node) &&
+    isEligible(leaf, node, input) &&
     !kept.some(({ server }) => server.node === node)
   const candidates = [...reports.values()]
     .filter(({ node }) => isFree(node))
@@ -246,12 +313,17 @@ function describeNoSource(
 }
 
 function describeNoTarget(
-  { segment, replicas }: LeafSurvey,
+  { segment, label, replicas }: LeafSurvey,
   change: PlacementChange | undefined,
   unplaced: number,
 ): string | undefined {
-  if (unplaced > 0)
-    return `start or add a node: no log server can take a new replica of segment ${segment.index}`
+  if (unplaced > 0) {
+    const move = label === undefined ? '' : `, or run \`logloom log move ${segment.index} SPEC\``
+    return (
+      `start or add a node${describeLabel(label)}${move}: ` +
+      `no log server can take a new replica of segment ${segment.index}`
+    )
+  }
   const down = replicas.find(
     ({ server, status }) => status === undefined && change?.awaited.includes(server),
   )

@@ -47,6 +47,7 @@ import { verifyReplicas } from './verify-replicas.ts'
 
 export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions, 'log' | 'calls'> {
   readonly net: Net
+  readonly topologyOf: PlacementMonitorOptions['topologyOf']
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: () => readonly NodeId[]
   readonly signal: AbortSignal
@@ -333,6 +334,7 @@ export class Replication {
       reports,
       growTo,
       logServers: this.options.logServers(),
+      topologyOf: this.options.topologyOf,
       draining: chain.draining ?? [],
     }
     const leaves = this.surveyLeaves(chain.segments, reports)

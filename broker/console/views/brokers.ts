@@ -92,6 +92,10 @@ function summaryOf(nodes: readonly Node[], broker: BrokerDescription): HTMLEleme
 function nodesTable(nodes: readonly Node[]): HTMLElement {
   const rolesOf = ({ url, logServer }: Node): string =>
     [url !== undefined && 'broker', logServer === true && 'log server'].filter(Boolean).join(', ')
+  const topology = [
+    textColumn<Node>('Rack', n => n.rack),
+    textColumn<Node>('Labels', n => n.labels?.join(', ')),
+  ]
   return table<Node>(
     'Brokers',
     [
@@ -99,6 +103,7 @@ function nodesTable(nodes: readonly Node[]): HTMLElement {
       { title: 'State', cell: nodeState },
       textColumn('Address', n => n.url),
       textColumn('Roles', rolesOf),
+      ...(nodes.some(({ rack, labels }) => rack ?? labels) ? topology : []),
       textColumn('Version', n => n.version),
       numberColumn('Feature level', n => n.featureLevel),
       numberColumn('Records in/s', n => n.load?.records),

@@ -154,7 +154,7 @@ export const findCoordinator = defineHandler({
 /** Key type of a transactional id; groups have key type 0. */
 const transactionKey = 1
 
-interface CoordinatorResult extends BrokerNode {
+interface CoordinatorResult extends Omit<BrokerNode, 'rack'> {
   readonly errorCode: number
 }
 

@@ -44,6 +44,10 @@ describe('cluster settings', () => {
     ['advertisedUrl', { advertisedUrl: 'foo' }, /ws:\/\/HOST:PORT/],
     ['advertisedUrl', { advertisedUrl: 'http://a:1' }, /ws:\/\/HOST:PORT/],
     ['clusterSecret', { clusterSecret: secret, clusterSecretFile: '/tmp/x' }, /remove one/],
+    ['rack', { rack: 'eu west' }, /1 to 63 characters/],
+    ['rack', { rack: 'a'.repeat(64) }, /1 to 63 characters/],
+    ['label', { label: 'ssd,disk=ssd' }, /1 to 63 characters/],
+    ['label', { label: Array.from({ length: 17 }, (_, i) => `l${i}`) }, /remove the labels/],
   ])('with an invalid %s are rejected: %j', (key, flags, hint) => {
     const { details, hint: said } = configError({ ...cluster, ...flags })
     expect(details).toMatchObject({ key })
@@ -58,6 +62,8 @@ describe('cluster settings', () => {
     ['clusterSecret', secret],
     ['clusterSecretFile', '/nowhere'],
     ['roles', ['broker']],
+    ['rack', 'a'],
+    ['label', ['ssd']],
     ['metastore', 'paxos'],
   ])('are rejected without a node: %s', (key, value) => {
     const { details, hint } = configError({ [key]: value })

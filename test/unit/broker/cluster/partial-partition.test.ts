@@ -26,7 +26,7 @@ function layoutOf(size: number, self: string, down: readonly Link[], ms = 5000):
   }))
   const options = { net: { self }, members: () => hosts, serversTotal: () => size }
   const provider = new NativeLogletProvider(options as unknown as NativeProviderOptions)
-  const leaves = provider.width()
+  const leaves = provider.width({ kind: 'native', options: {} })
   return Array.from({ length: leaves }, (_, leaf) => {
     const request = { leaf, leaves, servers: 'rotating' } as const
     const placed = decodePlacement(provider.place({ kind: 'native', options: {} }, request))

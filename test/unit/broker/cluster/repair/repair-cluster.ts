@@ -217,6 +217,7 @@ export class RepairCluster {
       clock,
       members,
       nodes: () => new Set(this.nodes.keys()),
+      topologyOf: name => ({ node: name }),
       logServers: () => [...this.nodes.keys()],
       logger: silentLogger,
       signal: new AbortController().signal,
