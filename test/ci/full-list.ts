@@ -54,8 +54,8 @@ const fixedParts: TestList = {
       'compatibility/upgrade': `block-loglets checkpoints copied-fillers downgrade feature-gates index-migration
         node-removal produce-many security-snapshots subscription-sets`,
       'integration/broker/cluster': `add-partitions admin-token decommission first-node foreign handover import-crash
-        import-local incremental-checkpoints last-stop log-dir-reports log-dirs majority-start remote-checkpoints
-        rotating storage-processes storage-secrets two-disks lost-log-dirs unreachable`,
+        import-local incremental-checkpoints last-stop log-dir-reports log-dirs majority-start racks
+        remote-checkpoints rotating storage-processes storage-secrets two-disks lost-log-dirs unreachable`,
       'integration/broker/start':
         'backend-outage incomplete-store log-dirs move-cluster move-standalone ownership read-only',
       'unit/broker/cluster': 'repair/generated',

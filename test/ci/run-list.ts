@@ -21,7 +21,7 @@ export const runList: TestList = {
       'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
         verifiable/proof zookeeper/differential`,
       'integration/broker/cli': 'admin/health sql/file-columns',
-      'integration/broker/cluster': 'five-nodes members storage',
+      'integration/broker/cluster': 'five-nodes labels members storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
       'integration/broker/gateway': 'bad-input',
       'integration/broker/kafka': 'groups-failover share/share-consumers',

@@ -18,6 +18,8 @@ export interface ClusterProcessOptions {
   readonly cli?: string
   /** Extra `logloom start` flags for all nodes. */
   readonly args?: readonly string[]
+  /** Extra flags for node `i`, read at each start with this build. */
+  readonly nodeArgs?: (i: number) => readonly string[]
   /** Gives each node a ZooKeeper port. With `upgraded`, only while it runs this build: `cli` lacks the flag. */
   readonly zookeeper?: boolean | 'upgraded'
 }
@@ -46,6 +48,7 @@ export class ClusterOfProcesses {
   private zookeeper: boolean | 'upgraded' = false
   private cli = cliPath
   private args: readonly string[] = []
+  private nodeArgs: ClusterProcessOptions['nodeArgs']
   /** Mount point of the last node's small disk. */
   smallDisk: string | undefined
   private readonly directory: string
@@ -73,7 +76,13 @@ export class ClusterOfProcesses {
   static async start(
     directory: string,
     nodes = 3,
-    { smallDisk = false, cli = cliPath, args = [], zookeeper = false }: ClusterProcessOptions = {},
+    {
+      smallDisk = false,
+      cli = cliPath,
+      args = [],
+      nodeArgs,
+      zookeeper = false,
+    }: ClusterProcessOptions = {},
   ): Promise<ClusterOfProcesses> {
     await mkdir(directory, { recursive: true })
     await writeFile(join(directory, 'secret'), 'a secret that the tests share\n')
@@ -86,6 +95,7 @@ export class ClusterOfProcesses {
     const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
     cluster.cli = cli
     cluster.args = args
+    cluster.nodeArgs = nodeArgs
     cluster.zookeeper = zookeeper
     if (zookeeper) cluster.zookeeperPorts = await freePorts(nodes)
     if (smallDisk) {
@@ -131,6 +141,7 @@ export class ClusterOfProcesses {
         join(this.directory, 'secret'),
         ...(zookeeperPort === undefined ? [] : ['--zookeeper-port', String(zookeeperPort)]),
         ...this.args,
+        ...((cli === cliPath && this.nodeArgs?.(i)) || []),
       ],
     })
   }

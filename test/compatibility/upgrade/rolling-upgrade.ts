@@ -22,6 +22,7 @@ import { groupGate } from './group-gates.ts'
 import { JobControlsGate } from './job-control-gates.ts'
 import { jobs } from './job-gates.ts'
 import { draining, kafkaNodeIds } from './operations-gates.ts'
+import { placementGate, topologyArgs } from './placement-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
@@ -51,6 +52,7 @@ export async function checkRollingUpgrade(
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
+        ...(version === lastRelease && { nodeArgs: topologyArgs }),
         zookeeper: ['0.2.0', '0.6.0', '0.7.0', '0.8.1'].includes(version) ? 'upgraded' : true,
       })
       const client = await thisClient.connect(cluster.urls)
@@ -75,7 +77,11 @@ export async function checkRollingUpgrade(
           '0.11.1': [jobControls],
           '0.12.0': [filteredReads, streamWriters],
           '0.13.0': [],
-          [lastRelease]: [ungated(zookeeperSessions(cluster)), ungated(confirmedTime)],
+          [lastRelease]: [
+            ungated(zookeeperSessions(cluster)),
+            ungated(confirmedTime),
+            placementGate(data),
+          ],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
