@@ -1,144 +1,220 @@
-// Throughput gained by separate log servers on bandwidth-limited disks (Delos: 15K puts/s converged, 150K
-// disaggregated).
+// One running cluster switches from converged to disaggregated log servers and back, on bandwidth-limited disks (Delos:
+// 15K puts/s converged, 150K disaggregated). All figures come from the broker's Prometheus metrics.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type NodeOptions, startCluster } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { framesLoad } from '../load/common-loads.ts'
+import { startGenerator } from '../load/generator.ts'
+import { scrapeMetrics } from '../metrics.ts'
 import { blocks, number, spread, table } from '../report/text.ts'
+import { timelineSvg } from '../report/timeline.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { type Spread, spreadOf } from '../stats.ts'
-import { switchTo, throughputOf, throughputWithConsumer } from './switched-load.ts'
+import { switchTo } from './switched-load.ts'
 
 interface Params {
-  readonly rounds: number
-  readonly seconds: number
-  /** Per stripe, because each process compiles its own code. */
-  readonly warmSeconds: number
   /** MB/s of each node's disk. */
   readonly disk: number
-  /** Stripes of each setup; 0 is the converged one. */
+  /** Stripes of each stage; 0 is the converged one, which must come first. */
   readonly stripes: readonly number[]
-  /** The same with slower disks, which leave more CPU for many log servers. */
-  readonly slowDisk: number
-  readonly slowStripes: readonly number[]
-  /** The producer has as many bytes in flight as the disks write in this time. */
-  readonly inFlightMs: number
+  /** Batches of 64 KiB that the producer keeps in flight, in all stages. */
+  readonly inFlight: number
+  readonly scrapeMs: number
+  /** Scrapes after a switch that only the timeline shows, because each process compiles its own code. */
+  readonly warmScrapes: number
+  readonly scrapes: number
 }
 
-interface Setup {
-  readonly disk: number
-  readonly stripes: number
-}
-
-interface Side extends Setup {
+/** What changed between two scrapes. */
+interface Interval {
   /** MB/s. */
-  readonly throughput: Spread
-  readonly withConsumer: Spread
+  readonly throughput: number
+  /** The mean, without the wait in the socket; absent if no request was completed. */
+  readonly latencyMs?: number
+}
+
+interface Stage {
+  readonly stripes: number
+  /** The switch, and any failover that this broker ran. */
+  readonly reconfigurations: number
+  /** Their total duration. */
+  readonly switchMs: number
+  readonly intervals: readonly Interval[]
 }
 
 interface Result {
-  readonly sides: readonly Side[]
+  readonly stages: readonly Stage[]
 }
 
 /** Bytes that the database writes to the shared disk per byte of log. */
 const databaseShare = 1
 const replicas = 3
+const frames = { topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
 
 const short: Params = {
-  rounds: 5,
-  seconds: 2,
-  warmSeconds: 4,
-  disk: 12,
-  stripes: [0, 3, 6],
-  slowDisk: 2,
-  slowStripes: [0, 6],
-  inFlightMs: 400,
+  disk: 2,
+  stripes: [0, 3, 6, 0],
+  inFlight: 32,
+  scrapeMs: 2000,
+  warmScrapes: 4,
+  scrapes: 8,
 }
 
 export const disaggregated = scenario<Params, Result>({
   name: 'paper-disaggr',
   group: 'paper',
-  title: 'Separate log servers',
+  title: 'Switching to separate log servers',
   params: {
-    tiny: { ...short, rounds: 1, seconds: 0.2, warmSeconds: 0.1, stripes: [0, 2], slowStripes: [] },
+    tiny: { disk: 12, stripes: [0, 2], inFlight: 4, scrapeMs: 500, warmScrapes: 1, scrapes: 2 },
     short,
-    full: { ...short, rounds: 15, seconds: 10, stripes: [0, 2, 3, 6] },
+    full: { ...short, warmScrapes: 10, scrapes: 30 },
   },
-  seconds: p => setupsOf(p).length * (6 + 3 * p.warmSeconds + p.rounds * 2 * (p.seconds + 0.6)),
-  run: async (p, context) => {
-    const sides: Side[] = []
-    // One cluster at a time, because idle nodes use CPU too.
-    for (const setup of setupsOf(p)) sides.push(await measure(setup, p, context))
-    return { sides }
-  },
+  seconds: p => 30 + (p.stripes.length * (p.warmScrapes + p.scrapes) * p.scrapeMs) / 1000,
+  run: measure,
   section,
 })
 
-function setupsOf(p: Params): readonly Setup[] {
+function specOf(stripes: number): string {
+  if (stripes === 0) return 'native,on=db'
+  return `striped:${stripes},servers=disjoint:native,replicas=${replicas},on=log`
+}
+
+function nodesOf({ disk, stripes }: Params): readonly NodeOptions[] {
+  const env = { BENCH_DISK_MB: String(disk) }
+  const converged: NodeOptions = {
+    env: { ...env, BENCH_DISK_FACTOR: String(1 + databaseShare) },
+    args: ['--label', 'db'],
+  }
+  const logServer: NodeOptions = { roles: ['logserver'], env, args: ['--label', 'log'] }
   return [
-    ...p.stripes.map(stripes => ({ disk: p.disk, stripes })),
-    ...p.slowStripes.map(stripes => ({ disk: p.slowDisk, stripes })),
+    ...Array.from({ length: replicas }, () => converged),
+    ...Array.from({ length: replicas * Math.max(...stripes) }, () => logServer),
   ]
 }
 
-/** MB/s that the disks allow. */
-function diskLimit({ disk, stripes }: Setup): number {
-  return stripes === 0 ? disk / (1 + databaseShare) : disk * stripes
-}
-
-function nodesOf({ disk, stripes }: Setup): readonly NodeOptions[] {
-  const env = { BENCH_DISK_MB: String(disk) }
-  const converged = { env: { ...env, BENCH_DISK_FACTOR: String(1 + databaseShare) } }
-  if (stripes === 0) return Array.from({ length: replicas }, () => converged)
-  const logServer: NodeOptions = { roles: ['logserver'], env }
-  return [{ roles: ['broker'] }, ...Array.from({ length: replicas * stripes }, () => logServer)]
-}
-
-async function measure(setup: Setup, p: Params, context: BenchContext): Promise<Side> {
-  const native = `native,replicas=${replicas}`
-  const cluster = await startCluster(context, native, nodesOf(setup))
+async function measure(p: Params, context: BenchContext): Promise<Result> {
+  const cluster = await startCluster(context, specOf(0), nodesOf(p))
   const url = cluster.urls[0] as string
-  if (setup.stripes > 1) await switchTo(url, `striped:${setup.stripes},servers=disjoint:${native}`)
-  const load = { url, inFlight: Math.ceil((diskLimit(setup) * 1000 * p.inFlightMs) / 65_536) }
-  await throughputOf(load, p.warmSeconds * Math.max(1, setup.stripes))
-  const alone: number[] = []
-  const withConsumer: number[] = []
-  for (let round = 1; round <= p.rounds; round++) {
-    withConsumer.push(await throughputWithConsumer(load, p.seconds))
-    alone.push(await throughputOf(load, p.seconds))
-    context.tick(`${nameOf(setup)}, round ${round} of ${p.rounds}`)
+  const generator = await startGenerator([{ driver: 'frames', url, hello: true }])
+  context.defer(() => generator.stop())
+  // The first scrape loads the metrics code.
+  await readCounters(url)
+  await generator.call('start', framesLoad(frames, { kind: 'closed', callers: p.inFlight }))
+  const stages: Stage[] = []
+  let last = await readCounters(url)
+  for (const stripes of p.stripes) {
+    const before = last
+    const scrapeUntilDone = async (): Promise<readonly Interval[]> => {
+      const intervals: Interval[] = []
+      while (intervals.length < p.warmScrapes + p.scrapes) {
+        await sleep(Math.max(0, last.at + p.scrapeMs - performance.now()))
+        const next = await readCounters(url)
+        intervals.push(intervalBetween(last, next))
+        last = next
+        context.tick(specOf(stripes))
+      }
+      return intervals
+    }
+    const [intervals] = await Promise.all([scrapeUntilDone(), switchTo(url, specOf(stripes))])
+    const reconfigurations = last.reconfigurations - before.reconfigurations
+    const switchMs = 1000 * (last.reconfigurationSeconds - before.reconfigurationSeconds)
+    stages.push({ stripes, switchMs, reconfigurations, intervals })
   }
+  // It rejects if a request has failed.
+  await generator.call('finish')
   await cluster.stop('SIGKILL')
-  return { ...setup, throughput: spreadOf(alone), withConsumer: spreadOf(withConsumer) }
+  return { stages }
 }
 
-function nameOf({ stripes }: Setup): string {
-  return stripes === 0
-    ? `converged, ${replicas} nodes`
-    : `disaggregated, ${replicas * stripes} log servers`
+type Counters = Awaited<ReturnType<typeof readCounters>>
+
+async function readCounters(url: string) {
+  const sum = await scrapeMetrics(url)
+  return {
+    at: performance.now(),
+    records: sum('logloom_produce_records_total'),
+    requests: sum('logloom_request_duration_seconds_count', 'api="produce"'),
+    requestSeconds: sum('logloom_request_duration_seconds_sum', 'api="produce"'),
+    reconfigurations: sum('logloom_reconfiguration_duration_seconds_count'),
+    reconfigurationSeconds: sum('logloom_reconfiguration_duration_seconds_sum'),
+  }
 }
 
-function section({ sides }: Result, p: Params): Section {
-  const convergedOf = ({ disk }: Setup): number =>
-    sides.find(side => side.disk === disk && side.stripes === 0)?.throughput.median ?? Number.NaN
+function intervalBetween(from: Counters, to: Counters): Interval {
+  const requests = to.requests - from.requests
+  return {
+    throughput: ((to.records - from.records) * frames.recordBytes) / 1000 / (to.at - from.at),
+    ...(requests > 0 && {
+      latencyMs: (1000 * (to.requestSeconds - from.requestSeconds)) / requests,
+    }),
+  }
+}
+
+function nameOf({ stripes }: Stage): string {
+  return stripes === 0 ? 'converged' : `${replicas * stripes} log servers`
+}
+
+function section({ stages }: Result, p: Params): Section {
+  const steady = ({ intervals }: Stage): readonly Interval[] => intervals.slice(p.warmScrapes)
+  const throughputOf = (stage: Stage): Spread =>
+    spreadOf(steady(stage).map(each => each.throughput))
+  const baseline = throughputOf(stages[0] as Stage).median
+  const step = p.scrapeMs / 1000
+  const intervals = stages.flatMap(stage => stage.intervals)
+  const panelOf = (title: string, name: keyof Interval) => ({
+    title,
+    series: [{ name, values: intervals.map(interval => interval[name]) }],
+  })
   return {
     body: blocks(
-      `\`native\` with ${replicas} replicas and default settings, on emulated disks. One producer keeps
-      ${p.inFlightMs} ms of the disk limit in flight, in 64 KiB batches. A *converged* node shares its disk equally with
-      an emulated database; *disaggregated* log servers have their own, and each ${replicas} of them form a stripe. The
-      setup therefore determines the possible gain. Delos reports up to 10×. The setups run one after another. All
-      nodes share this machine's cores, so the largest setup is repeated with slower disks.`,
+      `One cluster of ${nodesOf(p).length} nodes switches from \`${specOf(0)}\` to
+      \`${specOf(Math.max(...p.stripes))}\`, while one producer keeps ${p.inFlight} batches of 64 KiB in flight. No
+      request fails. The figures are from the broker's \`/metrics\`, scraped every ${step} s; the table leaves out the
+      first ${step * p.warmScrapes} s of each stage. Delos reports up to 10×.`,
+      `**The disks and the database are emulated.** All nodes share this machine's cores and its one disk, and each is
+      throttled to ${p.disk} MB/s. The ${replicas} *converged* nodes run the brokers, and lose half of that to an
+      emulated database. The other nodes are only log servers, and each ${replicas} of them form a stripe. The setup
+      therefore determines the possible gain.`,
       table(
-        ['setup', 'MB/s per disk', 'limit', 'MB/s', 'of the limit', 'gain', 'with a consumer'],
-        sides.map(side => [
-          nameOf(side),
-          side.disk,
-          number(diskLimit(side)),
-          spread(side.throughput),
-          `${Math.round((100 * side.throughput.median) / diskLimit(side))}%`,
-          `${number(side.throughput.median / convergedOf(side))}×`,
-          spread(side.withConsumer),
+        [
+          'stage',
+          'reconfigurations',
+          'their ms',
+          'disk limit',
+          'MB/s',
+          'gain',
+          'mean ms in the broker',
+        ],
+        stages.map(stage => [
+          nameOf(stage),
+          stage.reconfigurations,
+          stage.reconfigurations === 0 ? '' : number(stage.switchMs),
+          number(stage.stripes === 0 ? p.disk / (1 + databaseShare) : p.disk * stage.stripes),
+          spread(throughputOf(stage)),
+          `${number(throughputOf(stage).median / baseline)}×`,
+          spread(spreadOf(steady(stage).flatMap(({ latencyMs }) => latencyMs ?? []))),
         ]),
       ),
+      '{plot:timeline}',
     ),
+    plots: [
+      {
+        name: 'timeline',
+        alt: 'Timeline of the switches',
+        svg: timelineSvg({
+          title: 'From converged to disaggregated under load (emulated disks)',
+          step,
+          events: stages.map((stage, i) => ({
+            second: i * stage.intervals.length * step,
+            label: nameOf(stage),
+          })),
+          panels: [
+            panelOf('MB/s acked', 'throughput'),
+            panelOf('mean produce latency in the broker, ms', 'latencyMs'),
+          ],
+        }),
+      },
+    ],
   }
 }

@@ -1,7 +1,7 @@
 // Measures the throughput of several loglets on one running cluster by switching its log between them.
 
 import { connect } from '../../client/index.ts'
-import { megabytesPerSecond, runLoad, tailPartitions } from '../load/common-loads.ts'
+import { megabytesPerSecond, runLoad } from '../load/common-loads.ts'
 
 const shape = { hello: true, topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
 const warmSeconds = 0.2
@@ -34,16 +34,6 @@ export async function throughputWith(
   return throughputOf(load, seconds)
 }
 
-/** MB/s on the current loglet while a consumer on the same broker tails the topic. */
-export async function throughputWithConsumer(load: Load, seconds: number): Promise<number> {
-  const consumer = await tailPartitions([load.url], shape.topic, 1)
-  try {
-    return await throughputOf(load, seconds)
-  } finally {
-    await consumer.stop()
-  }
-}
-
-export async function throughputOf({ url, inFlight }: Load, seconds: number): Promise<number> {
+async function throughputOf({ url, inFlight }: Load, seconds: number): Promise<number> {
   return megabytesPerSecond(await runLoad({ ...shape, url, inFlight, seconds }))
 }

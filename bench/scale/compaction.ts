@@ -6,6 +6,7 @@ import { encodeBatch } from '../../wire/index.ts'
 import { startBroker } from '../brokers.ts'
 import { latencyDuring, probeLoad } from '../load/common-loads.ts'
 import { startGenerator } from '../load/generator.ts'
+import { scrapeMetrics } from '../metrics.ts'
 import { blocks, count, number, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 
@@ -51,11 +52,8 @@ export const compaction = scenario<Params, Result>({
       const admin = client.admin()
       await admin.createTopic({ topic: 'keys', partitions: 1, config })
       await fill(client.producer(), keys)
-      const page = new URL('/metrics', server.url.replace(/^ws/, 'http'))
-      const removedNow = async (): Promise<number> => {
-        const text = await (await fetch(page)).text()
-        return Number(/^logloom_compaction_removed_records_total (\d+)$/m.exec(text)?.[1] ?? 0)
-      }
+      const removedNow = async (): Promise<number> =>
+        (await scrapeMetrics(server.url))('logloom_compaction_removed_records_total')
       // The first scrape loads the metrics code.
       await removedNow()
       const other = await startGenerator([{ driver: 'sdk', url: server.url }])
