@@ -1,6 +1,7 @@
 // Wires up one cluster node without its broker: the peer connections, the log server, the sequencers, and the parts in
 // node/. start-broker.ts adds a VirtualLog and a broker, unless the node has only the `logserver` role.
 
+import { setMaxListeners } from 'node:events'
 import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
@@ -20,7 +21,7 @@ import { describeLogDirs } from '../host/log-dir-status.ts'
 import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
-import { featureLevel } from '../state/feature-level.ts'
+import { disasterRecoveryLevel, featureLevel } from '../state/feature-level.ts'
 import { Availability } from './availability.ts'
 import { awaitLog } from './await-log.ts'
 import { BrokerDirectory } from './broker-directory.ts'
@@ -106,6 +107,8 @@ export class ClusterNode {
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
   ) {
+    // Each call in flight to a log server listens to it.
+    setMaxListeners(0, this.stopping.signal)
     this.incarnation = incarnation
     this.checkDirectory = checkDirectory
     this.certificate = certificate
@@ -207,6 +210,7 @@ export class ClusterNode {
           .logServerNodes()
           .filter(node => !membership.isDraining(node) && matchesLabel(topologyOf(node), label))
           .length,
+      labelLevel: disasterRecoveryLevel,
       sealProblem: () => missingQuorum(membership),
     })
     this.reconcilingMembers = membership.reconcile(clock, this.stopping.signal)

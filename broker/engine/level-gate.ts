@@ -3,8 +3,6 @@
 // A member that is down blocks finalization, because it may restart with the previous release.
 
 import { backendOf, type SpecProperties } from '../../loglets/durability.ts'
-import { isNative } from '../../loglets/native/placement.ts'
-import { labelOf } from '../../loglets/native/topology.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import { isAuto, parseSpec } from '../../loglets/spec.ts'
 import { type Finding, noted } from '../host/health.ts'
@@ -13,7 +11,6 @@ import type { Command } from '../state/commands.ts'
 import {
   backendsLevel,
   baseLevel,
-  disasterRecoveryLevel,
   featureLevel,
   integrityLevel,
   lowestLevel,
@@ -44,7 +41,6 @@ export const finalizeCheckMs = 200
 
 /** The level that a broker needs to open a loglet of this spec. */
 function levelOfSpec(spec: string, { featureLevel = 0, unsyncedMs }: SpecProperties): number {
-  if (isNative(spec) && labelOf(spec) !== undefined) return disasterRecoveryLevel
   if (isAuto(parseSpec(spec))) return Math.max(featureLevel, scaleOutLevel)
   if (backendOf(spec) !== undefined) return Math.max(featureLevel, backendsLevel)
   return Math.max(featureLevel, unsyncedMs > 0 ? syncIntervalLevel : 0)

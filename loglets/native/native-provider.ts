@@ -66,6 +66,8 @@ export interface NativeProviderOptions {
   readonly serversTotal: (label: string | undefined) => number
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
+  /** The feature level from which all nodes accept `on=LABEL`. */
+  readonly labelLevel?: number
 }
 
 /** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
@@ -109,7 +111,8 @@ export class NativeLogletProvider implements LogletProvider {
         : `acked records are in the memory of a majority of their log servers and on disk within ${ms} ms: ` +
           'a power failure on one node loses none, ' +
           `a simultaneous power failure on a majority loses up to the last ${ms} ms`
-    return { durability, replicas, unsyncedMs: ms }
+    const featureLevel = options.on === undefined ? undefined : this.options.labelLevel
+    return { durability, replicas, unsyncedMs: ms, ...(featureLevel && { featureLevel }) }
   }
 
   width(params: LogletParams): number {

@@ -59,7 +59,7 @@ export function addLogCommand(program: Command): void {
     .argument(
       '<spec>',
       'file, memory, striped:auto:file or striped:N:file; in a cluster native, striped:N:native or ' +
-        'striped:N,servers=disjoint:native; append ,sync=1000ms to fsync periodically; ' +
+        'striped:N,servers=disjoint:native; append ,on=LABEL to select nodes, or ,sync=1000ms to fsync periodically; ' +
         'or a zookeeper://, etcd://, kafka:// or s3:// URL',
     )
     .option('--expected-index <n>', 'fail unless this is still the open segment', integer(0))

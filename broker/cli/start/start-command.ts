@@ -74,7 +74,7 @@ function optionOf(name: string, { type, unit, default: value, doc }: Setting): O
   const option = new Option(`--${flagName(name)}${placeholders[unit ?? type]}`, `${text}${shown}`)
   // Other tools take one label per flag, and a dropped label would move replicas.
   return name === 'label'
-    ? option.argParser((next: string, given: string = '') => `${given},${next}`)
+    ? option.argParser((next: string, given?: string) => `${given ?? ''},${next}`)
     : option
 }
 

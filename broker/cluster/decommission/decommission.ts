@@ -10,7 +10,7 @@
 import { lastSegment } from '../../../loglets/chain.ts'
 import { majority } from '../../../loglets/majority.ts'
 import { type MetaStoreMember, nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
-import { encodePlacement, isNative } from '../../../loglets/native/placement.ts'
+import { encodePlacement } from '../../../loglets/native/placement.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { usesNode } from '../../../loglets/virtual-log/draining.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
@@ -224,7 +224,7 @@ export class Decommission {
     if (log.chain.segments.some(segment => nativeLeaves(segment).length > 0))
       check('log server', servers, Math.max(majority(servers.length), disjoint))
     const staying = members().filter(member => stays(member.node))
-    if (isNative(open.spec) && usesNode(open, node)) requireLabeledServers(open.spec, staying)
+    if (usesNode(open, node)) requireLabeledServers(open.spec, staying)
   }
 
   private checkVotes(voters: readonly MetaStoreMember[], node: NodeId): void {

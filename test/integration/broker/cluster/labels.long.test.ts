@@ -34,7 +34,8 @@ it('reports racks to operators and Kafka clients, also of a node that was down w
     ])
 
   const kafka = new Admin({ clientId: 'racks', bootstrapBrokers: [new URL(at('n1').url).host] })
-  const { brokers } = await kafka.metadata({ topics: [] }).finally(() => kafka.close())
+  const { brokers } = await kafka.metadata({ topics: [] })
+  await kafka.close()
   expect(new Map([...brokers.values()].map(({ port, rack }) => [String(port), rack]))).toEqual(
     new Map(nodes.names.map(node => [new URL(at(node).url).port, settingsOf(node).rack])),
   )

@@ -28,9 +28,9 @@ async function segmentsAtRisk(admin: Admin): Promise<readonly number[]> {
 function startLoad(client: Client) {
   const producer = client.producer()
   const acked = new Map<number, string>()
-  let isStopped = false
+  const stopping = new AbortController()
   const write = async (writer: number): Promise<void> => {
-    for (let serial = 0; !isStopped; serial++) {
+    for (let serial = 0; !stopping.signal.aborted; serial++) {
       const value = `${writer}-${serial}`
       acked.set((await producer.send('t', { value })).offset, value)
     }
@@ -43,7 +43,7 @@ function startLoad(client: Client) {
       await Promise.race([done, until(() => acked.size >= target)])
     },
     async stop(): Promise<void> {
-      isStopped = true
+      stopping.abort()
       await done
     },
   }

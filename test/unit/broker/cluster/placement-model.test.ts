@@ -1,6 +1,6 @@
 // Placement and repair on random clusters with racks and labels, compared with a brute-force model.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
   type Reports,
@@ -78,10 +78,17 @@ function place(
   }))
 }
 
+/** A node for each character; `-` has no rack. */
 const inRacks = (racks: string): readonly Node[] =>
   racks
     .split('')
-    .map((rack, i) => ({ node: `n${i + 1}`, rack, labels: [], isUp: true, isDraining: false }))
+    .map((rack, i) => ({
+      node: `n${i + 1}`,
+      ...(rack !== '-' && { rack }),
+      labels: [],
+      isUp: true,
+      isDraining: false,
+    }))
 
 describe('a new loglet', () => {
   const replicaCounts = fc.constantFrom(1, 3, 3, 5)
@@ -102,7 +109,10 @@ describe('a new loglet', () => {
           const live = allowed.filter(({ isUp }) => isUp)
           const attempt = () => place(nodes, `n${self + 1}`, spec)
           const quorumOf = on === '' ? allowed.length : Math.min(allowed.length, replicas)
-          if (2 * live.length <= quorumOf) return void expect(attempt).toThrow('are up')
+          if (2 * live.length <= quorumOf) {
+            expect(attempt).toThrow('are up')
+            return
+          }
           const size = Math.min(replicas, live.length)
           const least = leastShortfall(live, size)
           const leaves = attempt()
@@ -144,7 +154,7 @@ describe('a new loglet', () => {
   })
 
   it('takes the next nodes by name if none has a rack', () => {
-    const nodes = inRacks('xxxxxxx').map(({ rack: _, ...node }) => node)
+    const nodes = inRacks('-------')
     const layout = (spec: string) =>
       place(nodes, 'n6', spec).map(({ servers }) => namesOf(servers).join(' '))
     expect(layout('native')).toEqual(['n6 n7 n1 n2 n3'])
@@ -263,7 +273,8 @@ describe('the repair of a sealed segment', () => {
         if (blocker !== undefined) {
           seen.blocked++
           expect(blocker).toMatch(/^start /)
-          return void expect(eligible.filter(({ isUp }) => isUp).length).toBeLessThan(from.length)
+          expect(eligible.filter(({ isUp }) => isUp).length).toBeLessThan(from.length)
+          return
         }
         expect(placed.filter(name => !namesOf(eligible).includes(name))).toEqual([])
         expect(placed).toHaveLength(Math.min(from.length, eligible.length))
