@@ -210,6 +210,10 @@ export const otherSeeds: SeedTable = {
 
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
+  racks: {
+    seeds: 3,
+    states: ['writes continued without a rack', 'a segment is on its label', 'remove succeeded'],
+  },
   clocks: {
     seeds: 12,
     states: [

@@ -19,6 +19,7 @@ import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { drawLimits, type LoweredLimits, withLoweredLimits } from './lowered-limits.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
+import { racksScenario } from './operator/racks-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
 import { adminScenario } from './service/admin-scenario.ts'
 import { groupsScenario } from './service/groups-scenario.ts'
@@ -57,6 +58,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   cluster: clusterScenario,
   operator: operatorScenario,
   clocks: clocksScenario,
+  racks: racksScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,
   register: metaStoreScenario,

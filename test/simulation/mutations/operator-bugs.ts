@@ -25,6 +25,20 @@ export const operatorBugs: readonly PlantedBug[] = [
     scenario: 'operator',
   },
   {
+    name: 'racks: a rack may have one replica too many',
+    file: 'loglets/native/racks.ts',
+    find: `return Math.max(used.length + 1, toleratedFailures(size))`,
+    replace: `return Math.max(used.length, toleratedFailures(size))`,
+    scenario: 'racks',
+  },
+  {
+    name: 'racks: the repair ignores the label',
+    file: 'broker/cluster/repair/repair-plan.ts',
+    find: ` && matchesLabel(input.topologyOf(node), label)`,
+    replace: ``,
+    scenario: 'racks',
+  },
+  {
     name: 'clocks: a reboot explains a clock that is weeks ahead',
     file: 'broker/engine/time/clock-guard.ts',
     find: ` && time <= latest`,

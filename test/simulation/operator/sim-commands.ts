@@ -54,9 +54,9 @@ export function simCommands(deployment: SimDeployment): Commands {
           .then(() => true, onCode('UNKNOWN_NODE', false)),
       ),
     switchLog: (via, spec) =>
-      run('switch', ['RECONFIGURE_CONFLICT'], () => request(via, 'switchLog', { spec })),
+      run('switch', specErrors(spec), () => request(via, 'switchLog', { spec })),
     moveLog: (via, spec) =>
-      run('move', ['RECONFIGURE_CONFLICT', 'INVALID_REQUEST'], async () => {
+      run('move', [...specErrors(spec), 'INVALID_REQUEST'], async () => {
         const { segments } = await request(via, 'describeLog', {})
         for (const { index } of segments.slice(0, -1))
           await request(via, 'moveSegment', { index, spec })
@@ -78,6 +78,10 @@ export function simCommands(deployment: SimDeployment): Commands {
         request(via, 'deleteTopic', { topic }).catch(onCode('UNKNOWN_TOPIC', true)),
       ),
   }
+}
+
+function specErrors(spec: string): Codes {
+  return ['RECONFIGURE_CONFLICT', ...(spec.includes('on=') ? ['TOO_FEW_NODES'] : [])]
 }
 
 function onCode<T>(code: string, result: T): (error: LogloomError) => T {

@@ -19,7 +19,7 @@ import { Process, type Rng, World } from '../world.ts'
 import { SimClocks } from './sim-clocks.ts'
 import { simCommands } from './sim-commands.ts'
 import { SimLoad } from './sim-load.ts'
-import { peerUrlOf, SimMachine } from './sim-machine.ts'
+import { type MachineOptions, peerUrlOf, SimMachine } from './sim-machine.ts'
 import { SimPeers } from './sim-peers.ts'
 
 const replicatedSpecs = ['native', 'native,replicas=3', 'striped:auto:native', 'striped:2:native']
@@ -41,6 +41,7 @@ const logLines: LogLines = {
   'cannot get a checkpoint from a node': [],
   'replicas could not be repaired': [],
   'a replica could not be repaired': [],
+  'cannot store the racks and labels': [],
 }
 
 export async function operatorScenario(seed: number): Promise<RunResult> {
@@ -62,6 +63,12 @@ export async function clocksScenario(seed: number): Promise<RunResult> {
   return { digest: world.digest(), events: world.events, states: deployment.states }
 }
 
+/** For a cluster with racks or labels. */
+export interface Layout {
+  readonly specs: readonly string[]
+  readonly topologyOf: (name: string) => ReturnType<NonNullable<MachineOptions['topology']>>
+}
+
 export class SimDeployment implements Deployment {
   readonly world: World
   readonly rng: Rng
@@ -77,22 +84,27 @@ export class SimDeployment implements Deployment {
   private readonly machines = new Map<string, SimMachine>()
   private readonly founders: readonly string[]
   private readonly initialSpec: string
+  private readonly layout: Layout | undefined
 
-  constructor(world: World, size?: number) {
+  constructor(world: World, size?: number, layout?: Layout) {
     const { rng } = world
     this.world = world
     this.rng = rng
     this.clock = new Process(world)
     this.strict = new Strict(world, state => this.count(state))
     this.peers = new SimPeers(world)
-    this.specs = rng.chance(0.15) ? ['native,replicas=1', 'native'] : replicatedSpecs
-    this.initialSpec = size === undefined ? rng.pick(this.specs) : `native,replicas=${size}`
+    this.layout = layout
+    this.specs =
+      layout?.specs ?? (rng.chance(0.15) ? ['native,replicas=1', 'native'] : replicatedSpecs)
+    this.initialSpec =
+      size === undefined || layout !== undefined ? rng.pick(this.specs) : `native,replicas=${size}`
     this.operator = new Operator(this, size ?? rng.pick([3, 3, 3, 4, 5]))
     this.founders = this.operator.nodes
     this.commands = simCommands(this)
   }
 
-  async run(chosen: readonly Task[]): Promise<void> {
+  /** A function is a task of the scenario's own. */
+  async run(chosen: readonly (Task | (() => Promise<void>))[]): Promise<void> {
     const { clock, load, operator, strict, world } = this
     await operator.startCluster()
     const writing = load.run()
@@ -100,7 +112,9 @@ export class SimDeployment implements Deployment {
     await strict.until('the first write', requestTimeoutMs, () => load.count > 0)
     for (const task of chosen) {
       await clock.latency(1500)
-      await strict.within(`the task ${task}`, 400_000, operator.run(task))
+      const [name, done] =
+        typeof task === 'string' ? [task, operator.run(task)] : [task.name, task()]
+      await strict.within(`the task ${name}`, 400_000, done)
     }
     await operator.untilHealthy()
     load.isStopped = true
@@ -172,6 +186,7 @@ export class SimDeployment implements Deployment {
           // Reads go to the replicas.
           tailCacheBytes: 0,
         },
+        topology: () => this.layout?.topologyOf(name) ?? {},
         isServing: url => this.machines.get(new URL(url).hostname)?.node?.broker.isReady === true,
       })
     this.machines.set(name, machine)

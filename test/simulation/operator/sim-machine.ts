@@ -42,6 +42,8 @@ export interface MachineOptions {
   /** How far its system clock is ahead of the simulation's. */
   readonly wallMs?: () => number
   readonly flags: Partial<Settings>
+  /** Read at each start. */
+  readonly topology?: () => Partial<Pick<Settings, 'rack' | 'label'>>
   /** Whether the broker with this URL would report that it serves. */
   readonly isServing: (url: string) => boolean
 }
@@ -124,7 +126,7 @@ export class SimMachine {
 
   private async run(process: Process, onFatal: (error: unknown) => void): Promise<void> {
     const { isServing, logger, name, peers, world } = this.options
-    const { settings } = this
+    const settings = { ...this.settings, ...this.options.topology?.() }
     const disk = process.disk(this.disk, () => this.diskMs)
     const host = { disk, clock: process, random: world.rng, logger, onFatal }
     const logDirs = new LogDirs(new LogDir({ ...host, id: dataDirId, path: `/${name}` }))
