@@ -22,7 +22,7 @@ const specs = [
   `striped:2:native,replicas=3,on=${label}`,
 ]
 const routineTasks: readonly Task[] = ['restart', 'replaceDisk', 'changeLog', 'fillDisk', 'isolate']
-/** A run has one of these, so at least three nodes with the label stay. */
+/** A run has at most one of these, so at least three nodes with the label stay. */
 const removals: readonly Task[] = ['decommission', 'removeDead']
 const failoverMsMax = 15_000
 
@@ -33,12 +33,13 @@ export async function racksScenario(seed: number): Promise<RunResult> {
   const loseRack = (): Promise<void> => cluster.loseRack()
   const reconfigureNode = (): Promise<void> => cluster.reconfigureNode()
   const checkPlacement = (): Promise<void> => cluster.checkPlacement()
+  // Seven nodes are slow to simulate, so consecutive seeds share the tasks.
+  const own = [loseRack, reconfigureNode, rng.pick(removals)] as const
+  const others = rng.chance(0.4) ? [rng.pick([...routineTasks, reconfigureNode])] : []
   const tasks = [
     'changeLog',
-    rng.pick(routineTasks),
-    loseRack,
-    reconfigureNode,
-    rng.pick(removals),
+    own[seed % own.length] ?? loseRack,
+    ...others,
     checkPlacement,
   ] as const
   await runServices(world, () => cluster.deployment.run(tasks))

@@ -80,15 +80,13 @@ function place(
 
 /** A node for each character; `-` has no rack. */
 const inRacks = (racks: string): readonly Node[] =>
-  racks
-    .split('')
-    .map((rack, i) => ({
-      node: `n${i + 1}`,
-      ...(rack !== '-' && { rack }),
-      labels: [],
-      isUp: true,
-      isDraining: false,
-    }))
+  racks.split('').map((rack, i) => ({
+    node: `n${i + 1}`,
+    ...(rack !== '-' && { rack }),
+    labels: [],
+    isUp: true,
+    isDraining: false,
+  }))
 
 describe('a new loglet', () => {
   const replicaCounts = fc.constantFrom(1, 3, 3, 5)
