@@ -281,8 +281,9 @@ function planChange(
 ): PlacementChange | undefined {
   const next = [...kept, ...added]
   if (added.length === 0 && next.length < count) return undefined
-  // Servers that have no replacement yet stay listed, first those that still have their replica.
-  const staying = [...new Set([...present, ...replicas])]
+  // Servers that have no replacement yet stay listed, first those that can serve their replica now.
+  const complete = present.filter(({ status }) => isComplete(status, available))
+  const staying = [...new Set([...complete, ...present, ...replicas])]
     .filter(({ server }) => !next.some(other => other.server.node === server.node))
     .slice(0, Math.max(0, count - next.length))
   const servers = [...next, ...staying].map(({ server }) => server)

@@ -290,6 +290,17 @@ describe('the repair of a sealed segment', () => {
     expect(repair(inRacks('aaabbbccc'), 'native', ['n1', 'n2', 'n4', 'n5', 'n7']).copies).toBe(0)
   })
 
+  it('keeps a live server listed, not one that is down, while too few nodes have the label', () => {
+    const nodes = inRacks('------').map(node => ({
+      ...node,
+      isUp: node.node !== 'n1',
+      labels: node.node > 'n4' ? ['log'] : [],
+    }))
+    const { placed, blocker } = repair(nodes, 'native,on=log', ['n1', 'n2', 'n3'])
+    expect(placed).toEqual(['n5', 'n6', 'n2'])
+    expect(blocker).toMatch(/^start or add a node with the label log, or run `logloom log move 0/)
+  })
+
   it('replaces a lost replica in a rack that has one, if the node in the free rack is full', () => {
     const { backfills } =
       plan(inRacks('abcb'), 'native', ['n0', 'n1', 'n2'], new Set(['n1', 'n2']), ['n3']) ?? {}
