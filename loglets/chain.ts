@@ -17,6 +17,7 @@ import {
 import { type Lsn, lsn } from './contract.ts'
 import { type Notice, parseNotice } from './metastore/notice.ts'
 import { isMirrorConfig, type MirrorConfig, type Promotion } from './mirror-record.ts'
+import type { NodeTopology } from './native/topology.ts'
 
 export interface Segment {
   /** Increases by one per reconfiguration; never reused. */
@@ -91,6 +92,8 @@ export interface Chain {
   readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
   readonly draining?: readonly string[]
+  /** The nodes that have a rack or labels, as they last announced them. */
+  readonly topology?: readonly NodeTopology[]
   /** Present while this log has a mirror. */
   readonly mirror?: MirrorConfig
   /** Present while this log is a mirror (mirror/mirror-chain.ts). */
@@ -373,6 +376,8 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of notes')
   if (!isListOf(chain.draining, node => typeof node === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of draining nodes')
+  if (!isListOf(chain.topology, each => typeof each?.node === 'string'))
+    throw new ChainInvalidError('the chain has an invalid list of racks and labels')
   if (!isListOf(chain.abandoned, id => typeof id === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of abandoned loglets')
   if (chain.mirror !== undefined && !isMirrorConfig(chain.mirror))
