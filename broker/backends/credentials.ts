@@ -10,8 +10,16 @@ import { readOwnedFile } from '../security/file-owner.ts'
 const backendKinds = ['zookeeper', 'etcd', 'kafka'] as const
 type BackendKind = (typeof backendKinds)[number]
 
+/** The paths of a backend's credentials; empty if there is no such file. */
+export type CredentialFiles<Kind extends BackendKind> = Readonly<
+  Record<`${Kind}${'Auth' | 'TlsCa' | 'TlsCert' | 'TlsKey'}File`, string>
+>
+
 /** Reads `USER:PASSWORD` from the backend's auth file; undefined if none is configured. @throws INVALID_CONFIG */
-export function readAuth(settings: Settings, backend: BackendKind): string | undefined {
+export function readAuth<Kind extends BackendKind>(
+  settings: CredentialFiles<Kind>,
+  backend: Kind,
+): string | undefined {
   const name = `${backend}AuthFile` as const
   const path = settings[name]
   if (path === '') return undefined
@@ -28,7 +36,10 @@ export function readAuth(settings: Settings, backend: BackendKind): string | und
 }
 
 /** @throws INVALID_CONFIG */
-export function readTls(settings: Settings, backend: BackendKind): TlsMaterial {
+export function readTls<Kind extends BackendKind>(
+  settings: CredentialFiles<Kind>,
+  backend: Kind,
+): TlsMaterial {
   const read = (part: 'Ca' | 'Cert' | 'Key'): string | undefined => {
     const name = `${backend}Tls${part}File` as const
     const path = settings[name]

@@ -35,6 +35,17 @@ export class RecordWriter {
     }
   }
 
+  /** Adds a record of which all that follows the timestamp is already encoded. */
+  addEncoded(timestampDelta: number, rest: Uint8Array): void {
+    const length = 1 + varintBytes(timestampDelta) + rest.length
+    this.reserve(length + 5)
+    this.varint(length)
+    this.bytes[this.at++] = 0
+    this.varint(timestampDelta)
+    this.bytes.set(rest, this.at)
+    this.at += rest.length
+  }
+
   done(): Uint8Array {
     return this.bytes.subarray(0, this.at)
   }

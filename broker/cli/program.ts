@@ -23,6 +23,7 @@ import { addBenchCommand } from './bench/bench-command.ts'
 import { addCompletionCommand } from './completion/completion-command.ts'
 import { addConsumeCommand } from './consume/consume-command.ts'
 import { addDemoCommand } from './demo/demo-command.ts'
+import { addImportCommand } from './import/import-command.ts'
 import { addJobCommand } from './job/job-command.ts'
 import { addProduceCommand } from './produce/produce-command.ts'
 import { addProofCommand } from './proof/proof-command.ts'
@@ -69,6 +70,7 @@ export function buildProgram(version: string, format: Format): Command {
   addLogCommand(program)
   addGroupCommand(program)
   addSnapshotCommand(program)
+  addImportCommand(program)
   addClusterCommand(program)
   addConnectionCommand(program)
   addTransactionCommand(program)

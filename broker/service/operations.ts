@@ -6,6 +6,7 @@ import type { Api } from '../load/stats.ts'
 import type { AclOperation } from '../security/grant.ts'
 import { closeConnection, describeBroker, listConnections } from './admin/describe-broker.ts'
 import { drainLogDir } from './admin/drain-log-dir.ts'
+import * as imports from './admin/imports.ts'
 import * as logAdmin from './admin/log-admin.ts'
 import { revokeSubject } from './admin/revoke-subject.ts'
 import * as securityAdmin from './admin/security-admin.ts'
@@ -144,6 +145,8 @@ export const operations: Operations = {
   restoreTopic: clusterAdmin('alter', snapshots.restoreTopic),
   restoreBatches: { ...clusterAdmin('alter', snapshots.restoreBatches), api: 'produce' },
   restoreState: clusterAdmin('alter', snapshots.restoreState),
+  importTopic: clusterAdmin('alter', imports.importTopic),
+  readImport: clusterAdmin('alter', imports.readImport),
   finishRestore: clusterAdmin('alter', snapshots.finishRestore),
   dropRestore: clusterAdmin('alter', snapshots.dropRestore),
   describeRestore: clusterAdmin('alter', snapshots.describeRestore),

@@ -290,6 +290,19 @@ export interface Requests {
     readonly page?: Uint8Array | undefined
     readonly nextProducerId?: number | undefined
   }
+  readonly importTopic: {
+    readonly restore: string
+    readonly page: Uint8Array
+    readonly sourceId: string
+    readonly leaderEpochs: Uint8Array
+    readonly copiedAt: number
+  }
+  readonly readImport: {
+    readonly restore: string
+    readonly partition: number
+    readonly from: number
+    readonly to: number
+  }
   readonly finishRestore: { readonly restore: string; readonly topics: number }
   readonly dropRestore: { readonly restore: string }
   /** Without `restore`, lists all unfinished restores. */

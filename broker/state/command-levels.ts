@@ -12,6 +12,7 @@ import {
   cleaningLevel,
   delaysLevel,
   firstFeatureLevel,
+  importLevel,
   integrityLevel,
   kafka4Level,
   kafkaLevel,
@@ -122,7 +123,7 @@ const levels: LevelTable = {
 
   holdSnapshot: () => snapshotsLevel,
   releaseSnapshot: () => snapshotsLevel,
-  restoreTopic: () => snapshotsLevel,
+  restoreTopic: c => max(snapshotsLevel, ifSet(c.source, importLevel)),
   restoreBatches: c =>
     max(
       snapshotsLevel,

@@ -70,6 +70,8 @@ export const readKeysLevel = 26
 export const groupedBlocksLevel = 27
 /** A mirror of the log in a bucket, and placement by rack and label. */
 export const disasterRecoveryLevel = 28
+/** Hidden topics without a fixed end, for `logloom import`. */
+export const importLevel = 28
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

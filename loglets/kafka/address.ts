@@ -1,23 +1,27 @@
 // The address of a Kafka loglet: `kafka://HOST[:9092][,HOST[:9092]]*/PREFIX[?options]`.
 
-import { type AddressRules, parseAddress } from '../backend-address.ts'
+import { type AddressRules, type BackendAddress, parseAddress } from '../backend-address.ts'
 import { LogletSpecError } from '../contract.ts'
 import { stripesMax } from '../spec.ts'
 
 export const saslMechanisms = ['plain', 'scram-sha-256', 'scram-sha-512'] as const
 export type SaslMechanism = (typeof saslMechanisms)[number]
 
-export interface KafkaAddress {
+/** How to reach a Kafka cluster. */
+export interface KafkaEndpoint {
   /** The bootstrap servers, as `HOST:PORT`. */
   readonly hosts: readonly string[]
+  readonly tls: boolean
+  readonly sasl: SaslMechanism | undefined
+}
+
+export interface KafkaAddress extends KafkaEndpoint {
   /** Each loglet is the topic `PREFIX.ID`. */
   readonly prefix: string
   /** The replication factor. */
   readonly replicas: number
   /** The data partitions of a new loglet; undefined for one per Kafka node. */
   readonly partitions: number | undefined
-  readonly tls: boolean
-  readonly sasl: SaslMechanism | undefined
 }
 
 const rules: AddressRules = {
@@ -42,18 +46,25 @@ export function parseKafkaAddress(text: string): KafkaAddress {
   }
   if (!/^[A-Za-z0-9._-]+$/.test(path))
     throw invalid('the path must be one topic prefix of the characters A-Z a-z 0-9 . _ -')
+  return {
+    hosts,
+    prefix: path,
+    replicas: count('replicas', replicasMax) ?? replicasDefault,
+    partitions: count('partitions', stripesMax),
+    ...parseSecurity(options, invalid),
+  }
+}
+
+/** The options `tls` and `sasl`. */
+export function parseSecurity(
+  options: BackendAddress['options'],
+  invalid: (reason: string) => Error,
+): Pick<KafkaEndpoint, 'tls' | 'sasl'> {
   const { tls = 'false' } = options
   if (tls !== 'true' && tls !== 'false') throw invalid('use tls=true, or omit the option')
   const sasl = saslMechanisms.find(name => name === options.sasl?.toLowerCase())
   // The value is not quoted, because it may be a password.
   if (sasl === undefined && options.sasl !== undefined)
     throw invalid(`sasl must be one of ${saslMechanisms.join(', ')}`)
-  return {
-    hosts,
-    prefix: path,
-    replicas: count('replicas', replicasMax) ?? replicasDefault,
-    partitions: count('partitions', stripesMax),
-    tls: tls === 'true',
-    sasl,
-  }
+  return { tls: tls === 'true', sasl }
 }

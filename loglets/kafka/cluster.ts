@@ -6,7 +6,7 @@ import { backoffMs } from '../../wire/async/backoff.ts'
 import { metadata } from '../../wire/kafka/messages/cluster.ts'
 import { LogletClosedError } from '../contract.ts'
 import type { Clock } from '../ports/ports.ts'
-import type { KafkaAddress } from './address.ts'
+import type { KafkaAddress, KafkaEndpoint } from './address.ts'
 import { checked, codeOf, isTransient, KafkaError } from './errors.ts'
 import type { ClientApi, Connect, Connection, Received } from './port.ts'
 
@@ -38,9 +38,9 @@ const anyNodeTimeoutMs = 10_000
 /** Kafka measures quotas over about this long, and throttles in bursts. */
 const quotaWindowMs = 10_000
 
-export class KafkaCluster {
+export class KafkaCluster<Address extends KafkaEndpoint = KafkaAddress> {
   readonly name: string
-  readonly address: KafkaAddress
+  readonly address: Address
   readonly clock: Clock
   /** Kafka's cluster id in the latest response; empty before the first. */
   id = ''
@@ -56,7 +56,7 @@ export class KafkaCluster {
   private throttledUntil = Number.NEGATIVE_INFINITY
   private readonly closing = new AbortController()
 
-  constructor(address: KafkaAddress, connect: Connect, clock: Clock) {
+  constructor(address: Address, connect: Connect, clock: Clock) {
     this.name = `Kafka at ${address.hosts.join(', ')}`
     this.address = address
     this.connect = connect

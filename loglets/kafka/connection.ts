@@ -10,7 +10,7 @@ import { apiVersions } from '../../wire/kafka/messages/cluster.ts'
 import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
 import { nodeClock } from '../ports/node-clock.ts'
 import { type Frames, openFrames, type TlsFiles } from '../ports/node-frames.ts'
-import type { KafkaAddress, SaslMechanism } from './address.ts'
+import type { KafkaEndpoint, SaslMechanism } from './address.ts'
 import { KafkaError, permanentError } from './errors.ts'
 import type { ClientApi, Connection } from './port.ts'
 import { authenticate } from './sasl.ts'
@@ -21,6 +21,9 @@ export interface KafkaCredentials {
   readonly auth?: () => string | undefined
   readonly tls?: () => TlsFiles
 }
+
+/** By the name of the API. */
+export type VersionsMin = Readonly<Record<string, number>>
 
 interface Request {
   readonly api: ClientApi<unknown, unknown>
@@ -42,7 +45,7 @@ const responseBytesMax = 128 << 20
 const sessionShare = 0.8
 
 /** The oldest versions with topic ids, OFFSET_NOT_AVAILABLE (KIP-207) and SASL session lifetimes. */
-const versionsMin: Readonly<Record<string, number>> = {
+const logletVersionsMin: VersionsMin = {
   Metadata: 10,
   Fetch: 13,
   ListOffsets: 5,
@@ -53,16 +56,18 @@ const versionsMin: Readonly<Record<string, number>> = {
 
 export function connectKafka(
   host: string,
-  address: KafkaAddress,
+  address: KafkaEndpoint,
   credentials: KafkaCredentials = {},
+  versionsMin = logletVersionsMin,
 ): Connection {
-  return new SocketConnection(host, address, credentials)
+  return new SocketConnection(host, address, credentials, versionsMin)
 }
 
 class SocketConnection implements Connection {
   private readonly name: string
-  private readonly address: KafkaAddress
+  private readonly address: KafkaEndpoint
   private readonly credentials: KafkaCredentials
+  private readonly versionsMin: VersionsMin
   private frames: Frames | undefined
   private state: 'connecting' | 'handshake' | 'ready' | 'closed' = 'connecting'
   /** Requests that wait for the handshake. */
@@ -75,7 +80,13 @@ class SocketConnection implements Connection {
   private throttledUntil = 0
   private failure: KafkaError | undefined
 
-  constructor(host: string, address: KafkaAddress, credentials: KafkaCredentials) {
+  constructor(
+    host: string,
+    address: KafkaEndpoint,
+    credentials: KafkaCredentials,
+    versionsMin: VersionsMin,
+  ) {
+    this.versionsMin = versionsMin
     this.name = `Kafka at ${host}`
     this.address = address
     this.credentials = credentials
@@ -175,7 +186,9 @@ class SocketConnection implements Connection {
     if (key === apiVersions.key) return 0
     const { minVersion = 0, maxVersion = -1 } = this.versions.get(key) ?? {}
     const version = Math.min(maxVersion, versions[1])
-    return version >= Math.max(minVersion, versionsMin[name] ?? versions[0]) ? version : undefined
+    return version >= Math.max(minVersion, this.versionsMin[name] ?? versions[0])
+      ? version
+      : undefined
   }
 
   private onResponse(frame: Uint8Array): void {

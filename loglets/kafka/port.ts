@@ -1,7 +1,7 @@
 // The interface between the loglet and one Kafka node. `connection.ts` implements it on a socket, and tests in memory.
 
 import type { Api } from '../../wire/kafka/codec/api.ts'
-import type { KafkaAddress } from './address.ts'
+import type { KafkaEndpoint } from './address.ts'
 
 export type ClientApi<Request, Response> = Api<unknown, never, Request, Response>
 export type Received<A> = A extends Api<unknown, never, never, infer Response> ? Response : never
@@ -19,4 +19,4 @@ export interface Connection {
 }
 
 /** Returns at once; requests wait for the handshake. `host` is `HOST:PORT`. */
-export type Connect = (host: string, address: KafkaAddress) => Connection
+export type Connect = (host: string, address: KafkaEndpoint) => Connection

@@ -18,7 +18,7 @@ export const hints = {
   HELLO_REQUIRED: 'send { op: "hello", id, protocol: 1, client } first',
   UNSUPPORTED_PROTOCOL: 'use a protocol number listed in `supported`',
   TOPIC_RESTORING:
-    'wait for the restore, rerun it if it was interrupted, or drop it: see `logloom snapshot unfinished`',
+    'wait for the restore or import, rerun it if it was interrupted, or drop it: see `logloom snapshot unfinished`',
   STREAM_FAILED: 'its writer has given up, so the values that were read are incomplete',
   TOPIC_EXISTS: 'pass ifNotExists (--if-not-exists), or choose another name',
   INVALID_PARTITIONS: 'use an integer partition count within the limit',

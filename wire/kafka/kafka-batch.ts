@@ -36,7 +36,13 @@ export const at = {
   count: 57,
 } as const
 
-export const attribute = { codec: 7, logAppendTime: 8, transactional: 16, control: 32 } as const
+export const attribute = {
+  codec: 7,
+  logAppendTime: 8,
+  transactional: 16,
+  control: 32,
+  deleteHorizon: 64,
+} as const
 
 /** The header fields of a stored batch, in a common form for both formats. */
 export interface StoredHeader

@@ -5,7 +5,6 @@
 // resumes it without duplicates. No local files are written.
 
 import { createHash } from 'node:crypto'
-import { setMaxListeners } from 'node:events'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
@@ -23,6 +22,7 @@ import {
 import { type ChunkType, chunkBytesMax, corrupt } from '../../snapshot/format.ts'
 import { parseItems } from '../../snapshot/items.ts'
 import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
+import { RequestWindow } from '../base/request-window.ts'
 import { formatList } from '../base/table.ts'
 import {
   renamedGroups,
@@ -389,52 +389,5 @@ class SnapshotRestorer {
       { restore: this.restore, ...fields },
       { timeoutMs: requestTimeoutMs, ...(signal && { signal }) },
     )
-  }
-}
-
-/**
- * Limits the number and total size of in-flight requests. A failure aborts the others, which would otherwise be retried
- * until their timeout because they are out of order.
- */
-class RequestWindow {
-  private readonly countMax: number
-  private readonly bytesMax: number
-  private readonly running = new Set<Promise<void>>()
-  private bytes = 0
-  private readonly failure = new AbortController()
-
-  constructor(countMax: number, bytesMax: number) {
-    this.countMax = countMax
-    this.bytesMax = bytesMax
-    setMaxListeners(0, this.failure.signal)
-  }
-
-  /** Resolves once the request has started. */
-  async run(bytes: number, request: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
-    while (
-      this.running.size > 0 &&
-      (this.running.size >= this.countMax || this.bytes + bytes > this.bytesMax)
-    )
-      await Promise.race(this.running)
-    this.failure.signal.throwIfAborted()
-    this.bytes += bytes
-    const settled: Promise<void> = request(this.failure.signal).then(
-      () => this.end(settled, bytes),
-      (error: unknown) => {
-        this.failure.abort(error)
-        this.end(settled, bytes)
-      },
-    )
-    this.running.add(settled)
-  }
-
-  async drained(): Promise<void> {
-    await Promise.all(this.running)
-    this.failure.signal.throwIfAborted()
-  }
-
-  private end(settled: Promise<void>, bytes: number): void {
-    this.running.delete(settled)
-    this.bytes -= bytes
   }
 }

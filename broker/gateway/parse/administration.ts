@@ -64,6 +64,19 @@ export const adminParsers = {
     after: uint(frame, 'after'),
     items: bin(frame, 'items'),
   }),
+  importTopic: frame => ({
+    restore: str(frame, 'restore'),
+    page: bin(frame, 'page'),
+    sourceId: str(frame, 'sourceId'),
+    leaderEpochs: bin(frame, 'leaderEpochs'),
+    copiedAt: uint(frame, 'copiedAt'),
+  }),
+  readImport: frame => ({
+    restore: str(frame, 'restore'),
+    partition: uint(frame, 'partition'),
+    from: uint(frame, 'from'),
+    to: uint(frame, 'to'),
+  }),
   restoreState: frame => {
     const page = optBin(frame, 'page')
     return {

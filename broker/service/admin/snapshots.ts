@@ -125,7 +125,10 @@ export const restoreTopic: OpHandler<'restoreTopic'> = async (context, request) 
 }
 
 /** @throws if this broker would not propose the topic */
-function checkTopicRow(context: ServiceContext, { restore, index, page }: RestoreTopicRequest) {
+export function checkTopicRow(
+  context: ServiceContext,
+  { restore, index, page }: RestoreTopicRequest,
+) {
   checkId(restore, 'restore')
   const row = parseOrReject(() => parseTopics(page)[0])
   if (row === undefined) throw invalid('page', 'contains no topic')
@@ -283,6 +286,11 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
     topic: topic.name,
     done: !isHidden(topic),
     next: packNumbers(topic.partitions.map(({ next }) => next)),
+    ...(topic.restore?.source && {
+      topicId: topic.id,
+      ranges: topic.restore.ranges,
+      source: { ...topic.restore.source },
+    }),
   }))
   return { topics, more: restoredTopics.length > topics.length }
 }
@@ -315,7 +323,7 @@ function rowsOf(kind: string, page: Uint8Array) {
 }
 
 /** Finds a topic of the restore. A broker always knows the topics whose creation it acknowledged. */
-function restoredTopic(context: ServiceContext, restore: string, index: number): TopicState {
+export function restoredTopic(context: ServiceContext, restore: string, index: number): TopicState {
   const topic = context.broker.restoredTopics(restore).get(index)
   if (topic !== undefined) return topic
   // Retriable: another broker may have created it, and this one has not caught up yet.
@@ -331,7 +339,7 @@ function boundedHold(ms = holdMsDefault): number {
   return Math.min(Math.max(ms, 1), holdMsMax)
 }
 
-function checkId(id: string, key: string): string {
+export function checkId(id: string, key: string): string {
   if (id.length >= 1 && id.length <= restoreIdLengthMax && /^[\x21-\x7e]+$/.test(id)) return id
   throw invalid(key, `must be 1 to ${restoreIdLengthMax} visible ASCII characters`)
 }
@@ -347,6 +355,6 @@ function parseOrReject<T>(parse: () => T): T {
   }
 }
 
-function invalid(field: string, reason: string): LogloomError {
+export function invalid(field: string, reason: string): LogloomError {
   return new LogloomError('INVALID_REQUEST', `field ${field} ${reason}`, { field })
 }

@@ -93,7 +93,7 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly begins: boolean
     }
   | { readonly type: 'releaseSnapshot'; readonly hold: string }
-  /** Creates a hidden topic. */
+  /** Creates a hidden topic. With `source`, it updates one that exists (hidden-topics.ts). */
   | (HiddenTopic & { readonly type: 'restoreTopic'; readonly createdAt: number })
   /** Adds batches to a hidden topic's partition, which must already have all offsets below `after`. */
   | {

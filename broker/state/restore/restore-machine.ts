@@ -3,8 +3,6 @@
 // A topic stays hidden until the whole restore is complete. A batch takes effect once, at its original offsets, and
 // only after all earlier ones. Topics outside the restore are never changed.
 
-import { getU64 } from '../../../wire/bytes/u64.ts'
-import { viewOf } from '../../../wire/bytes/view.ts'
 import { isInternalTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
 import {
   type ApplyContext,
@@ -26,8 +24,16 @@ import { topicPartitionKey } from '../share/share-group.ts'
 import { SharePartition } from '../share/share-partition.ts'
 import { shareGroupsMax } from '../share/share-registry.ts'
 import type { StateParts } from '../state-parts.ts'
-import { isHidden, type PartitionState, partitionsMax, type TopicState } from '../topics/topics.ts'
+import { isHidden, type TopicState } from '../topics/topics.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
+import {
+  checkPartitionCount,
+  endLimitOf,
+  fixImportedEnds,
+  mergeImport,
+  rangeOf,
+  updateImport,
+} from './hidden-topics.ts'
 import { Holds, snapshotHoldsMax } from './holds.ts'
 
 type Of<T extends SnapshotCommand['type']> = SnapshotCommand<SummarizedBatch> & { readonly type: T }
@@ -100,7 +106,8 @@ export class RestoreMachine {
       topics.managed.byName.get(name)
     if (existing !== undefined) {
       const { restore: origin } = existing
-      if (origin?.id === restore && origin.index === index) return topicResult(existing, false)
+      if (origin?.id === restore && origin.index === index)
+        return updateImport(this.deps, existing, command, effectLsn) ?? topicResult(existing, false)
       if (isHidden(existing)) return topicRestoring(name, origin?.id ?? '')
       return rejectedUnstored('TOPIC_EXISTS', `topic ${name} already exists`, { topic: name })
     }
@@ -111,16 +118,13 @@ export class RestoreMachine {
       return rejectedUnstored('INVALID_REQUEST', `${name} can be restored only with its source`, {
         topic: name,
       })
-    const partitions = epochs.at(-1)?.[0] ?? 0
-    if (topics.partitionCount + partitions > partitionsMax)
-      return rejectedUnstored(
-        'LIMIT_EXCEEDED',
-        `the cluster allows at most ${partitionsMax} partitions and has ${topics.partitionCount}`,
-        { limit: partitionsMax, actual: topics.partitionCount + partitions },
-      )
+    const rejection = checkPartitionCount(topics, epochs.at(-1)?.[0] ?? 0)
+    if (rejection !== undefined) return rejection
     const topic = topics.createHidden(command, Math.min(command.createdAt, time), effectLsn)
     hash.string(name)
     hash.number(topic.id)
+    if (command.source !== undefined)
+      mergeImport(this.deps, topic, command, command.source, effectLsn)
     this.deps.applications.topicCreated(topic)
     return topicResult(topic, true)
   }
@@ -149,12 +153,19 @@ export class RestoreMachine {
         `${topic.name}[${number}] is restored up to ${next}, but the batches start at ${after}`,
         { expected: next, actual: after },
       )
+    const isSplit = items.some(item => item.offset < next && next < item.next)
+    if (isSplit && topic.restore?.source !== undefined)
+      return rejectedUnstored(
+        'INVALID_REQUEST',
+        `${topic.name}[${number}] is imported up to ${next}, which is inside a batch`,
+        { expected: next },
+      )
     const opened = applications.openBatches(
       command,
       items.map(({ batch }) => ({ topicId, batch })),
     )
     if ('ok' in opened) return opened
-    const { end } = rangeOf(topic, number)
+    const end = endLimitOf(topic, number)
     let taken = 0
     items.forEach(({ offset, next: to, timestamp, batch, header, removed }, i) => {
       if (offset < partition.next || to > end) return
@@ -324,7 +335,7 @@ export class RestoreMachine {
         { limit: count, actual: found.length },
       )
     const hidden = found.filter(isHidden)
-    for (const topic of hidden)
+    for (const topic of hidden.filter(({ restore }) => restore?.source === undefined))
       for (const { partition, next } of topic.partitions) {
         const { start, end } = rangeOf(topic, partition)
         if (start === end || next === end) continue
@@ -335,6 +346,7 @@ export class RestoreMachine {
         )
       }
     for (const topic of hidden) {
+      fixImportedEnds(topics, topic, context.effectLsn)
       topics.reveal(topic, n => rangeOf(topic, n), context.effectLsn)
       hash.number(topic.id)
       if (topics.byName.has(topic.name)) groups.topicCreated(topic, context.time)
@@ -363,17 +375,6 @@ export class RestoreMachine {
   }
 }
 
-/** The final start and end of a partition of a hidden topic. */
-function rangeOf({ restore }: TopicState, partition: number): PartitionRange {
-  const { ranges } = restore as NonNullable<TopicState['restore']>
-  return {
-    start: getU64(viewOf(ranges), partition * 16),
-    end: getU64(viewOf(ranges), partition * 16 + 8),
-  }
-}
-
-type PartitionRange = Pick<PartitionState, 'start'> & { readonly end: number }
-
 function countNewNames(
   rows: readonly { readonly group: string }[],
   known: ReadonlyMap<string, unknown>,
@@ -388,7 +389,7 @@ function topicResult(topic: TopicState, created: boolean): Outcome {
 
 /** The rejection for a name that belongs to a hidden topic. */
 export function topicRestoring(topic: string, restore: string): Rejection {
-  return rejectedUnstored('TOPIC_RESTORING', `topic ${topic} is being restored from a snapshot`, {
+  return rejectedUnstored('TOPIC_RESTORING', `topic ${topic} is being restored or imported`, {
     topic,
     restore,
   })

@@ -158,6 +158,17 @@ export class TopicRegistry {
     return topic
   }
 
+  /** Changes a hidden topic, which may gain partitions. */
+  updateHidden(topic: TopicState, restore: TopicRestore, count: number, lsn: number): void {
+    const added = newPartitions(topic.id, topic.partitions.length, count)
+    topic.partitions = [...topic.partitions, ...added]
+    // No client has seen the earlier count.
+    topic.epochs = [{ partitions: count, lsn, ends: [] }]
+    topic.restore = restore
+    this.partitionCount += added.length
+    this.dirtyTopics.add(topic.id)
+  }
+
   /** Completes a restore: makes the topic visible, as if created at `lsn`, and sets its partitions' ranges. */
   reveal(
     topic: TopicState,
@@ -170,8 +181,9 @@ export class TopicRegistry {
       this.trim(partition, start, lsn)
       this.dirtyPartitions.add(partition)
     }
-    const { id, index } = topic.restore as TopicRestore
-    topic.restore = { id, index, done: true, ranges: new Uint8Array() }
+    const restore = topic.restore as TopicRestore
+    const ranges = restore.source === undefined ? new Uint8Array() : restore.ranges
+    topic.restore = { ...restore, done: true, ranges }
     topic.epochs = topic.epochs.map(epoch => ({ ...epoch, lsn }))
     this.hidden.delete(topic.name)
     this.addName(topic)

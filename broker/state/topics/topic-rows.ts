@@ -3,15 +3,27 @@
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { packRow } from '../store/row-bytes.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import { newPartitions, type PartitionState, type TopicRestore, type TopicState } from './topics.ts'
+import {
+  type ImportSource,
+  newPartitions,
+  type PartitionState,
+  type TopicRestore,
+  type TopicState,
+} from './topics.ts'
 
-type RestoreRow = [id: string, index: number, done: boolean, ranges: Uint8Array]
+type RestoreRow = [
+  id: string,
+  index: number,
+  done: boolean,
+  ranges: Uint8Array,
+  source?: ImportSource,
+]
 type EpochRow = [partitions: number, lsn: number, ends: number[]]
 
 export function encodeTopic(topic: TopicState): Uint8Array {
   const { id, name, config, createdAt, epochs, restore } = topic
   const e = epochs.map(({ partitions, lsn, ends }): EpochRow => [partitions, lsn, [...ends]])
-  const r = restore && { r: [restore.id, restore.index, restore.done, restore.ranges] }
+  const r = restore && { r: encodeRestore(restore) }
   return packFrame({ id, name, partitions: topic.partitions.length, config, createdAt, e, ...r })
 }
 
@@ -32,8 +44,14 @@ export function decodeTopic(value: Uint8Array): TopicState {
   }
 }
 
-function decodeRestore([id, index, done, ranges]: RestoreRow): TopicRestore {
-  return { id, index, done, ranges: ranges.slice() }
+function encodeRestore({ id, index, done, ranges, source }: TopicRestore): RestoreRow {
+  return source === undefined ? [id, index, done, ranges] : [id, index, done, ranges, source]
+}
+
+function decodeRestore([id, index, done, ranges, source]: RestoreRow): TopicRestore {
+  const restore = { id, index, done, ranges: ranges.slice() }
+  if (source === undefined) return restore
+  return { ...restore, source: { ...source, leaderEpochs: new Uint8Array(source.leaderEpochs) } }
 }
 
 /** Sets all stored fields except `records`, which older rows lack. */

@@ -43,6 +43,18 @@ export interface HiddenTopic {
   readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
   /** Start and end of each partition, u64 each. */
   readonly ranges: Uint8Array
+  /** Present for an import. Requires `importLevel`. */
+  readonly source?: ImportSource
+}
+
+/** The Kafka topic that an import copies. The numbers only grow, so that several importers can update them. */
+export interface ImportSource {
+  /** Kafka's topic id. */
+  readonly id: string
+  /** For each partition, a u64: no batch was read from a later leader. */
+  readonly leaderEpochs: Uint8Array
+  /** The records that Kafka had at this time are copied; ms since the epoch. */
+  readonly copiedAt: number
 }
 
 export interface TopicIdPartition {
@@ -85,8 +97,12 @@ export interface TopicRestore {
   /** The topic's index in the archive. */
   readonly index: number
   readonly done: boolean
-  /** Final start and end of each partition, u64 each; empty once the restore is complete. */
+  /**
+   * Final start and end of each partition, u64 each; empty once the restore is complete. An import may pass the ends,
+   * and keeps the ranges with which it completed.
+   */
   readonly ranges: Uint8Array
+  readonly source?: ImportSource
 }
 
 export interface TopicState {

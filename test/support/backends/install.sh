@@ -43,6 +43,7 @@ install_minio() {
 {
   install_jars zookeeper "$from/pom.xml"
   install_jars kafka "$from/../../compatibility/kafka/server/pom.xml"
+  install_jars kafka-2.8 "$from/../../compatibility/kafka/server-2.8/pom.xml"
   once minio "$minio_version" install_minio
 } &
 once etcd "$(<"$from/etcd/go.mod")" build_etcd

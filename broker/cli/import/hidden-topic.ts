@@ -1,0 +1,180 @@
+// The hidden topic that receives one Kafka topic (protocol.md 13.4). It holds all state of the import, so an importer
+// needs no files, and several may run at once.
+
+import { createHash } from 'node:crypto'
+import type { Connection } from '../../../client/connection/connection.ts'
+import { array, bin, bool, str, uint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { wrapInPlace } from '../../batches/stored-batch.ts'
+import { itemHeader, itemHeaderBytes, parseItems } from '../../snapshot/items.ts'
+import {
+  groupRow,
+  itemsPerRowMax,
+  packNumbers,
+  packPage,
+  pageBytesMax,
+  topicRow,
+  unpackNumbers,
+} from '../../snapshot/rows.ts'
+import type { RestoredBatch, RestoredGroup } from '../../state/restore/commands.ts'
+import { partitionsMax } from '../../state/topics/topics.ts'
+import type { SourceBatch } from './source-batches.ts'
+import type { GroupOffset } from './source-groups.ts'
+
+export interface ImportState {
+  readonly topicId: number
+  readonly isFinished: boolean
+  readonly sourceId: string
+  readonly copiedAt: number
+  /** By partition. `next` follows the last batch, and `end` is final once the import is finished. */
+  readonly partitions: readonly {
+    readonly next: number
+    readonly end: number
+    readonly leaderEpoch: number
+  }[]
+}
+
+export interface ImportRow {
+  readonly sourceId: string
+  readonly config: Readonly<Record<string, string>>
+  readonly copiedAt: number
+  /** `end`: all committed records below it are stored. */
+  readonly partitions: readonly {
+    readonly start: number
+    readonly end: number
+    readonly leaderEpoch: number
+  }[]
+}
+
+export interface TimedBatch extends SourceBatch {
+  /** The append time. */
+  readonly timestamp: number
+}
+
+export interface StoredPage {
+  /** Of the partition. */
+  readonly start: number
+  /** The offset of the next read. */
+  readonly next: number
+  readonly batches: readonly RestoredBatch[]
+}
+
+const requestTimeoutMs = 120_000
+
+export class HiddenTopic {
+  readonly name: string
+  private readonly connection: Connection
+  private readonly restore: string
+
+  constructor(connection: Connection, clusterId: string, name: string) {
+    this.connection = connection
+    this.name = name
+    const hash = createHash('sha256').update(`${clusterId} ${name}`).digest('hex')
+    this.restore = `kafka-${hash.slice(0, 16)}-${name}`.slice(0, 64)
+  }
+
+  /** Undefined if the import has not begun. */
+  async describe(): Promise<ImportState | undefined> {
+    const [row] = array(await this.call('describeRestore', {}), 'topics') as Frame[]
+    if (row === undefined) return undefined
+    const source = row['source'] as Frame
+    const ranges = unpackNumbers(row['ranges'], 2 * partitionsMax)
+    const epochs = unpackNumbers(source['leaderEpochs'], partitionsMax)
+    return {
+      topicId: uint(row, 'topicId'),
+      isFinished: bool(row, 'done'),
+      sourceId: str(source, 'id'),
+      copiedAt: uint(source, 'copiedAt'),
+      partitions: unpackNumbers(row['next'], partitionsMax).map((next, i) => {
+        return { next, end: ranges[2 * i + 1] as number, leaderEpoch: epochs[i] as number }
+      }),
+    }
+  }
+
+  /** Has the broker check the topic, without writing. */
+  async check(row: ImportRow): Promise<void> {
+    await this.call('describeRestore', { page: this.pageOf(row) })
+  }
+
+  /** Creates or updates the topic. @returns its id */
+  async write(row: ImportRow): Promise<number> {
+    const { sourceId, copiedAt, partitions } = row
+    const leaderEpochs = packNumbers(partitions.map(({ leaderEpoch }) => Math.max(0, leaderEpoch)))
+    const fields = { page: this.pageOf(row), sourceId, leaderEpochs, copiedAt }
+    return uint(await this.call('importTopic', fields), 'topicId')
+  }
+
+  /** Adds the batches that the partition lacks. It must have the one that ends at `after`. */
+  async append(
+    partition: number,
+    after: number,
+    batches: readonly TimedBatch[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    await this.call(
+      'restoreBatches',
+      { index: 0, partition, after, items: encodeItems(batches) },
+      signal,
+    )
+  }
+
+  /** The first of the stored batches that overlap `[from, to)`. */
+  async readPage(partition: number, from: number, to: number): Promise<StoredPage> {
+    const response = await this.call('readImport', { partition, from, to })
+    const batches = parseItems(bin(response, 'items'), Number.MAX_SAFE_INTEGER)
+    return { start: uint(response, 'start'), next: uint(response, 'next'), batches }
+  }
+
+  /** The offsets MUST NOT pass the ends that were written. */
+  async commit(group: string, offsets: readonly GroupOffset[], time: number): Promise<void> {
+    const rows = offsets.map(
+      ({ partition, offset, metadata }) => [0, partition, offset, metadata, time] as const,
+    )
+    const rowBytes =
+      offsets.reduce((max, { metadata }) => Math.max(max, 3 * metadata.length), 0) + 32
+    const size = Math.min(itemsPerRowMax, Math.ceil(pageBytesMax / rowBytes))
+    for (let at = 0; at < rows.length; at += size) {
+      const row: RestoredGroup = { group, assignor: 'sticky', offsets: rows.slice(at, at + size) }
+      await this.call('restoreState', { kind: 'groups', page: packPage([groupRow(row)]) })
+    }
+  }
+
+  /** Makes the topic visible and writable. */
+  async finish(): Promise<void> {
+    await this.call('finishRestore', { topics: 1 })
+  }
+
+  /** @returns false if there was no hidden topic */
+  async drop(): Promise<boolean> {
+    return uint(await this.call('dropRestore', {}), 'topics') > 0
+  }
+
+  private pageOf({ config, partitions }: ImportRow): Uint8Array {
+    const ranges = partitions.map(({ start, end }) => [start, Math.max(start, end)] as const)
+    const epochs = [[partitions.length, []] as const]
+    return packPage([topicRow({ topic: this.name, config, createdAt: Date.now(), epochs, ranges })])
+  }
+
+  private call(op: string, fields: Frame, signal?: AbortSignal): Promise<Frame> {
+    const options = { timeoutMs: requestTimeoutMs, ...(signal && { signal }) }
+    return this.connection.call(op, { restore: this.restore, ...fields }, options)
+  }
+}
+
+export const itemBytesOf = ({ bytes }: SourceBatch): number =>
+  itemHeaderBytes + wrapperBytes + bytes.length
+
+function encodeItems(batches: readonly TimedBatch[]): Uint8Array {
+  const items = Buffer.allocUnsafe(batches.reduce((sum, batch) => sum + itemBytesOf(batch), 0))
+  let at = 0
+  for (const source of batches) {
+    const { offset, next, timestamp, bytes } = source
+    const start = at + itemHeaderBytes + wrapperBytes
+    items.set(bytes, start)
+    const batch = wrapInPlace(items, start, bytes.length)
+    items.set(itemHeader({ offset, next, timestamp, batch }), at)
+    at += itemBytesOf(source)
+  }
+  return items
+}

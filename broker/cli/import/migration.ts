@@ -1,0 +1,235 @@
+// The three ways to run an importer: copy what exists now, follow the source, or cut over once the source is idle.
+
+import { isTransient } from '../../../loglets/kafka/errors.ts'
+import { backoffMs } from '../../../wire/async/backoff.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { formatList } from '../base/table.ts'
+import { activityBetween, type Observation, uncopiedOf } from './activity.ts'
+import { ImportError } from './import-error.ts'
+import { Importer, type ImporterOptions } from './importer.ts'
+import { nameOf, type SourcePartition } from './kafka-source.ts'
+import { type GroupOffset, listAllGroups, readGroups, type SourceGroup } from './source-groups.ts'
+import type { TopicCopy } from './topic-copy.ts'
+
+export interface MigrationOptions extends ImporterOptions {
+  /** Default: all that use the topics. */
+  readonly groups?: readonly string[] | undefined
+  /** Called while a cutover waits for the source, with the reason. */
+  readonly onWait?: (reason: string) => void
+}
+
+/** A source is idle once nothing has changed for this long. */
+export const idleMs = 3000
+const roundPauseMs = 200
+/** How long a step is retried without progress, except by {@link Migration.follow}. */
+const outageMsMax = 60_000
+const outageWarningMs = 10_000
+const retryBackoff = { baseMs: 50, maxMs: 1000 }
+
+export class Migration {
+  readonly importer: Importer
+  /** The groups whose offsets were copied. */
+  groups: readonly SourceGroup[] = []
+  private readonly options: MigrationOptions
+
+  constructor(options: MigrationOptions) {
+    this.options = options
+    this.importer = new Importer(options)
+  }
+
+  /** Copies the records that are committed now, and makes the topics writable. @throws SOURCE_ACTIVE */
+  async copy(): Promise<void> {
+    const copied = await this.retry(async () => {
+      const observation = await this.observe()
+      await this.importer.compareTails()
+      return observation
+    })
+    await this.publish(copied)
+    const activity = activityBetween(copied, await this.observeFinished(copied))
+    if (activity.length > 0)
+      this.options.warn(
+        `what Kafka commits from now on is not copied, and ${formatList(activity, 3)}: ` +
+          'to move running clients, use --follow and --cutover',
+      )
+    this.checkFinished(name => !copied.topics.has(name))
+  }
+
+  /** Copies until another process has cut over. Outages of either side are retried without limit. */
+  async follow(): Promise<void> {
+    const { importer, options } = this
+    for (;;) {
+      await this.retry(() => importer.round(), Infinity)
+      if (importer.copies.size === 0) return this.checkFinished()
+      await options.cluster.clock.sleep(roundPauseMs)
+    }
+  }
+
+  /** Makes the topics writable once the source is idle. `timeoutMs` starts after the first round. @throws SOURCE_ACTIVE */
+  async cutOver(timeoutMs: number): Promise<void> {
+    const idle = await this.untilIdle(timeoutMs)
+    await this.publish(idle)
+    const activity = activityBetween(idle, await this.observeFinished(idle))
+    this.checkFinished()
+    if (activity.length > 0)
+      throw new ImportError(
+        'SOURCE_ACTIVE',
+        `the topics are writable, but Kafka is in use again: ${formatList(activity)}`,
+        'stop those clients; what they do in Kafka is not copied',
+      )
+  }
+
+  /** The groups of the topics. @throws UNKNOWN_GROUP */
+  async readGroups(topics: ReadonlySet<string>): Promise<readonly SourceGroup[]> {
+    const { cluster, groups: named = [] } = this.options
+    const all = await listAllGroups(cluster)
+    const missing = named.filter(name => !all.some(({ group }) => group === name))
+    if (missing.length > 0) {
+      const hint = 'check the name, and that the Kafka user may describe the group'
+      throw new LogloomError(
+        'UNKNOWN_GROUP',
+        `${cluster.name} has no group ${formatList(missing)}`,
+        {},
+        { hint },
+      )
+    }
+    return readGroups(
+      named.length === 0 ? all : all.filter(({ group }) => named.includes(group)),
+      topics,
+    )
+  }
+
+  /** Repeats `work` after errors that may end by themselves, until it has made no progress for `limitMs`. */
+  async retry<T>(work: () => Promise<T>, limitMs = outageMsMax): Promise<T> {
+    const { cluster, warn } = this.options
+    const { clock } = cluster
+    let outage: { since: number; warnedAt: number; offsets: number; attempts: number } | undefined
+    for (;;) {
+      try {
+        return await work()
+      } catch (error) {
+        const [now, { offsets }] = [clock.now(), this.importer.copied]
+        if (outage?.offsets !== offsets)
+          outage = { since: now, warnedAt: now, offsets, attempts: 0 }
+        if (!isOutage(error) || now - outage.since >= limitMs) throw error
+        if (now - outage.warnedAt >= outageWarningMs) {
+          warn(`retrying: ${(error as Error).message}`)
+          outage.warnedAt = now
+        }
+        await clock.sleep(backoffMs(retryBackoff, outage.attempts++))
+      }
+    }
+  }
+
+  /** The groups come first, so that no offset is ahead of the records that are copied. */
+  private async observe(): Promise<Observation> {
+    const { importer } = this
+    const selected = (await importer.select()).map(({ name }) => name)
+    const groups = await this.readGroups(
+      new Set(selected.filter(name => !importer.finished.has(name))),
+    )
+    await importer.round()
+    const topics = new Map([...importer.copies].map(([name, { source }]) => [name, source]))
+    // The round has found topics that are new, or already finished.
+    const isComplete = [...topics.keys()].every(name => selected.includes(name))
+    const hasFinished = groups.some(({ offsets }) =>
+      offsets.some(({ topic }) => !topics.has(topic)),
+    )
+    return isComplete && !hasFinished ? { topics, groups } : this.observe()
+  }
+
+  /** Observes the topics of `before` after they were published. */
+  private observeFinished(before: Observation): Promise<Observation> {
+    const { importer } = this
+    return this.retry(async () => {
+      const groups = await this.readGroups(new Set(before.topics.keys()))
+      await importer.inspect()
+      const finished = [...importer.finished].filter(([name]) => before.topics.has(name))
+      return { groups, topics: new Map(finished.map(([name, { source }]) => [name, source])) }
+    })
+  }
+
+  private async untilIdle(timeoutMs: number): Promise<Observation> {
+    const { cluster, onWait } = this.options
+    const { clock } = cluster
+    let last = await this.retry(() => this.observe())
+    const deadline = clock.now() + timeoutMs
+    let [idleSince, isCompared] = [clock.now(), false]
+    while (last.topics.size > 0) {
+      await clock.sleep(roundPauseMs)
+      const isLast = clock.now() - idleSince >= idleMs && isCompared
+      if (isLast) this.importer.expireSettings()
+      const next = await this.retry(() => this.observe())
+      const activity = activityBetween(last, next)
+      last = next
+      if (activity.length > 0) {
+        if (clock.now() >= deadline) throw stillActive(activity)
+        onWait?.(formatList(activity, 3))
+        idleSince = clock.now()
+        isCompared = false
+      } else if (isLast) break
+      else if (!isCompared && clock.now() - idleSince >= idleMs / 3) {
+        await this.retry(() => this.importer.round().then(() => this.importer.compareTails()))
+        isCompared = true
+      }
+    }
+    return last
+  }
+
+  /** After a crash, the same command publishes the remaining topics. */
+  private async publish({ groups }: Observation): Promise<void> {
+    const { importer } = this
+    const time = importer.cluster.clock.wall()
+    await importer.forEachCopy(async copy => {
+      await copy.update(true)
+      for (const { group, offsets } of groups) {
+        const own = offsets.filter(({ topic }) => topic === copy.target.name)
+        await copy.target.commit(
+          group,
+          own.map(each => this.withinEnd(group, each, copy)),
+          time,
+        )
+      }
+    })
+    await importer.forEachCopy(({ target }) => target.finish())
+    this.groups = groups.filter(({ offsets }) => offsets.length > 0)
+  }
+
+  /** A reader of uncommitted records may be ahead of the copy, and would then skip the next records here. */
+  private withinEnd(group: string, committed: GroupOffset, { source }: TopicCopy): GroupOffset {
+    const partition = source.partitions[committed.partition] as SourcePartition
+    if (committed.offset <= partition.stable) return committed
+    this.options.warn(
+      `the group ${group} is at offset ${committed.offset} of ${nameOf(partition)}, ` +
+        `and continues at the end of the copy, ${partition.stable}`,
+    )
+    return { ...committed, offset: partition.stable }
+  }
+
+  /** @throws SOURCE_ACTIVE if Kafka has more records in a writable topic */
+  private checkFinished(isChecked = (_name: string): boolean => true): void {
+    const topics = [...this.importer.finished].filter(([name]) => isChecked(name))
+    const uncopied = topics.flatMap(([, topic]) => uncopiedOf(topic))
+    if (uncopied.length > 0)
+      throw new ImportError(
+        'SOURCE_ACTIVE',
+        `${pluralize(topics.length, 'topic is', 'topics are')} writable, but Kafka has more: ${formatList(uncopied)}`,
+        'stop its producers, and copy those records by hand; or delete the topic here, and import it again',
+      )
+  }
+}
+
+function isOutage(error: unknown): boolean {
+  const codes = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED'] as const
+  return (
+    isTransient(error) ||
+    hasCode(error, codes) ||
+    (error instanceof LogloomError && error.retriable && error.code !== 'TOPIC_RESTORING')
+  )
+}
+
+function stillActive(activity: readonly string[]): ImportError {
+  const hint =
+    'stop its producers and consumers, and repeat the command; the topics are not writable yet'
+  return new ImportError('SOURCE_ACTIVE', `Kafka is still in use: ${formatList(activity)}`, hint)
+}

@@ -1,0 +1,231 @@
+// What one importer knows of one unfinished topic. It is discarded after any error or leader change, and loaded again
+// from the hidden topic.
+
+import { KafkaError } from '../../../loglets/kafka/errors.ts'
+import { readI64 } from '../../../wire/bytes/u64.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { at } from '../../../wire/kafka/kafka-batch.ts'
+import type { RequestWindow } from '../base/request-window.ts'
+import type { ComparedRange } from './compare.ts'
+import {
+  type HiddenTopic,
+  type ImportRow,
+  type ImportState,
+  itemBytesOf,
+  type TimedBatch,
+} from './hidden-topic.ts'
+import { sourceChanged } from './import-error.ts'
+import { nameOf, type SourcePartition, type SourceTopic } from './kafka-source.ts'
+import type { SourcePage } from './source-batches.ts'
+import type { TopicSettings } from './topic-settings.ts'
+
+interface PartitionCopy {
+  /** The end of the last batch that was sent. */
+  next: number
+  /** The offset of the next fetch. Aborted records and markers may lie between the two. */
+  position: number
+  appendTime: number
+  /** Whether Kafka may have removed records that were not read yet. */
+  mayHaveMissed: boolean
+}
+
+export interface CopyRange extends ComparedRange {
+  readonly copy: TopicCopy
+}
+
+const requestBytes = 1 << 20
+/** How many offsets before the end of a copy are compared with the source. */
+const comparedOffsets = 4
+/** Kafka deletes whole segments, so it still has records that have expired. They get this share of the retention. */
+const expiredGrace = 0.1
+const copiedAtIntervalMs = 60_000
+
+export class TopicCopy {
+  readonly target: HiddenTopic
+  source: SourceTopic
+  settings: TopicSettings
+  /** See `ImportSource.copiedAt`. */
+  copiedAt: number
+  private readonly partitions: PartitionCopy[]
+  private topicId: number | undefined
+  private written: ImportRow | undefined
+
+  constructor(
+    target: HiddenTopic,
+    source: SourceTopic,
+    settings: TopicSettings,
+    state?: ImportState,
+  ) {
+    this.target = target
+    this.source = source
+    this.settings = settings
+    this.topicId = state?.topicId
+    this.copiedAt = state?.copiedAt ?? 0
+    this.partitions = (state?.partitions ?? []).map(({ next }) => {
+      return { next, position: next, appendTime: 0, mayHaveMissed: next > 0 }
+    })
+  }
+
+  /** The offsets that Kafka has after those that were read, including those of open transactions. */
+  get lag(): number {
+    return this.source.partitions.reduce(
+      (sum, each) => sum + Math.max(0, each.end - this.fromOf(each)),
+      0,
+    )
+  }
+
+  /** The committed offsets that were not read yet. */
+  get pending(): readonly CopyRange[] {
+    return this.source.partitions.map(each => this.rangeOf(each, this.fromOf(each), each.stable))
+  }
+
+  /** The last offsets that were copied. */
+  get tails(): readonly CopyRange[] {
+    return this.source.partitions.map(each => {
+      const { next, position } = this.of(each)
+      return this.rangeOf(
+        each,
+        Math.max(each.start, next - comparedOffsets),
+        Math.min(position, each.stable),
+      )
+    })
+  }
+
+  /** @throws SOURCE_CHANGED */
+  checkEnds(): void {
+    for (const partition of this.source.partitions) {
+      const { position } = this.of(partition)
+      if (partition.end < position)
+        throw sourceChanged(
+          partition.topic,
+          `${nameOf(partition)} was truncated or recreated in Kafka: it ends at ${partition.end}, ` +
+            `but was copied up to ${position}`,
+        )
+    }
+  }
+
+  /** The partitions whose next records Kafka has deleted. */
+  get overtaken(): readonly SourcePartition[] {
+    return this.source.partitions.filter(
+      each => this.of(each).next > 0 && this.of(each).position < each.start,
+    )
+  }
+
+  /** The partitions that may lack a tombstone, because Kafka has compacted records before they were read. */
+  takeUnverified(now: number): readonly SourcePartition[] {
+    const isLate = now - this.copiedAt >= (this.settings.tombstoneMs ?? Infinity)
+    const found = this.source.partitions.filter(each => isLate && this.of(each).mayHaveMissed)
+    for (const partition of this.partitions) partition.mayHaveMissed = false
+    return found
+  }
+
+  /** Append times must not decrease, so a resumed copy continues from the last one. */
+  async loadAppendTime(partition: SourcePartition): Promise<void> {
+    const copy = this.of(partition)
+    if (copy.next === 0) return
+    const { batches } = await this.target.readPage(partition.index, copy.next - 1, copy.next)
+    copy.appendTime = batches.at(-1)?.timestamp ?? 0
+  }
+
+  /** Writes the topic's row if it has changed. With `isFinal`, the topic ends at the stable offsets. */
+  async update(isFinal = false): Promise<void> {
+    const row = this.rowOf(isFinal)
+    const { written = { ...row, partitions: [] } } = this
+    const isDue =
+      this.settings.tombstoneMs !== undefined &&
+      row.copiedAt - written.copiedAt >= copiedAtIntervalMs
+    const isSame = JSON.stringify({ ...written, copiedAt: row.copiedAt }) === JSON.stringify(row)
+    if (isSame && !isDue && !isFinal) return
+    const topicId = await this.target.write(row)
+    if ((this.topicId ?? topicId) !== topicId)
+      throw new LogloomError(
+        'RESTORE_INCOMPLETE',
+        `the copy of ${this.target.name} was dropped during the import`,
+        { topic: this.target.name },
+        { hint: 'repeat the command to import it again' },
+      )
+    this.topicId = topicId
+    this.written = row
+  }
+
+  rowOf(isFinal: boolean): ImportRow {
+    const { source, settings, copiedAt } = this
+    const partitions = source.partitions.map(({ start, stable, leaderEpoch }) => {
+      return { start, end: isFinal ? stable : start, leaderEpoch }
+    })
+    return { sourceId: source.id, config: settings.config, copiedAt, partitions }
+  }
+
+  /** Resolves once the requests have started. */
+  async send(
+    partition: SourcePartition,
+    page: SourcePage,
+    window: RequestWindow,
+    now: number,
+  ): Promise<void> {
+    const copy = this.of(partition)
+    const oldest = Math.ceil(now - this.settings.retentionMs * (1 - expiredGrace))
+    let [batches, bytes]: [TimedBatch[], number] = [[], 0]
+    const flush = async (): Promise<void> => {
+      const [sent, after] = [batches, copy.next]
+      copy.next = sent.at(-1)?.next ?? after
+      if (sent.length > 0)
+        await window.run(bytes, signal => this.target.append(partition.index, after, sent, signal))
+      batches = []
+      bytes = 0
+    }
+    if ((page.batches[0]?.offset ?? copy.next) < copy.next)
+      throw sourceChanged(
+        partition.topic,
+        `${nameOf(partition)} has other batches than its copy at ${copy.next}`,
+      )
+    for (const batch of page.batches) {
+      if (bytes + itemBytesOf(batch) > requestBytes) await flush()
+      // Retention counts from the append time here, and from the highest timestamp in Kafka.
+      const timestamp = readI64(batch.bytes, at.maxTimestamp)
+      copy.appendTime = Math.max(
+        copy.appendTime,
+        oldest,
+        timestamp < 0 ? now : Math.min(timestamp, now),
+      )
+      batches.push({ ...batch, timestamp: copy.appendTime })
+      bytes += itemBytesOf(batch)
+    }
+    await flush()
+    copy.position = page.next
+    copy.mayHaveMissed ||= page.isCompacted
+  }
+
+  rangeOf(partition: SourcePartition, from: number, to: number): CopyRange {
+    const isCompacted = this.settings.tombstoneMs !== undefined
+    return { copy: this, target: this.target, partition, from, to, isCompacted }
+  }
+
+  private fromOf(partition: SourcePartition): number {
+    return Math.max(partition.start, this.of(partition).position)
+  }
+
+  private of({ index }: SourcePartition): PartitionCopy {
+    return (this.partitions[index] ??= {
+      next: 0,
+      position: 0,
+      appendTime: 0,
+      mayHaveMissed: false,
+    })
+  }
+}
+
+/** Checks that Kafka's topic is the one that was copied, before its offsets are compared. @throws SOURCE_CHANGED */
+export function checkIdentity({ name, id, partitions }: SourceTopic, state: ImportState): void {
+  if (id !== state.sourceId) throw sourceChanged(name, `the topic ${name} was recreated in Kafka`)
+  // A node with outdated metadata looks the same, so these are retried.
+  if (
+    state.partitions.some(
+      ({ leaderEpoch }, i) => Math.max(0, partitions[i]?.leaderEpoch ?? 0) < leaderEpoch,
+    ) ||
+    partitions.length < state.partitions.length
+  )
+    throw new KafkaError(
+      `the topic ${name} has fewer partitions or older leaders than before: was it recreated?`,
+    )
+}

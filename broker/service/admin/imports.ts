@@ -1,0 +1,50 @@
+// The two operations that an import needs besides those of a restore (protocol.md 13.4). Each imported topic is a
+// restore of its own, with the index 0.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { checkTopicName } from '../../../wire/topic-name.ts'
+import { itemHeader } from '../../snapshot/items.ts'
+import type { OpHandler } from '../context.ts'
+import { proposeOrThrow } from '../propose.ts'
+import { checkId, checkTopicRow, invalid, restoredTopic } from './snapshots.ts'
+
+const readBytes = 1 << 20
+
+/** Creates the hidden topic, or updates it. */
+export const importTopic: OpHandler<'importTopic'> = async (context, request) => {
+  const { restore, page, leaderEpochs, copiedAt } = request
+  const { command, row } = checkTopicRow(context, { restore, index: 0, page })
+  checkTopicName(row.topic)
+  if (Object.keys(row.config).some(key => key.startsWith('logloom.')) || row.epochs.length > 1)
+    throw invalid('page', 'must have a plain topic with one partition epoch')
+  if (leaderEpochs.length !== 8 * row.ranges.length || !areUint32(leaderEpochs))
+    throw invalid('leaderEpochs', `must have ${row.ranges.length} numbers below 2^32`)
+  const source = { id: checkId(request.sourceId, 'sourceId'), leaderEpochs, copiedAt }
+  return { ...(await proposeOrThrow(context, { ...command, source })).result }
+}
+
+/** The batches of the hidden topic, for a comparison with the source. */
+export const readImport: OpHandler<'readImport'> = async (context, request) => {
+  const { broker } = context
+  await broker.fresh()
+  const topic = restoredTopic(context, checkId(request.restore, 'restore'), 0)
+  // The ACLs of other topics must apply.
+  if (topic.restore?.source === undefined || topic.restore.done)
+    throw invalid('restore', 'is not an unfinished import')
+  const { partition, start, next: end } = context.topics.partition(topic, request.partition)
+  const [from, to] = [Math.max(request.from, start), Math.min(request.to, end)]
+  if (from >= to) return { start, next: request.to, items: new Uint8Array() }
+  const read = await broker.read(topic.id, partition, from, readBytes, to)
+  const parts = read.items.flatMap(item => {
+    if (item.kind === 'batch')
+      return [itemHeader({ ...item, next: item.offset + item.span }), item.batch]
+    if (item.gap !== 'lost') return []
+    const message = `the offsets ${item.offset} to ${item.next} of ${topic.name}[${partition}] are lost`
+    throw new LogloomError('LOG_LOST', message, { topic: topic.name, partition })
+  })
+  return { start: read.start, next: read.next, items: Buffer.concat(parts) }
+}
+
+function areUint32(numbers: Uint8Array): boolean {
+  return numbers.every((byte, at) => byte === 0 || at % 8 >= 4)
+}
