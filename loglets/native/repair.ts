@@ -2,13 +2,14 @@
 // Several clients may repair concurrently.
 
 import { LogletUnavailableError } from '../contract.ts'
+import { majority } from '../majority.ts'
 import { listField, parseItems, type ReplicaState, verbs } from './messages.ts'
 import { callRequired, type LogletContext, type ServerResponse } from './quorum.ts'
 
 const chunkBytes = 1 << 20
 const repairTimeoutMs = 5000
 
-/** Returns the tail. @throws {LogletUnavailableError} if a required server does not respond; the caller retries */
+/** Returns the tail. @throws {LogletUnavailableError} if no quorum of `responses` stores it; the caller retries */
 export async function repair(
   context: LogletContext,
   responses: readonly ServerResponse<ReplicaState>[],
@@ -22,10 +23,14 @@ export async function repair(
     isCut ? 0 : context.knownTail(),
     ...responses.map(({ value }) => Math.max(isCut ? 0 : value.knownTail, value.trimmed)),
   )
+  let spare = isCut ? 0 : responses.length - majority(context.placement.servers.length)
+  const tolerate = (error: unknown): void => {
+    if (spare-- <= 0) throw error
+  }
   await Promise.all(
     responses
       .filter(({ value }) => value.tail < tail)
-      .map(response => catchUp(context, response, responses, { known, tail }, signal)),
+      .map(each => catchUp(context, each, responses, { known, tail }, signal).catch(tolerate)),
   )
   return tail
 }

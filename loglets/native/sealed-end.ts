@@ -30,8 +30,7 @@ export async function sealedEnd(
 ): Promise<TailState> {
   const decided = decidedEnd(responses)
   if (decided !== undefined) return decided
-  if (!responses.some(({ value }) => value.cut))
-    return { tail: position(await repair(context, responses, signal)), sealed: true }
+  if (!responses.some(({ value }) => value.cut)) return repairIntact(context, responses, signal)
   const { clock, id, placement, undecided } = context
   const total = placement.servers.length
   const needed = total - majority(total) + 1
@@ -52,6 +51,26 @@ export async function sealedEnd(
     )
   const lostFrom = position(await repair(context, found, signal))
   return { tail: position(lostFrom + unsyncedPositionsMax), sealed: true, lostFrom }
+}
+
+/** A server with a full disk may always be in the first quorum, so a failed repair is repeated with all servers. */
+async function repairIntact(
+  context: LogletContext,
+  responses: readonly ServerResponse<ReplicaState>[],
+  signal: AbortSignal | undefined,
+): Promise<TailState> {
+  const tail = await repair(context, responses, signal).catch(async (error: unknown) => {
+    signal?.throwIfAborted()
+    const others = context.placement.servers.filter(({ store }) =>
+      responses.every(({ server }) => server.store !== store),
+    )
+    const added = (await Promise.all(others.map(server => sealOne(context, server, signal))))
+      .filter(response => typeof response !== 'string')
+      .filter(({ value }) => !value.cut)
+    if (added.length === 0) throw error
+    return decidedEnd(added)?.tail ?? repair(context, [...responses, ...added], signal)
+  })
+  return { tail: position(tail), sealed: true }
 }
 
 /** The chain's end, if a server knows it. The tail of a backfilled replica is no evidence, and needs no repair. */

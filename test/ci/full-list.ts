@@ -58,7 +58,6 @@ const fixedParts: TestList = {
         remote-checkpoints rotating storage-processes storage-secrets two-disks lost-log-dirs unreachable`,
       'integration/broker/start':
         'backend-outage incomplete-store log-dirs move-cluster move-standalone ownership read-only',
-      'unit/broker/cluster': 'repair/generated',
     }),
   },
   guard: {

@@ -39,7 +39,7 @@ export const runList: TestList = {
         read/types write-model write-values`,
       'simulation/mutations': 'mutations',
       'unit/broker/applications': 'tables/table-model',
-      'unit/broker/cluster': 'repair/repair',
+      'unit/broker/cluster': 'repair/generated repair/repair',
       'unit/loglets': 'crash-points file/crash-points',
     }),
   },
