@@ -300,7 +300,9 @@ export class Writer {
     const { store, markers, clock, id, closing, splitter, trailerOffset } = this.options
     const entries = sent.group.map(({ entry }) => entry)
     const { entryBytes } = sent.header
-    const split = isWorthGrouping(entryBytes, store) ? splitter() : undefined
+    // A mirror is rarely read, and grouping its blocks would delay the acks of its primary.
+    const isMirrored = sent.group[0]?.onlyAt !== undefined
+    const split = !isMirrored && isWorthGrouping(entryBytes, store) ? splitter() : undefined
     const grouped = split && (await groupEntries(sent.header, entries, split, clock, closing))
     // Once its appends are settled or requeued, the block must not use their buffers.
     if (!this.inFlight.includes(sent)) return

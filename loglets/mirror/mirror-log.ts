@@ -4,6 +4,7 @@
 // Each append names its position, so the mirror is a prefix of the primary whatever fails, and whoever else writes to
 // it. Unlike a VirtualLog, it never follows a seal: after any error, the caller closes it and opens it again.
 
+import { combineBytesMin, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
 import {
   type Chain,
   extend,
@@ -134,6 +135,8 @@ export class MirrorLog {
     this.writer ??= this.createWriter()
     const { window, start, marker } = this.writer
     const bytes = content === 'filler' ? marker : content
+    // The block and the request each need it, and computing it now spreads the work.
+    if (bytes.length >= combineBytesMin) rememberCrc(bytes, crc32(bytes))
     this.next = lsn(this.next + 1)
     return window.add(this.next - 1 - start, [bytes], bytes.length)
   }
