@@ -1,6 +1,7 @@
 // All scenarios, in the order in which they run.
 
 import { switchDisks } from './disks/scenario.ts'
+import { kafkaImport } from './import/scenario.ts'
 import { scheduledJobs } from './jobs/scheduled.ts'
 import { jobThroughput } from './jobs/throughput.ts'
 import { kafka } from './kafka/scenario.ts'
@@ -61,6 +62,7 @@ export const scenarios: readonly Scenario[] = [
   http,
   kafka,
   peers,
+  kafkaImport,
   jobThroughput,
   scheduledJobs,
   streamAppends,

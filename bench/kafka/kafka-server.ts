@@ -169,7 +169,8 @@ export function launchKafka(
     server.child.once('error', error => fail(`did not start (${error.message})`))
     server.child.once('exit', (code, signal) => fail(`exited with ${signal ?? code}`))
     server.child.stderr?.on('data', function onLog(chunk: string): void {
-      const isReady = (log + chunk).includes('Kafka Server started')
+      // The second is the line of ZooKeeper mode.
+      const isReady = /Kafka Server started|\[KafkaServer id=\d+] started/.test(log + chunk)
       log = (log + chunk).slice(-logBytesMax)
       if (!isReady) return
       server.child.stderr?.off('data', onLog)

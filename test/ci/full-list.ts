@@ -172,6 +172,7 @@ const fixedParts: TestList = {
     }),
   },
   kafka: {
+    files: longFiles({ 'integration/import': 'faults' }),
     programs: [
       clients(
         'kafka',

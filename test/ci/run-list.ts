@@ -35,6 +35,7 @@ export const runList: TestList = {
       'integration/deployment': 'turbopack',
       'integration/docs': 'python samples',
       'integration/examples': 'postgres-loglet',
+      'integration/import': 'guide records',
       'integration/sql': `clients/node-postgres differential/round-trip postgres/translation read/schemas read/times
         read/types write-model write-values`,
       'simulation/mutations': 'mutations',

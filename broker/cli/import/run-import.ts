@@ -91,7 +91,7 @@ function openSource(endpoint: KafkaEndpoint, o: ImportFlags): SourceCluster {
 async function run(migration: Migration, o: ImportFlags): Promise<void> {
   const { importer } = migration
   if (o.drop === true) return drop(importer, o)
-  const plan = await migration.retry(() => makePlan(migration))
+  const plan = await migration.retry(() => makePlan(migration, o))
   if (o.dryRun === true) return reportPlan(importer, plan, o)
   for (const omission of plan.omissions) warn(`not imported: ${omission}`, o.format)
   if (o.follow === true) await follow(migration, o)
@@ -140,7 +140,7 @@ interface Plan {
 }
 
 /** Finds the errors that can be known before anything is written. */
-async function makePlan(migration: Migration): Promise<Plan> {
+async function makePlan(migration: Migration, o: ImportFlags): Promise<Plan> {
   const { importer } = migration
   await importer.inspect()
   await importer.forEachCopy(copy => copy.target.check(copy.rowOf(false)))
@@ -148,7 +148,9 @@ async function makePlan(migration: Migration): Promise<Plan> {
   return {
     isFinished: copies.length === 0,
     groups: await migration.readGroups(new Set(importer.copies.keys())),
-    omissions: copies.length === 0 ? [] : await listOmissions(importer.cluster, copies),
+    // Clients wait for a cutover.
+    omissions:
+      copies.length === 0 || o.cutover ? [] : await listOmissions(importer.cluster, copies),
   }
 }
 

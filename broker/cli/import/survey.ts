@@ -100,11 +100,10 @@ async function countAcls(cluster: SourceCluster): Promise<number> {
   return checked('the ACLs', response).resources.reduce((sum, { acls }) => sum + acls.length, 0)
 }
 
+/** With `users: null`, Kafka 4.4 never responds to a user who lacks the permission. */
 async function countUsers(cluster: SourceCluster): Promise<number> {
-  return checked(
-    'the users',
-    await cluster.sendToAny(describeUserScramCredentials, { users: null }),
-  ).users.length
+  return checked('the users', await cluster.sendToAny(describeUserScramCredentials, { users: [] }))
+    .users.length
 }
 
 async function countQuotas(cluster: SourceCluster): Promise<number> {

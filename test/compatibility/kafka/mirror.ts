@@ -1,10 +1,13 @@
 // Runs MirrorMaker 2 between Kafka and Logloom in both directions: records in order, topic settings and group offsets.
+// The way back has the settings of the guide, and an aborted record.
 
 import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Kafka, logLevel } from 'kafkajs'
+import { rootDirectory } from '../../repo/sources.ts'
 import { run } from './process.ts'
 import { startRealKafka } from './real-kafka.ts'
 
@@ -22,18 +25,15 @@ export async function mirror(
   const folder = mkdtempSync(join(tmpdir(), 'logloom-mirror-'))
   const file = join(folder, 'mirror.properties')
   const lines = [
-    'clusters = kafka, logloom',
-    `kafka.bootstrap.servers = ${kafka.bootstrap}`,
-    `logloom.bootstrap.servers = ${env.bootstrap}`,
+    propertiesOfGuide()
+      .replace('kafka.example:9092', kafka.bootstrap)
+      .replace('localhost:5640', env.bootstrap),
+    'logloom->kafka.topics = back',
     'kafka->logloom.enabled = true',
     'kafka->logloom.topics = there',
-    'logloom->kafka.enabled = true',
-    'logloom->kafka.topics = back',
-    'replication.policy.class = org.apache.kafka.connect.mirror.IdentityReplicationPolicy',
     'replication.factor = 1',
     ...['checkpoints', 'heartbeats', 'offset-syncs'].map(t => `${t}.topic.replication.factor = 1`),
     ...['offset', 'status', 'config'].map(t => `${t}.storage.replication.factor = 1`),
-    'sync.group.offsets.enabled = true',
     'sync.group.offsets.interval.seconds = 1',
     'emit.checkpoints.interval.seconds = 1',
     'refresh.topics.interval.seconds = 2',
@@ -44,6 +44,7 @@ export async function mirror(
   let mirrorMaker: ReturnType<typeof spawn> | undefined
   try {
     await fill(kafka.bootstrap, 'there')
+    await abortRecord(env.bootstrap, 'back')
     await fill(env.bootstrap, 'back')
     mirrorMaker = spawn(program, args, { stdio: 'ignore' })
     for (const [server, topic] of [
@@ -71,6 +72,22 @@ export async function mirror(
 }
 
 const content = Array.from({ length: count }, (_, i) => `record ${i}\n`).join('')
+
+function propertiesOfGuide(): string {
+  const page = readFileSync(join(rootDirectory, 'docs/guides/kafka.md'), 'utf8')
+  return /^```properties\n([^`]*)```/m.exec(page)?.[1] ?? ''
+}
+
+async function abortRecord(server: string, topic: string): Promise<void> {
+  const producer = new Kafka({ brokers: [server], logLevel: logLevel.NOTHING }).producer({
+    transactionalId: topic,
+  })
+  await producer.connect()
+  const transaction = await producer.transaction()
+  await transaction.send({ topic, messages: [{ value: 'aborted' }] })
+  await transaction.abort()
+  await producer.disconnect()
+}
 
 /** Produces records, and lets a group consume some of them. */
 async function fill(server: string, topic: string): Promise<void> {

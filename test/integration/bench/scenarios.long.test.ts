@@ -53,7 +53,7 @@ describe('npm run bench', () => {
   afterAll(() => rmSync(root, { recursive: true, force: true }))
 
   // `node dist/test/compatibility/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
-  const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka']
+  const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka', 'import']
   const isMissing = (name: string): boolean =>
     (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||
@@ -117,7 +117,7 @@ describe('npm run bench', () => {
 describe('its arguments', () => {
   it('choose by name and by group', () => {
     const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
-    expect(names('peers')).toEqual(['kafka', 'peers'])
+    expect(names('peers')).toEqual(['kafka', 'peers', 'import'])
     expect(names('paper')).toHaveLength(4)
     expect(names('switch,scale-topics')).toEqual([
       'switch',

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # install.sh DIR: installs the storage backends for the tests into DIR, outside the repository:
-# zookeeper/*.jar and kafka/*.jar from Maven Central, bin/etcd built from its Go module, and bin/minio from conda-forge.
+# zookeeper/*.jar and kafka*/*.jar from Maven Central, bin/etcd built from its Go module, and bin/minio from conda-forge.
 # The last line of output is the export that points the tests to DIR. versions.long.test.ts compares the versions with
 # docs/reference/backends.md.
 set -euo pipefail

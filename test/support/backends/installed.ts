@@ -1,14 +1,15 @@
-// Locates the backend programs. LOGLOOM_TEST_ENGINES names a directory with `zookeeper/*.jar`, `kafka/*.jar`,
+// Locates the backend programs. LOGLOOM_TEST_ENGINES names a directory with `zookeeper/*.jar`, `kafka*/*.jar`,
 // `bin/etcd` and `bin/minio`; `install.sh DIR` in this directory creates one.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
-export type BackendProgram = 'zookeeper' | 'kafka' | 'etcd' | 'minio'
+export type BackendProgram = 'zookeeper' | 'kafka' | 'kafka-2.8' | 'etcd' | 'minio'
 
 const paths: Readonly<Record<BackendProgram, string>> = {
   zookeeper: 'zookeeper',
   kafka: 'kafka',
+  'kafka-2.8': 'kafka-2.8',
   etcd: 'bin/etcd',
   minio: 'bin/minio',
 }

@@ -108,6 +108,11 @@ export class KafkaServers {
     return this.nodes.map(({ ports }) => `127.0.0.1:${ports[listener]}`)
   }
 
+  /** The node's `log.dirs`. */
+  dataOf(index: number): string {
+    return join(this.node(index).directory, 'data')
+  }
+
   /** SIGKILL. The node's data is kept. */
   async kill(index: number): Promise<void> {
     const node = this.node(index)
