@@ -3,8 +3,10 @@
 import { randomBytes } from 'node:crypto'
 import { kafkaBatch } from '../../broker/batches/convert.ts'
 import { RecordWriter } from '../../broker/batches/record-writer.ts'
+import { KafkaCluster } from '../../loglets/kafka/cluster.ts'
 import { connectKafka } from '../../loglets/kafka/connection.ts'
 import { checked } from '../../loglets/kafka/errors.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { crc32c } from '../../wire/bytes/crc32c.ts'
 import { at } from '../../wire/kafka/kafka-batch.ts'
 import { produce } from '../../wire/kafka/messages/records.ts'
@@ -21,7 +23,11 @@ export async function fillTopic(
   partitions: number,
   bytes: number,
 ): Promise<number> {
-  const connection = connectKafka(host, { hosts: [host], tls: false, sasl: undefined })
+  const cluster = new KafkaCluster(
+    { hosts: [host], tls: false, sasl: undefined },
+    connectKafka,
+    nodeClock,
+  )
   const writer = new RecordWriter()
   for (let i = 0; i < recordsPerBatch; i++) {
     const record = {
@@ -38,15 +44,14 @@ export async function fillTopic(
     const topics = [
       { name, partitions: Array.from({ length: partitions }, (_, index) => ({ index, records })) },
     ]
-    const response = await connection.send(produceByName, {
-      transactionalId: null,
-      acks: -1,
-      timeoutMs: 30_000,
-      topics,
+    const request = { transactionalId: null, acks: -1, timeoutMs: 30_000, topics }
+    // A new topic has no leaders at first. Kafka drops the duplicates of a retry.
+    await cluster.retry(async () => {
+      const response = await cluster.sendToAny(produceByName, request)
+      for (const result of response.topics[0]?.partitions ?? []) checked(name, result)
     })
-    for (const result of response.topics[0]?.partitions ?? []) checked(name, result)
   }
-  connection.close()
+  cluster.close()
   return rounds * partitions * recordsPerBatch
 }
 

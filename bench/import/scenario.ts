@@ -79,7 +79,6 @@ async function run(p: Params, context: BenchContext): Promise<Result> {
     waitForLeaders: false,
   })
   await admin.disconnect()
-  await sleep(3000)
   const source = {
     host: kafka.bootstrap,
     records: await fillTopic(kafka.bootstrap, topic, p.partitions, p.bytes),

@@ -370,6 +370,19 @@ const speed: Program = async ({ tools }) => {
     const ended = await run(command, { env, timeoutMs: 480_000 })
     const isDone = names.every(name => ended.err.includes(`${name}: done`))
     must(ended.code === 0 && isDone, 'nothing was measured', ended)
+    // Only these jars have MirrorMaker.
+    const imported = await run(
+      [process.execPath, program, '--tiny', '--only', 'import', ...where],
+      {
+        env: { ...env, KAFKA_HOME: tools },
+        timeoutMs: 480_000,
+      },
+    )
+    must(
+      imported.code === 0 && imported.err.includes('import: done'),
+      'no import was measured',
+      imported,
+    )
     const page = ['java', 'peers']
       .map(area => readFileSync(join(folder, `docs/benchmarks/${area}.md`), 'utf8'))
       .join('\n')
