@@ -184,8 +184,11 @@ class MirrorRun {
     if (site.isDestroyed) return
     this.operators.get(site)?.bucket.heal()
     await site.heal()
-    // Without a quorum, the last node serves nothing, and may not be able to learn why.
-    const isFenced = (): boolean => site.fenced.size > site.cluster.nodes.length / 2
+    // Without a quorum, the last nodes serve nothing, and may not be able to learn why. A new disk has no vote.
+    const { cluster, fenced } = site
+    const isFenced = (): boolean =>
+      fenced.size > cluster.nodes.length / 2 ||
+      (fenced.size > 0 && site.brokers.length === 0 && cluster.nodes.some(({ store }) => store > 0))
     await this.strict.until('the fence', progressMs, isFenced)
     site.destroy()
     this.reached('old primary fenced')
