@@ -42,10 +42,10 @@ const fixedParts: TestList = {
   },
   cli: {
     files: longFiles({
-      'integration/broker/cli': `admin/acl admin/connection admin/group admin/log-try admin/profile admin/topic-log
-        bench/bench bench/trial clock completion/completion consume/consume-range consume/queue demo/demo help
-        npm-scripts produce-consume produce/produce-input produce/text-files sql/files sql/sql start/dev start/hangup
-        start/start start/start-help table/table job/job`,
+      'integration/broker/cli': `admin/acl admin/connection admin/group admin/log-mirror admin/log-try admin/profile
+        admin/topic-log bench/bench bench/trial clock completion/completion consume/consume-range consume/queue
+        demo/demo help npm-scripts produce-consume produce/produce-input produce/text-files sql/files sql/sql
+        start/dev start/hangup start/start start/start-help table/table job/job`,
       'integration/examples': 'kubernetes tables',
     }),
   },
@@ -126,11 +126,12 @@ const fixedParts: TestList = {
   clients: {
     files: longFiles({
       'compatibility/pairwise': 'compatibility verifiable',
-      'integration/browser': `console-admin console-format console-jobs console-log console-proxy console-records
-        console-sql console-streams console-tables event-source kafka-codecs rejected-origin sign-in watch`,
+      'integration/browser': `console-admin console-format console-jobs console-log console-mirror console-proxy
+        console-records console-sql console-streams console-tables event-source kafka-codecs rejected-origin sign-in
+        watch`,
       'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
         sql/query stream/dead-writer-cluster table/reconnect`,
-      'integration/grafana': 'dashboards values',
+      'integration/grafana': 'dashboards mirror values',
     }),
   },
   deployment: {

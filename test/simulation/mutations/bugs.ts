@@ -204,9 +204,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'loglets/metastore/file.ts',
     find: `if (version !== expectedVersion) return { ok: false, version, value: found }
       this.isSynced = false
-      await replaceFile(this.disk, this.dir, fileName, encode(value, version + 1))`,
+      await replaceFile(this.disk, this.dir, fileName, encode(value, next))`,
     replace: `this.isSynced = found === undefined
-      await replaceFile(this.disk, this.dir, fileName, encode(value, expectedVersion + 1))`,
+      await replaceFile(this.disk, this.dir, fileName, encode(value, next))`,
     scenario: 'log',
   },
   {
