@@ -39,6 +39,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['deleteShareOffsets', fields('group', 'topics')],
   ['openSnapshot', fields('security')],
   ['restoreTopic', fields('restore', 'index')],
+  ['importTopic', fields('restore', 'sourceId')],
   ['restoreState', fields('restore', 'kind')],
   ['finishRestore', fields('restore', 'topics')],
   ['dropRestore', fields('restore')],

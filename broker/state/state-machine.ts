@@ -37,6 +37,7 @@ import { GroupRegistry } from './groups/registry.ts'
 import { LogMeter } from './index/log-meter.ts'
 import { ProducerMachine } from './producers/producer-machine.ts'
 import { Producers } from './producers/producers.ts'
+import { isImport, markLoss } from './restore/hidden-topics.ts'
 import { RestoreMachine } from './restore/restore-machine.ts'
 import { SecurityMachine } from './security/security-machine.ts'
 import { SecurityRegistry } from './security/security-registry.ts'
@@ -55,7 +56,7 @@ import { AppendMachine } from './topics/append-machine.ts'
 import { otherLossMark } from './topics/lost-ranges.ts'
 import { TopicMachine } from './topics/topic-machine.ts'
 import { TopicRegistry } from './topics/topic-registry.ts'
-import { lostOffsets } from './topics/topics.ts'
+import { isHidden, lostOffsets } from './topics/topics.ts'
 import { TouchedPartitions } from './topics/touched-partitions.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
 import { unpackTrusted } from './trusted-frame.ts'
@@ -267,8 +268,12 @@ export class StateMachine {
       entryLsn: from,
       session: -1,
     })
-    // A topic that was already closed cannot have lost anything.
-    for (const topic of this.topics.byId.values())
+    for (const topic of this.topics.byId.values()) {
+      if (isHidden(topic) && isImport(topic)) {
+        markLoss(this.topics, topic, from)
+        continue
+      }
+      // A topic that was already closed cannot have lost anything.
       for (const partition of topic.status === 'closed' ? [] : topic.partitions) {
         this.topics.append(partition, {
           base: partition.next,
@@ -283,6 +288,7 @@ export class StateMachine {
         })
         this.touched.add(partition)
       }
+    }
     this.applications.lost()
     this.sessions.closeAll()
     this.sessions.term = from

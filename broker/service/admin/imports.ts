@@ -3,7 +3,9 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
+import { detachFromCache } from '../../engine/read/reader.ts'
 import { itemHeader } from '../../snapshot/items.ts'
+import { importedOffsetMax } from '../../state/restore/hidden-topics.ts'
 import type { OpHandler } from '../context.ts'
 import { proposeOrThrow } from '../propose.ts'
 import { checkId, checkTopicRow, invalid, restoredTopic } from './snapshots.ts'
@@ -17,6 +19,8 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
   checkTopicName(row.topic)
   if (Object.keys(row.config).some(key => key.startsWith('logloom.')) || row.epochs.length > 1)
     throw invalid('page', 'must have a plain topic with one partition epoch')
+  if (row.ranges.some(([, end]) => end > importedOffsetMax))
+    throw invalid('page', 'must have offsets up to 2^52')
   if (leaderEpochs.length !== 8 * row.ranges.length || !areUint32(leaderEpochs))
     throw invalid('leaderEpochs', `must have ${row.ranges.length} numbers below 2^32`)
   const source = { id: checkId(request.sourceId, 'sourceId'), leaderEpochs, copiedAt }
@@ -34,7 +38,7 @@ export const readImport: OpHandler<'readImport'> = async (context, request) => {
   const { partition, start, next: end } = context.topics.partition(topic, request.partition)
   const [from, to] = [Math.max(request.from, start), Math.min(request.to, end)]
   if (from >= to) return { start, next: request.to, items: new Uint8Array() }
-  const read = await broker.read(topic.id, partition, from, readBytes, to)
+  const read = await detachFromCache(broker.read(topic.id, partition, from, readBytes, to))
   const parts = read.items.flatMap(item => {
     if (item.kind === 'batch')
       return [itemHeader({ ...item, next: item.offset + item.span }), item.batch]

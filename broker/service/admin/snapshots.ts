@@ -24,6 +24,7 @@ import {
 } from '../../snapshot/rows.ts'
 import { internalTopicsLevel } from '../../state/feature-level.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
+import { isImport } from '../../state/restore/hidden-topics.ts'
 import { isHidden, type TopicState } from '../../state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
@@ -165,6 +166,9 @@ export async function restoreBatches(
   const items = parseOrReject(() => parseItems(request.items, bytesMax))
   const last = items.at(-1)
   if (last === undefined) throw invalid('items', 'is empty')
+  // Another broker may have added the partition to the import.
+  if (isImport(known) && known?.partitions[request.partition] === undefined)
+    await context.broker.fresh()
   const topic = restoredTopic(context, restore, index)
   const { partition, next } = context.topics.partition(topic, request.partition)
   // The restore may have been dropped and started again, which this broker learns only by catching up or proposing.

@@ -7,15 +7,21 @@ import { type Rejection, rejectedUnstored } from '../decisions.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import {
+  endOf,
   type HiddenTopic,
   type ImportSource,
   isHidden,
+  type PartitionState,
   partitionsMax,
   type TopicRestore,
   type TopicState,
 } from '../topics/topics.ts'
+import type { RestoredBatch } from './commands.ts'
 
 type Parts = Pick<StateParts, 'topics' | 'hash'>
+
+/** No import ends after this offset, so that the offsets of later records are safe integers. */
+export const importedOffsetMax = 2 ** 52
 
 export interface PartitionRange {
   readonly start: number
@@ -30,9 +36,59 @@ export function rangeOf({ restore }: TopicState, partition: number): PartitionRa
 
 /** No restored batch may pass this offset. */
 export function endLimitOf(topic: TopicState, partition: number): number {
-  return topic.restore?.source === undefined
-    ? rangeOf(topic, partition).end
-    : Number.MAX_SAFE_INTEGER
+  return isImport(topic) ? importedOffsetMax : rangeOf(topic, partition).end
+}
+
+export function isImport(topic: TopicState | undefined): boolean {
+  return topic?.restore?.source !== undefined
+}
+
+/** Rejects a new topic that would take the restore id and index of another, if either is an import. */
+export function checkIndexIsFree(topics: TopicRegistry, row: HiddenTopic): Rejection | undefined {
+  const other = topics.restores.get(row.restore)?.get(row.index)
+  if (other === undefined || (row.source === undefined && !isImport(other))) return undefined
+  const message = `restore ${row.restore} already has the topic ${other.name} at index ${row.index}`
+  return rejectedUnstored('INVALID_REQUEST', message, { topic: other.name })
+}
+
+/** Records that log entries were lost during an import. Its offsets are Kafka's, so they cannot jump instead. */
+export function markLoss(topics: TopicRegistry, topic: TopicState, lsn: number): void {
+  const restore = topic.restore as TopicRestore
+  const source: ImportSource = { ...(restore.source as ImportSource), hasLoss: true }
+  topics.updateHidden(topic, { ...restore, source }, topic.partitions.length, lsn)
+}
+
+/** Rejects an unfinished import that may lack acknowledged batches, which would look like Kafka's own holes. */
+export function checkNoLoss({ name, restore }: TopicState): Rejection | undefined {
+  if (restore?.source?.hasLoss !== true) return undefined
+  const message = `log entries were lost during the import of ${name}: drop it and import it again`
+  return rejectedUnstored('RESTORE_INCOMPLETE', message, { topic: name })
+}
+
+/** Rejects batches that cannot continue a partition of an import. */
+export function checkImportedBatches(
+  topic: TopicState,
+  { partition, next }: PartitionState,
+  items: readonly Pick<RestoredBatch, 'offset' | 'next'>[],
+): Rejection | undefined {
+  const name = `${topic.name}[${partition}]`
+  const end = items.at(-1)?.next ?? 0
+  if (end > importedOffsetMax)
+    return rejectedUnstored('INVALID_REQUEST', `${name} cannot be imported past offset 2^52`, {
+      limit: importedOffsetMax,
+      actual: end,
+    })
+  if (!items.some(item => item.offset < next && next < item.next)) return undefined
+  const message = `${name} is imported up to ${next}, which is inside a batch`
+  return rejectedUnstored('INVALID_REQUEST', message, { expected: next })
+}
+
+/** The append time of the partition's last batch; 0 if it has none. */
+export function lastAppendTime(topics: TopicRegistry, partition: PartitionState): number {
+  const { start, next } = partition
+  const last = start < next ? topics.floor(partition, next - 1) : undefined
+  // Whether a trimmed entry is still in the store differs between brokers.
+  return last === undefined || endOf(last) <= start ? 0 : topics.appendTime(last)
 }
 
 export function checkPartitionCount(
@@ -55,14 +111,18 @@ export function updateImport(
   lsn: number,
 ): Rejection | undefined {
   const { source } = row
-  if (source === undefined) return undefined
+  if (source === undefined) {
+    if (!isImport(topic)) return undefined
+    const message = `topic ${topic.name} is an import, not part of a snapshot`
+    return rejectedUnstored('TOPIC_EXISTS', message, { topic: topic.name })
+  }
   if (source.id !== topic.restore?.source?.id) {
     const message = `topic ${topic.name} is not an import of the Kafka topic ${source.id}`
     return rejectedUnstored('TOPIC_EXISTS', message, { topic: topic.name })
   }
   if (!isHidden(topic)) return undefined
   const added = Math.max(0, row.ranges.length / 16 - topic.partitions.length)
-  const rejection = checkPartitionCount(parts.topics, added)
+  const rejection = checkNoLoss(topic) ?? checkPartitionCount(parts.topics, added)
   if (rejection === undefined) mergeImport(parts, topic, row, source, lsn)
   return rejection
 }
@@ -78,18 +138,24 @@ export function mergeImport(
   const restore = topic.restore as TopicRestore
   const known = restore.source ?? source
   const ranges = maxOfEach(restore.ranges, row.ranges)
-  const merged = {
+  const merged: ImportSource = {
     id: source.id,
     leaderEpochs: maxOfEach(known.leaderEpochs, source.leaderEpochs),
     copiedAt: Math.max(known.copiedAt, source.copiedAt),
   }
   topics.updateHidden(topic, { ...restore, ranges, source: merged }, ranges.length / 16, lsn)
   topics.configure(topic, row.config)
+  hash.number(merged.copiedAt)
+  for (const text of Object.entries(row.config).flat()) hash.string(text)
+  const leaderEpochs = viewOf(merged.leaderEpochs)
   for (const partition of topic.partitions) {
     // The first batch may begin below the start, so the partition's end must not skip to there.
-    const { start } = rangeOf(topic, partition.partition)
+    const { start, end } = rangeOf(topic, partition.partition)
     topics.trim(partition, Math.min(start, partition.next), lsn)
     hash.number(partition.start)
+    hash.number(start)
+    hash.number(end)
+    hash.number(getU64(leaderEpochs, partition.partition * 8))
   }
 }
 

@@ -27,9 +27,14 @@ import type { StateParts } from '../state-parts.ts'
 import { isHidden, type TopicState } from '../topics/topics.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import {
+  checkImportedBatches,
+  checkIndexIsFree,
+  checkNoLoss,
   checkPartitionCount,
   endLimitOf,
   fixImportedEnds,
+  isImport,
+  lastAppendTime,
   mergeImport,
   rangeOf,
   updateImport,
@@ -118,7 +123,8 @@ export class RestoreMachine {
       return rejectedUnstored('INVALID_REQUEST', `${name} can be restored only with its source`, {
         topic: name,
       })
-    const rejection = checkPartitionCount(topics, epochs.at(-1)?.[0] ?? 0)
+    const rejection =
+      checkIndexIsFree(topics, command) ?? checkPartitionCount(topics, epochs.at(-1)?.[0] ?? 0)
     if (rejection !== undefined) return rejection
     const topic = topics.createHidden(command, Math.min(command.createdAt, time), effectLsn)
     hash.string(name)
@@ -147,25 +153,24 @@ export class RestoreMachine {
     const { next } = partition
     if (!isHidden(topic) || (items.at(-1)?.next ?? 0) <= next)
       return { ok: true, result: { next, taken: 0 } }
+    const loss = checkNoLoss(topic)
+    if (loss !== undefined) return loss
     if (after > next)
       return rejectedUnstored(
         'OUT_OF_ORDER_SEQUENCE',
         `${topic.name}[${number}] is restored up to ${next}, but the batches start at ${after}`,
         { expected: next, actual: after },
       )
-    const isSplit = items.some(item => item.offset < next && next < item.next)
-    if (isSplit && topic.restore?.source !== undefined)
-      return rejectedUnstored(
-        'INVALID_REQUEST',
-        `${topic.name}[${number}] is imported up to ${next}, which is inside a batch`,
-        { expected: next },
-      )
+    const rejection = isImport(topic) ? checkImportedBatches(topic, partition, items) : undefined
+    if (rejection !== undefined) return rejection
     const opened = applications.openBatches(
       command,
       items.map(({ batch }) => ({ topicId, batch })),
     )
     if ('ok' in opened) return opened
     const end = endLimitOf(topic, number)
+    // Each importer derives append times from its own clock, but they must not decrease in a partition.
+    const earliest = isImport(topic) ? lastAppendTime(topics, partition) : 0
     let taken = 0
     items.forEach(({ offset, next: to, timestamp, batch, header, removed }, i) => {
       if (offset < partition.next || to > end) return
@@ -183,7 +188,7 @@ export class RestoreMachine {
         length: batch.length,
         effectLsn,
         // Cap at log time, in case the source cluster's clock was ahead.
-        timestamp: Math.min(timestamp, time),
+        timestamp: Math.min(Math.max(timestamp, earliest), time),
         maxTimestamp: Math.max(partition.maxTimestamp, header?.maxTimestamp ?? 0),
       })
       opened[i]?.(offset, context)
@@ -335,7 +340,9 @@ export class RestoreMachine {
         { limit: count, actual: found.length },
       )
     const hidden = found.filter(isHidden)
-    for (const topic of hidden.filter(({ restore }) => restore?.source === undefined))
+    const loss = hidden.map(checkNoLoss).find(each => each !== undefined)
+    if (loss !== undefined) return loss
+    for (const topic of hidden.filter(each => !isImport(each)))
       for (const { partition, next } of topic.partitions) {
         const { start, end } = rangeOf(topic, partition)
         if (start === end || next === end) continue

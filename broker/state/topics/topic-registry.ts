@@ -151,7 +151,7 @@ export class TopicRegistry {
       epochs: restored.epochs.map(([partitions, ends]) => ({ partitions, lsn, ends })),
       config,
       createdAt,
-      restore: { id, index, done: false, ranges: ranges.slice() },
+      restore: { id, index, done: false, ranges: new Uint8Array(ranges) },
     }
     this.add(topic)
     this.dirtyTopics.add(topicId)

@@ -49,7 +49,7 @@ function encodeRestore({ id, index, done, ranges, source }: TopicRestore): Resto
 }
 
 function decodeRestore([id, index, done, ranges, source]: RestoreRow): TopicRestore {
-  const restore = { id, index, done, ranges: ranges.slice() }
+  const restore = { id, index, done, ranges: new Uint8Array(ranges) }
   if (source === undefined) return restore
   return { ...restore, source: { ...source, leaderEpochs: new Uint8Array(source.leaderEpochs) } }
 }

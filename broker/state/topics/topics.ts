@@ -55,6 +55,8 @@ export interface ImportSource {
   readonly leaderEpochs: Uint8Array
   /** The records that Kafka had at this time are copied; ms since the epoch. */
   readonly copiedAt: number
+  /** Log entries were lost during the import, so it can only be dropped. Commands do not have it. */
+  readonly hasLoss?: true
 }
 
 export interface TopicIdPartition {

@@ -11,6 +11,7 @@ import {
   simulateServices,
 } from '../../../simulation/service/service-cluster.ts'
 import type { ServiceNode } from '../../../simulation/service/service-node.ts'
+import { batchesRequest, importRequest } from '../../../support/broker/snapshot/imports.ts'
 
 type Request = readonly [op: string, fields: Frame]
 
@@ -65,6 +66,23 @@ describe('a lagging broker', () => {
       publish,
     )
     expect(response).toMatchObject({ offsets: [{ topic, partition: 0, offset: 0 }] })
+  })
+
+  it('imports batches into a partition that another broker has added', async () => {
+    const response = await respond(
+      [['importTopic', importRequest(topic, [[0, 0]])]],
+      [
+        [
+          'importTopic',
+          importRequest(topic, [
+            [0, 0],
+            [0, 0],
+          ]),
+        ],
+      ],
+      ['restoreBatches', batchesRequest(topic, 1, 0, [[0, 2]])],
+    )
+    expect(response).toMatchObject({ next: 2, taken: 1 })
   })
 
   it.each([true, false])(

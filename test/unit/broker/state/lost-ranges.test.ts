@@ -1,8 +1,8 @@
 // What the index records about the cause of a loss, before and after the feature level is finalized.
 
 import { expect, it } from 'vitest'
-import type { Command } from '../../../../broker/state/commands.ts'
-import { baseLevel, integrityLevel } from '../../../../broker/state/feature-level.ts'
+import type { Command, Decision } from '../../../../broker/state/commands.ts'
+import { baseLevel, importLevel, integrityLevel } from '../../../../broker/state/feature-level.ts'
 import { StateMachine } from '../../../../broker/state/state-machine.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import { isPowerCut } from '../../../../broker/state/topics/lost-ranges.ts'
@@ -37,4 +37,42 @@ it('knows the cause after the log was trimmed', () => {
 
 it('stores what the last release stores until the level is finalized', () => {
   for (const isCut of [true, false]) expect(entryOfLoss(baseLevel, isCut).start).toBe(0)
+})
+
+it('lets an unfinished import only be dropped', () => {
+  const machine = new StateMachine(new MemoryStore())
+  const run = (session: number, sequence: number, ...commands: readonly Command[]): unknown[] => {
+    const decisions: readonly Decision[] = machine
+      .apply(machine.applied, {
+        header: { session, sequence, stamp: 1 },
+        bytes: 0,
+        head: [],
+        commands: commands.map(command => ({ command, batchStarts: [0] })),
+      })
+      .applied.flatMap(entry => entry.decisions)
+    return decisions.map(decision => decision.ok || decision.code)
+  }
+  const open = { type: 'open', node: 'n', incarnation: 'i', level: importLevel } as const
+  const row: Command = {
+    type: 'restoreTopic',
+    restore: 'r',
+    index: 0,
+    topic: 't',
+    config: {},
+    createdAt: 1,
+    epochs: [[1, []]],
+    ranges: new Uint8Array(16),
+    source: { id: 's', leaderEpochs: new Uint8Array(8), copiedAt: 0 },
+  }
+  const finish: Command = { type: 'finishRestore', restore: 'r', topics: 1 }
+  const items = [
+    { offset: 0, next: 1, timestamp: 1, batch: new Uint8Array(), removed: true as const },
+  ]
+  const batches: Command = { type: 'restoreBatches', topicId: 1, partition: 0, after: 0, items }
+  run(-1, 0, open)
+  run(0, 0, { type: 'finalizeLevel', level: importLevel }, row)
+  machine.lose(2, 10, true)
+  run(-1, 0, open)
+  expect(run(10, 0, row, batches, finish)).toEqual(Array(3).fill('RESTORE_INCOMPLETE'))
+  expect(run(10, 1, { type: 'dropRestore', restore: 'r' }, row, finish)).toEqual([true, true, true])
 })
