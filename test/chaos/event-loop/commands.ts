@@ -22,6 +22,9 @@ export interface Case {
 const close = async (world: World, { snapshot }: Frame): Promise<unknown> =>
   (await world.client()).call('closeSnapshot', { snapshot })
 
+const dropImports = async (world: World): Promise<unknown> =>
+  (await world.client()).call('dropRestore', { restore: 'import' })
+
 const plain: readonly Case[] = [{ fields: () => ({}) }]
 const member = { memberId: 'm' }
 
@@ -370,6 +373,19 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   ],
   dropRestore: [{ fields: async world => ({ restore: await world.restored() }) }],
   describeRestore: [{ fields: async world => ({ restore: await world.restored() }) }],
+  importTopic: [
+    { what: 'a new topic', fields: world => world.importRow(), after: dropImports },
+    { what: 'an update', fields: world => world.imported(), after: dropImports },
+  ],
+  readImport: [
+    {
+      fields: async world => {
+        const { restore } = await world.imported()
+        return { restore, partition: 0, from: 0, to: Number.MAX_SAFE_INTEGER }
+      },
+      after: dropImports,
+    },
+  ],
   switchLog: [{ fields: () => ({ spec: 'memory' }) }],
   sealLog: plain,
   changeMirror: [{ fields: () => ({ action: 'remove' }) }],

@@ -8,9 +8,10 @@ import { setFlagsFromString } from 'node:v8'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { topicRow } from '../../../broker/snapshot/rows.ts'
 import type { Command } from '../../../broker/state/commands.ts'
-import { packFrame } from '../../../wire/frames/frame.ts'
+import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 import { RawClient } from '../../support/broker/gateway/raw-client.ts'
+import { batchesRequest, type Span } from '../../support/broker/snapshot/imports.ts'
 
 export interface Sizes {
   /** Topics of one partition. */
@@ -140,6 +141,23 @@ export class World {
     const client = await this.client()
     await client.call('restoreTopic', { restore, index: 0, page: await this.restoredPage() })
     return restore
+  }
+
+  /** The `importTopic` request for a topic with many partitions. */
+  async importRow(): Promise<Frame> {
+    const leaderEpochs = new Uint8Array(8 * this.sizes.partitions)
+    const page = await this.restoredPage()
+    return { restore: 'import', page, sourceId: 'source', leaderEpochs, copiedAt: 1 }
+  }
+
+  /** Starts an import, whose first partition has more batches than one read returns. @returns its request */
+  async imported(): Promise<Frame> {
+    const client = await this.client()
+    const row = await this.importRow()
+    await client.call('importTopic', row)
+    const spans = this.numbers(600).map((offset): Span => [offset, offset + 1])
+    await client.call('restoreBatches', batchesRequest('import', 0, 0, spans, { valueBytes: 2000 }))
+    return row
   }
 
   /** The first page of this kind of a snapshot. */

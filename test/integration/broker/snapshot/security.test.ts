@@ -127,6 +127,8 @@ describe('security entries in a snapshot', () => {
         finishRestore: { restore: 'r', topics: 0 },
         dropRestore: { restore: 'r' },
         describeRestore: { restore: 'r' },
+        importTopic: { restore: 'r' },
+        readImport: { restore: 'r', partition: 0, from: 0, to: 1 },
       }
       for (const [op, fields] of Object.entries(requests))
         await expect(connection.call(op, fields), op).rejects.toMatchObject(refused)

@@ -87,6 +87,7 @@ const hold = {
 }
 const pageNumber = { ...hold, page: 0 }
 const pageBytes = { ...hold, page: new Uint8Array(1) }
+const importRow = { ...pageBytes, sourceId: 's', leaderEpochs: new Uint8Array(8), copiedAt: 0 }
 const wrongFields = ['INVALID_REQUEST', 'SNAPSHOT_EXPIRED', 'RESTORE_CONFLICT']
 
 export const rows: readonly Row[] = [
@@ -329,6 +330,13 @@ export const rows: readonly Row[] = [
   { op: 'describeRestore', needs: cluster('alter'), fields: () => hold, may: wrongFields },
   { op: 'finishRestore', needs: cluster('alter'), fields: () => hold, may: wrongFields },
   { op: 'dropRestore', needs: cluster('alter'), fields: () => hold, may: wrongFields },
+  { op: 'importTopic', needs: cluster('alter'), fields: () => importRow, may: wrongFields },
+  {
+    op: 'readImport',
+    needs: cluster('alter'),
+    fields: () => ({ ...hold, partition: 0, from: 0, to: 1 }),
+    may: ['UNKNOWN_TOPIC'],
+  },
   { op: 'switchLog', needs: cluster('alter'), fields: () => ({ spec: 'memory' }) },
   { op: 'confirmTime', needs: cluster('alter'), fields: () => ({ time: Date.now() }) },
   { op: 'sealLog', needs: cluster('alter'), fields: nothing },
