@@ -19,6 +19,7 @@ import { until } from '../../support/until.ts'
 import { Clients } from './clients.ts'
 import { filteredReads } from './filter-gates.ts'
 import { groupGate } from './group-gates.ts'
+import { imports } from './import-gates.ts'
 import { JobControlsGate } from './job-control-gates.ts'
 import { jobs } from './job-gates.ts'
 import { mirrors } from './mirror-gates.ts'
@@ -83,6 +84,7 @@ export async function checkRollingUpgrade(
             ungated(confirmedTime),
             placementGate(data),
             mirrors,
+            imports,
           ],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
