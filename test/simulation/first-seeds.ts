@@ -349,6 +349,11 @@ export const commandSeeds: SeedTable = {
       'finishRestore RESTORE_INCOMPLETE',
       'restored a cleaned topic: retained',
       'restored a cleaned topic: table',
+      'import during faults',
+      'import of an outdated row',
+      'import of overlapping batches',
+      'import starts inside a batch',
+      'restored an imported topic',
     ],
   },
   jobs: {

@@ -68,6 +68,20 @@ export const serviceBugs: readonly PlantedBug[] = [
     scenario: 'snapshots',
   },
   {
+    name: 'import: an outdated row lowers the starts and leader epochs',
+    file: 'broker/state/restore/hidden-topics.ts',
+    find: `Math.max(getU64(own, at), getU64(other, at))`,
+    replace: `getU64(b.length > at ? viewOf(b) : own, at)`,
+    scenario: 'snapshots',
+  },
+  {
+    name: 'import: a partition skips to its start, which may be inside a batch',
+    file: 'broker/state/restore/hidden-topics.ts',
+    find: `topics.trim(partition, Math.min(start, partition.next), lsn)`,
+    replace: `topics.skipTo(partition, Math.max(start, partition.next)); topics.trim(partition, start, lsn)`,
+    scenario: 'snapshots',
+  },
+  {
     name: 'jobs: a failed job can be retried twice',
     file: 'broker/applications/jobs/state/machine.ts',
     find: `nextUnresolved(this.store, failedTopicId, offset) !== offset`,

@@ -48,7 +48,16 @@ interface Refined {
   }
   openSnapshot: { snapshot: string; position: number; pages: number; nextProducerId: number }
   readSnapshot: { kind: string; page: Uint8Array }
-  describeRestore: { topics: { index: number; next: Uint8Array }[] }
+  describeRestore: {
+    topics: {
+      index: number
+      next: Uint8Array
+      ranges?: Uint8Array
+      source?: { leaderEpochs: Uint8Array; copiedAt: number }
+    }[]
+    restores: { restore: string }[]
+  }
+  readImport: { start: number; next: number; items: Uint8Array }
   lookup: { rows: { key: Uint8Array; value: Uint8Array; revision: number }[] }
   fetchCheckpoint: SignedCheckpoint
   resetOrigin: SignedCheckpoint

@@ -106,7 +106,12 @@ export async function restoreSnapshot(
   for (let interruptions = mayDrop ? 1 : rng.int(3); interruptions > 0; interruptions--) {
     const isComplete = await sendTopics(client, archive, restore, 1 + rng.int(4))
     await client.expectRejection('describeTopic', { topic }, 'UNKNOWN_TOPIC')
-    checkFields('describeRestore', await client.read('describeRestore'), { restores: [finish] })
+    const { restores } = await client.read('describeRestore')
+    checkFields(
+      'describeRestore',
+      restores.filter(each => each.restore === restore),
+      [finish],
+    )
     if (!mayDrop) continue
     await client.expectRejection('createTopic', { topic }, 'TOPIC_RESTORING')
     if (!isComplete) await client.expectRejection('finishRestore', finish, 'RESTORE_INCOMPLETE')
@@ -178,7 +183,7 @@ function encode(items: readonly Item[]): Uint8Array {
       return [itemHeader({ ...item, next: endOf(item) }), item.batch]
     }
     check(
-      'gap' in item && item.gap === 'compacted',
+      'gap' in item && (item.gap === 'compacted' || item.gap === 'aborted'),
       `a complete snapshot has ${JSON.stringify(item)}`,
     )
     return [itemHeader({ ...item, timestamp, batch: new Uint8Array(), removed: true })]

@@ -1,9 +1,11 @@
 // Takes a snapshot during writes, commits, retention and compaction, and restores it under other topic names. The
-// restored topics, table rows, offsets and queue must equal the model at the snapshot's position.
+// restored topics, table rows, offsets and queue must equal the model at the snapshot's position. An import runs at
+// the same time, and is in the snapshot if it has finished by then.
 
 import type { RunResult } from '../log-scenario.ts'
 import { cleaningSettings } from '../sim-broker.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
+import { Importers, importedTopic } from './import-clients.ts'
 import { readToEnd } from './readers.ts'
 import { nameOf, RecordModel, recordsOf, type TextRecord, withoutMetadata } from './record-model.ts'
 import { repeat, ServiceClient } from './service-client.ts'
@@ -36,7 +38,8 @@ export function snapshotsScenario(seed: number): Promise<RunResult> {
 }
 
 class Snapshots implements Workload {
-  readonly clients = [() => this.model.write(50), () => this.consume(), () => this.backUp()]
+  readonly clients: Workload['clients']
+  private readonly importers: Importers
   private readonly cluster: ServiceCluster
   private readonly client: ServiceClient
   private readonly model: RecordModel
@@ -48,6 +51,13 @@ class Snapshots implements Workload {
     this.cluster = cluster
     this.client = new ServiceClient(cluster)
     this.model = new RecordModel(cluster, topics)
+    this.importers = new Importers(cluster)
+    this.clients = [
+      () => this.model.write(50),
+      () => this.consume(),
+      () => this.backUp(),
+      ...this.importers.clients,
+    ]
   }
 
   async setUp(): Promise<void> {
@@ -65,7 +75,8 @@ class Snapshots implements Workload {
     const { cluster } = this
     while (this.archive === undefined && cluster.clock.now() < faultsMsMax) {
       await cluster.clock.sleep(50 + cluster.rng.next() * 400)
-      await cluster.injectFault()
+      if (cluster.rng.chance(0.2)) await cluster.rebuildState()
+      else await cluster.injectFault()
     }
   }
 
@@ -73,13 +84,18 @@ class Snapshots implements Workload {
     const { archive } = this
     check(archive !== undefined, 'no snapshot was taken')
     await this.model.verify()
+    await this.importers.verify()
+    const partitions = archive.partitions.filter(({ topic }) => topic !== importedTopic)
+    if (partitions.length < archive.partitions.length) {
+      this.cluster.count('restored an imported topic')
+      await this.importers.verify(`${restore}.${importedTopic}`)
+    }
     checkEqual(
       'the archived partitions',
-      archive.partitions.map(nameOf).sort(),
+      partitions.map(nameOf).sort(),
       this.model.partitions.map(nameOf).sort(),
     )
-    for (const partition of archive.partitions)
-      await this.verifyPartition(partition, archive.position)
+    for (const partition of partitions) await this.verifyPartition(partition, archive.position)
     await this.verifyGroups(archive.position)
   }
 
