@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
-import { detachFromCache } from '../../engine/read/reader.ts'
+import { readPage } from '../../engine/read/read-range.ts'
 import { itemHeader } from '../../snapshot/items.ts'
 import { importedOffsetMax } from '../../state/restore/hidden-topics.ts'
 import type { OpHandler } from '../context.ts'
@@ -38,7 +38,13 @@ export const readImport: OpHandler<'readImport'> = async (context, request) => {
   const { partition, start, next: end } = context.topics.partition(topic, request.partition)
   const [from, to] = [Math.max(request.from, start), Math.min(request.to, end)]
   if (from >= to) return { start, next: request.to, items: new Uint8Array() }
-  const read = await detachFromCache(broker.read(topic.id, partition, from, readBytes, to))
+  const read = await readPage(broker, {
+    topicId: topic.id,
+    partition,
+    from,
+    to,
+    bytesMax: readBytes,
+  })
   const parts = read.items.flatMap(item => {
     if (item.kind === 'batch')
       return [itemHeader({ ...item, next: item.offset + item.span }), item.batch]
