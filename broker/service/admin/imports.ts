@@ -1,7 +1,7 @@
 // The two operations that an import needs besides those of a restore (protocol.md 13.4). Each imported topic is a
 // restore of its own, with the index 0.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { itemHeader } from '../../snapshot/items.ts'
@@ -24,7 +24,13 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
   if (leaderEpochs.length !== 8 * row.ranges.length || !areUint32(leaderEpochs))
     throw invalid('leaderEpochs', `must have ${row.ranges.length} numbers below 2^32`)
   const source = { id: checkId(request.sourceId, 'sourceId'), leaderEpochs, copiedAt }
-  return { ...(await proposeOrThrow(context, { ...command, source })).result }
+  try {
+    return { ...(await proposeOrThrow(context, { ...command, source })).result }
+  } catch (error) {
+    if (!hasCode(error, ['TOPIC_RESTORING'])) throw error
+    // The topic will exist once the other restore ends, so a retry cannot succeed.
+    throw new LogloomError('TOPIC_RESTORING', error.message, error.details, { retriable: false })
+  }
 }
 
 /** The batches of the hidden topic, for a comparison with the source. */

@@ -65,6 +65,15 @@ export function checkNoLoss({ name, restore }: TopicState): Rejection | undefine
   return rejectedUnstored('RESTORE_INCOMPLETE', message, { topic: name })
 }
 
+/** Also rejects an import whose records a forced `log trim` has deleted, unless the source has deleted them too. */
+export function checkComplete(topic: TopicState): Rejection | undefined {
+  if (!isImport(topic)) return undefined
+  if (topic.partitions.every(({ partition, start }) => start <= rangeOf(topic, partition).start))
+    return checkNoLoss(topic)
+  const message = `a trim of the log has deleted records of ${topic.name}: drop it and import it again`
+  return rejectedUnstored('RESTORE_INCOMPLETE', message, { topic: topic.name })
+}
+
 /** Rejects batches that cannot continue a partition of an import. */
 export function checkImportedBatches(
   topic: TopicState,

@@ -27,6 +27,7 @@ import type { StateParts } from '../state-parts.ts'
 import { isHidden, type TopicState } from '../topics/topics.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import {
+  checkComplete,
   checkImportedBatches,
   checkIndexIsFree,
   checkNoLoss,
@@ -340,7 +341,7 @@ export class RestoreMachine {
         { limit: count, actual: found.length },
       )
     const hidden = found.filter(isHidden)
-    const loss = hidden.map(checkNoLoss).find(each => each !== undefined)
+    const loss = hidden.map(checkComplete).find(each => each !== undefined)
     if (loss !== undefined) return loss
     for (const topic of hidden.filter(each => !isImport(each)))
       for (const { partition, next } of topic.partitions) {
