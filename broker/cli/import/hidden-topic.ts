@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import type { Connection } from '../../../client/connection/connection.ts'
+import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { array, bin, bool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
@@ -121,7 +122,11 @@ export class HiddenTopic {
 
   /** The first of the stored batches that overlap `[from, to)`. */
   async readPage(partition: number, from: number, to: number): Promise<StoredPage> {
-    const response = await this.call('readImport', { partition, from, to })
+    const response = await this.call('readImport', { partition, from, to }).catch(async error => {
+      if (!hasCode(error, ['INVALID_REQUEST']) || !(await this.describe())?.isFinished) throw error
+      const message = `another process has finished the import of ${this.name}`
+      throw new LogloomError('INVALID_REQUEST', message, {}, { retriable: true })
+    })
     const batches = parseItems(bin(response, 'items'), Number.MAX_SAFE_INTEGER)
     return { start: uint(response, 'start'), next: uint(response, 'next'), batches }
   }
