@@ -30,6 +30,15 @@ export function activityBetween(before: Observation, after: Observation): readon
   return [...topics, ...groups]
 }
 
+/** A node with stale metadata omits a topic, and no node lists a group while its coordinator changes. */
+export function unlistedSince(before: Observation, after: Observation): readonly string[] {
+  const groups = new Set(after.groups.map(({ group }) => group))
+  return [
+    ...[...before.topics.keys()].flatMap(name => (after.topics.has(name) ? [] : `topic ${name}`)),
+    ...before.groups.flatMap(({ group }) => (groups.has(group) ? [] : `group ${group}`)),
+  ].map(what => `the ${what} is no longer listed`)
+}
+
 /** What Kafka has beyond a finished import. */
 export function uncopiedOf({ source, state }: FinishedTopic): readonly string[] {
   if (source.id !== state.sourceId) return [`${source.name} was recreated`]

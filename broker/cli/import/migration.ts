@@ -5,7 +5,7 @@ import { backoffMs } from '../../../wire/async/backoff.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatList } from '../base/table.ts'
-import { activityBetween, type Observation, uncopiedOf } from './activity.ts'
+import { activityBetween, type Observation, uncopiedOf, unlistedSince } from './activity.ts'
 import { ImportError } from './import-error.ts'
 import { Importer, type ImporterOptions } from './importer.ts'
 import { nameOf, type SourcePartition } from './kafka-source.ts'
@@ -160,7 +160,7 @@ export class Migration {
       const isLast = clock.now() - idleSince >= idleMs && isCompared
       if (isLast) this.importer.expireSettings()
       const next = await this.retry(() => this.observe())
-      const activity = activityBetween(last, next)
+      const activity = [...activityBetween(last, next), ...unlistedSince(last, next)]
       last = next
       if (activity.length > 0) {
         if (clock.now() >= deadline) throw stillActive(activity)
