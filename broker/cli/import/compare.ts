@@ -34,6 +34,8 @@ interface Digest {
 const readsInFlightMax = 16
 /** Bounds the memory of {@link DeletedKeys}. */
 const pendingKeysMax = 4_000_000
+/** The cleaner removes records without a key, which a topic can have from before it was compacted. */
+const noKey = hashOf([null])
 
 /** Both sides must have the same records, except those that Kafka has compacted since. @throws SOURCE_CHANGED */
 export async function compareRanges(
@@ -102,7 +104,7 @@ export class DeletedKeys {
     const [kept, copied] = await compareRecords(range, from, originals, copies)
     for (const [offset, { key, isTombstone }] of copied)
       if (kept.has(offset) || isTombstone) pending.delete(key)
-      else pending.add(key)
+      else if (key !== noKey) pending.add(key)
     if (pending.size > pendingKeysMax)
       throw sourceChanged(
         range.partition.topic,
