@@ -52,8 +52,7 @@ export async function compareRanges(
       for (const batch of batches) found.get(range)?.push(asStored(batch))
     })
     await forEachConcurrentDrained([...found], readsInFlightMax, async ([range, originals]) => {
-      const { from, to } = range
-      const copies = await readCopies(range, from, to)
+      const { from, copies } = await readCopies(range)
       if (!areEqual(originals, copies)) await compareRecords(range, from, originals, copies)
     })
   })
@@ -86,7 +85,7 @@ export class DeletedKeys {
           0,
           originals.findLastIndex(({ offset }) => offset < page.next) + 1,
         )
-        await this.add(range, at, own, page.batches)
+        await this.add(range, Math.max(at, page.start), own, page.batches)
         at = page.next
       }
       for (const { key } of (await digestsOf(originals, from)).values()) this.pending.delete(key)
@@ -114,18 +113,19 @@ export class DeletedKeys {
   }
 }
 
+/** `from` is higher than the range's if another importer has applied a deletion since the source was read. */
 async function readCopies(
   range: ComparedRange,
-  from: number,
-  to: number,
-): Promise<readonly StoredBatch[]> {
+): Promise<{ readonly from: number; readonly copies: readonly StoredBatch[] }> {
+  let { from, to } = range
   const copies: StoredBatch[] = []
   for (let at = from; at < to; ) {
-    const { batches, next } = await range.target.readPage(range.partition.index, at, to)
+    const { batches, start, next } = await range.target.readPage(range.partition.index, at, to)
     copies.push(...batches)
+    from = Math.max(from, start)
     at = next
   }
-  return copies
+  return { from, copies }
 }
 
 /** @returns the records of the source and of the copy, by offset */
