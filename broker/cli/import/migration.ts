@@ -103,14 +103,13 @@ export class Migration {
   async retry<T>(work: () => Promise<T>, limitMs = outageMsMax): Promise<T> {
     const { cluster, warn } = this.options
     const { clock } = cluster
-    let outage: { since: number; warnedAt: number; offsets: number; attempts: number } | undefined
+    let outage: { since: number; warnedAt: number; bytes: number; attempts: number } | undefined
     for (;;) {
       try {
         return await work()
       } catch (error) {
-        const [now, { offsets }] = [clock.now(), this.importer.copied]
-        if (outage?.offsets !== offsets)
-          outage = { since: now, warnedAt: now, offsets, attempts: 0 }
+        const [now, { bytes }] = [clock.now(), this.importer.copied]
+        if (outage?.bytes !== bytes) outage = { since: now, warnedAt: now, bytes, attempts: 0 }
         if (!isOutage(error) || now - outage.since >= limitMs) throw error
         if (now - outage.warnedAt >= outageWarningMs) {
           warn(`retrying: ${(error as Error).message}`)
