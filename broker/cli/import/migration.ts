@@ -69,7 +69,10 @@ export class Migration {
   async cutOver(timeoutMs: number): Promise<void> {
     const idle = await this.untilIdle(timeoutMs)
     await this.publish(idle)
-    const activity = activityBetween(idle, await this.observeFinished(idle))
+    const activity = [
+      ...activityBetween(idle, await this.observeFinished(idle)),
+      ...[...this.importer.copies.keys()].map(name => `the topic ${name} is new`),
+    ]
     this.checkFinished()
     if (activity.length > 0)
       throw new ImportError(
