@@ -6,7 +6,6 @@ import type { Connection } from '../../../../../client/connection/connection.ts'
 import { KafkaCluster } from '../../../../../loglets/kafka/cluster.ts'
 import { KafkaError } from '../../../../../loglets/kafka/errors.ts'
 import type { ClientApi, Connection as KafkaConnection } from '../../../../../loglets/kafka/port.ts'
-import type { Clock } from '../../../../../loglets/ports/ports.ts'
 import {
   type Api,
   readRequest,
@@ -38,29 +37,19 @@ export class ImporterProcess {
   /** It is killed at one of these broker requests. */
   fatalOperation: string | undefined
   private readonly world: World
-  /** Its requests and sleeps. */
   private readonly inFlight = new Set<Promise<unknown>>()
 
   constructor(world: World, broker: Connection) {
     this.world = world
     const endpoint = { hosts: ['model.invalid:1'], tls: false, sasl: undefined }
-    const clock: Clock = {
-      now: () => world.clock.now(),
-      wall: () => world.clock.wall(),
-      sleep: (ms, signal) => this.track(world.clock.sleep(ms, signal)),
-    }
-    const cluster = new KafkaCluster(endpoint, host => this.connect(host), clock)
+    const cluster = new KafkaCluster(endpoint, host => this.connect(host), world.clock)
     const connection = { call: this.wrap(broker) } as Connection
     this.migration = new Migration({ cluster, connection, warn: () => {} })
   }
 
   /** Resolves once its last requests have taken effect. @returns the error of the command, if any */
   async run(command: (migration: Migration) => Promise<void>): Promise<unknown> {
-    const { busy } = this.world.clock
-    const isComputing = (): boolean => this.inFlight.size === 0
-    busy.add(isComputing)
     const error = await command(this.migration).catch((error: unknown) => error)
-    busy.delete(isComputing)
     this.requestsLeft = 0
     await Promise.allSettled(this.inFlight)
     return error

@@ -6,6 +6,7 @@ import { HiddenTopic } from '../../../../../broker/cli/import/hidden-topic.ts'
 import { ImportError } from '../../../../../broker/cli/import/import-error.ts'
 import { idleMs } from '../../../../../broker/cli/import/migration.ts'
 import type { Connection } from '../../../../../client/connection/connection.ts'
+import { isTransient } from '../../../../../loglets/kafka/errors.ts'
 import { FuzzRandom } from '../../../../support/fuzz/random.ts'
 import { checkResult, type Readers } from './check-result.ts'
 import { ImporterProcess, Killed } from './importer-process.ts'
@@ -174,6 +175,8 @@ export class Scenario {
         codeOf(error) === 'SOURCE_CHANGED'
           ? /--topic (\S+)/.exec(hint)?.[1]
           : kafka.version === '2.7' && unidentified
+      // Its last attempt may have met another fault.
+      if (!topic && kafka.version === '2.7' && changed.size > 0 && isTransient(error)) continue
       if (!topic || !changed.has(topic)) throw error
       topics.add(topic)
       reach(

@@ -1,5 +1,4 @@
-// Virtual time. Events run one at a time, so a seed also decides the order of the importers' requests. Only gzip and
-// time slices, which take real time, can change that order between two runs.
+// Virtual time. Events run one at a time, so a seed also decides the order of the importers' requests.
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { Clock } from '../../../../../loglets/ports/ports.ts'
@@ -14,8 +13,6 @@ interface Event {
 const timeMax = 900_000
 
 export class Scheduler implements Clock {
-  /** Time stops while one of these returns true. */
-  readonly busy = new Set<() => boolean>()
   private time = 0
   private events: Event[] = []
 
@@ -45,15 +42,11 @@ export class Scheduler implements Clock {
   }
 
   /** Runs events until `work` has settled. */
-  async run(work: Promise<void>): Promise<void> {
+  async run<T>(work: Promise<T>): Promise<T> {
     let isSettled = false
     const settle = (): boolean => (isSettled = true)
     work.then(settle, settle)
     while (!isSettled) {
-      if ([...this.busy].some(isBusy => isBusy())) {
-        await nextIteration()
-        continue
-      }
       const event = this.events.shift()
       this.time = Math.max(this.time, event?.time ?? 0)
       if (this.time > timeMax) throw new Error('the scenario makes no progress')

@@ -1,0 +1,138 @@
+// Cases that the random migrations of model.test.ts reach rarely or never.
+
+import { expect, it, onTestFinished } from 'vitest'
+import { HiddenTopic } from '../../../../../broker/cli/import/hidden-topic.ts'
+import { idleMs, type Migration } from '../../../../../broker/cli/import/migration.ts'
+import { startBroker } from '../../../../../broker/index.ts'
+import type { Connection } from '../../../../../client/connection/connection.ts'
+import { openConnection } from '../../../../../client/connection/open-connection.ts'
+import { FuzzRandom } from '../../../../support/fuzz/random.ts'
+import { ImporterProcess } from './importer-process.ts'
+import type { Transaction } from './model-batch.ts'
+import type { ModelGroup, ModelTopic } from './model-cluster.ts'
+import { ModelPartition } from './model-partition.ts'
+import { makeRepeatable } from './repeatable.ts'
+import { Scheduler } from './scheduler.ts'
+import type { World } from './world.ts'
+
+interface Setup {
+  readonly world: World
+  readonly broker: Connection
+  readonly addTopic: (name: string, policy: string, ...logs: ModelPartition[]) => ModelTopic
+  /** `before` runs before each broker request. @returns the error of the command, if any */
+  readonly run: (
+    command: (migration: Migration) => Promise<void>,
+    before?: (op: string) => unknown,
+  ) => Promise<unknown>
+}
+
+async function setUp(groups: readonly ModelGroup[] = []): Promise<Setup> {
+  makeRepeatable()
+  const running = await startBroker({ loglet: 'memory', port: 0 })
+  const broker = await openConnection(running.url, {})
+  onTestFinished(() => broker.close().then(() => running.close()))
+  const topics = new Map<string, ModelTopic>()
+  const world: World = {
+    kafka: { id: 'c', nodeIds: [1], version: '4', topics, groups, staleMetadata: new Map() },
+    clock: new Scheduler(),
+    random: new FuzzRandom(1),
+    reach: () => {},
+    storedEnds: new Map(),
+    changed: new Set(),
+    hasFaults: false,
+  }
+  return {
+    world,
+    broker,
+    addTopic: (name, policy, ...partitions) => {
+      const config = { 'cleanup.policy': policy, 'delete.retention.ms': '0', 'retention.ms': '-1' }
+      const topic = { name, id: String(topics.size + 1).padStart(32, '0'), partitions, config }
+      topics.set(name, topic)
+      return topic
+    },
+    run: (command, before) => {
+      const call: Connection['call'] = async (op, ...rest) => {
+        await before?.(op)
+        return broker.call(op, ...rest)
+      }
+      return world.clock.run(new ImporterProcess(world, { call } as Connection).run(command))
+    },
+  }
+}
+
+function logOf(keys: readonly (string | null)[], isTransactional = false): ModelPartition {
+  const log = new ModelPartition(1)
+  const transaction = isTransactional ? log.transactionOf(2) : undefined
+  for (const [offset, key] of keys.entries()) {
+    const records = [{ offset, timestamp: 1, key, value: 'v', headers: [] }]
+    log.append({ records, producerId: transaction?.producerId ?? -1, transaction })
+  }
+  return log
+}
+
+it('gives up on an unreadable partition, although each attempt reads a marker again', async () => {
+  const { addTopic, run } = await setUp()
+  const [readable, unreadable] = [logOf(['a'], true), logOf(['a'])]
+  readable.endTransaction(readable.open[0] as Transaction, 'commit', 1)
+  unreadable.batches = []
+  addTopic('t', 'delete', readable, unreadable)
+  expect(String(await run(migration => migration.copy()))).toContain('t[1]: Kafka returned no')
+})
+
+it('accepts that the cleaner has removed a copied record without a key', async () => {
+  const { addTopic, run } = await setUp()
+  const log = logOf([null, 'a'])
+  addTopic('t', 'compact', log)
+  expect(await run(({ importer }) => importer.round())).toBeUndefined()
+  log.compact(log.end, 0, 0)
+  expect(await run(migration => migration.copy())).toBeUndefined()
+})
+
+it.each(['delete', 'compact,delete'])(
+  'accepts that another importer applies a deletion during a comparison (%s)',
+  async policy => {
+    const { addTopic, run, broker } = await setUp()
+    const log = logOf([...'abcdefgh'])
+    const { id: sourceId, config } = addTopic('t', policy, log)
+    expect(await run(({ importer }) => importer.round())).toBeUndefined()
+    // With compaction, the third read is the search for lost tombstones.
+    let readsLeft = policy === 'delete' ? 1 : 3
+    const deleteRecords = async (op: string): Promise<void> => {
+      if (op !== 'readImport' || --readsLeft !== 0) return
+      log.deleteBefore(6)
+      const partitions = [{ start: 6, end: 6, leaderEpoch: 0 }]
+      await new HiddenTopic(broker, 'c', 't').write({ sourceId, config, copiedAt: 0, partitions })
+    }
+    expect(await run(migration => migration.copy(), deleteRecords)).toBeUndefined()
+    expect(log.start).toBe(6)
+  },
+)
+
+it('finds by its last records that a topic was recreated, if its id does not show it', async () => {
+  const { addTopic, run } = await setUp()
+  const { partitions } = addTopic('t', 'delete', logOf([...'ab']))
+  expect(await run(({ importer }) => importer.round())).toBeUndefined()
+  partitions[0] = logOf([...'cdefghij'])
+  expect(await run(migration => migration.copy())).toMatchObject({ code: 'SOURCE_CHANGED' })
+})
+
+it('reports a topic that Kafka got while the cutover published the others', async () => {
+  const { addTopic, run } = await setUp()
+  addTopic('t', 'delete', logOf(['a']))
+  const error = await run(
+    migration => migration.cutOver(0),
+    op => op === 'finishRestore' && addTopic('late', 'delete', logOf(['a'])),
+  )
+  expect(error).toMatchObject({ code: 'SOURCE_ACTIVE', message: expect.stringContaining('late') })
+})
+
+it('waits for a group that no node lists at the end of the idle period', async () => {
+  const offsets = [{ topic: 't', partition: 0, offset: 1, metadata: '' }]
+  const idle = { coordinatorId: 1, movingUntil: 0, subscription: [], pending: undefined }
+  const group: ModelGroup = { ...idle, name: 'g', type: 'classic', offsets }
+  const { addTopic, run, world, broker } = await setUp([group])
+  addTopic('t', 'delete', logOf(['a']))
+  world.clock.at(idleMs - 500, () => (group.movingUntil = idleMs + 1000))
+  expect(await run(migration => migration.cutOver(30_000))).toBeUndefined()
+  expect(await broker.call('fetchOffsets', { group: 'g' })).toMatchObject({ offsets })
+})
