@@ -52,7 +52,8 @@ export function encodeBatch(batch: ModelBatch): Buffer {
         timestamp: record.timestamp,
         key: bytesOf(key),
         value: bytesOf(value),
-        headers: headers.map(([name, text]) => [name, bytesOf(text)]),
+        // The writer encodes a null value, which its type does not allow.
+        headers: headers.map(([name, text]) => [name, bytesOf(text) as Buffer]),
       },
       record.timestamp - baseTimestamp,
     )

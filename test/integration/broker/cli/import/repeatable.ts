@@ -5,13 +5,11 @@ import zlib from 'node:zlib'
 import { onTestFinished, vi } from 'vitest'
 import { stopSliceClock } from '../../../../support/time-slice.ts'
 
-type Callback = (error: null, output: Buffer) => void
-
 /** Until the end of the current test: no time slices, and gzip on the main thread. */
 export function makeRepeatable(): void {
   stopSliceClock()
   const spies = (['gzip', 'gunzip'] as const).map(name =>
-    vi.spyOn(zlib, name).mockImplementation((input, options, callback: Callback) => {
+    vi.spyOn(zlib, name).mockImplementation((input, options, callback: zlib.CompressCallback) => {
       callback(null, zlib[`${name}Sync`](input, options))
     }),
   )
