@@ -5,7 +5,7 @@ import { backoffMs } from '../../../wire/async/backoff.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatList } from '../base/table.ts'
-import { activityBetween, type Observation, uncopiedOf } from './activity.ts'
+import { activityBetween, type Observation, uncopiedOf, unlistedSince } from './activity.ts'
 import { ImportError } from './import-error.ts'
 import { Importer, type ImporterOptions } from './importer.ts'
 import { nameOf, type SourcePartition } from './kafka-source.ts'
@@ -69,7 +69,10 @@ export class Migration {
   async cutOver(timeoutMs: number): Promise<void> {
     const idle = await this.untilIdle(timeoutMs)
     await this.publish(idle)
-    const activity = activityBetween(idle, await this.observeFinished(idle))
+    const activity = [
+      ...activityBetween(idle, await this.observeFinished(idle)),
+      ...[...this.importer.copies.keys()].map(name => `the topic ${name} is new`),
+    ]
     this.checkFinished()
     if (activity.length > 0)
       throw new ImportError(
@@ -103,14 +106,13 @@ export class Migration {
   async retry<T>(work: () => Promise<T>, limitMs = outageMsMax): Promise<T> {
     const { cluster, warn } = this.options
     const { clock } = cluster
-    let outage: { since: number; warnedAt: number; offsets: number; attempts: number } | undefined
+    let outage: { since: number; warnedAt: number; bytes: number; attempts: number } | undefined
     for (;;) {
       try {
         return await work()
       } catch (error) {
-        const [now, { offsets }] = [clock.now(), this.importer.copied]
-        if (outage?.offsets !== offsets)
-          outage = { since: now, warnedAt: now, offsets, attempts: 0 }
+        const [now, { bytes }] = [clock.now(), this.importer.copied]
+        if (outage?.bytes !== bytes) outage = { since: now, warnedAt: now, bytes, attempts: 0 }
         if (!isOutage(error) || now - outage.since >= limitMs) throw error
         if (now - outage.warnedAt >= outageWarningMs) {
           warn(`retrying: ${(error as Error).message}`)
@@ -160,7 +162,7 @@ export class Migration {
       const isLast = clock.now() - idleSince >= idleMs && isCompared
       if (isLast) this.importer.expireSettings()
       const next = await this.retry(() => this.observe())
-      const activity = activityBetween(last, next)
+      const activity = [...activityBetween(last, next), ...unlistedSince(last, next)]
       last = next
       if (activity.length > 0) {
         if (clock.now() >= deadline) throw stillActive(activity)
