@@ -213,6 +213,7 @@ export interface RestoreBatchesRequest {
   readonly partition: number
   readonly after: number
   readonly items: Uint8Array
+  readonly leaderEpoch?: number | undefined
 }
 
 export interface CreateTokenRequest extends Idempotent {
@@ -296,6 +297,7 @@ export interface Requests {
     readonly sourceId: string
     readonly leaderEpochs: Uint8Array
     readonly copiedAt: number
+    readonly verified?: Uint8Array | undefined
   }
   readonly readImport: {
     readonly restore: string

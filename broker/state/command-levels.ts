@@ -128,6 +128,7 @@ const levels: LevelTable = {
     max(
       snapshotsLevel,
       highest(c.items, item => (item.removed ? kafkaLevel : batchLevel(item))),
+      ifSet(c.leaderEpoch, importLevel),
       ifSet(c.inline, applicationsLevel),
     ),
   restoreState: c =>

@@ -20,16 +20,19 @@ import {
 } from '../../snapshot/rows.ts'
 import type { RestoredBatch, RestoredGroup } from '../../state/restore/commands.ts'
 import { partitionsMax } from '../../state/topics/topics.ts'
+import type { Leader } from './kafka-source.ts'
 import type { SourceBatch } from './source-batches.ts'
 import type { GroupOffset } from './source-groups.ts'
 
 export interface ImportState {
   readonly topicId: number
   readonly isFinished: boolean
+  readonly config: Readonly<Record<string, string>>
   readonly sourceId: string
   readonly copiedAt: number
   /** By partition. `next` follows the last batch, and `end` is final once the import is finished. */
   readonly partitions: readonly {
+    readonly start: number
     readonly next: number
     readonly end: number
     readonly leaderEpoch: number
@@ -85,10 +88,12 @@ export class HiddenTopic {
     return {
       topicId: uint(row, 'topicId'),
       isFinished: bool(row, 'done'),
+      config: row['config'] as ImportState['config'],
       sourceId: str(source, 'id'),
       copiedAt: uint(source, 'copiedAt'),
       partitions: unpackNumbers(row['next'], partitionsMax).map((next, i) => {
-        return { next, end: ranges[2 * i + 1] as number, leaderEpoch: epochs[i] as number }
+        const [start = 0, end = 0] = ranges.slice(2 * i, 2 * i + 2)
+        return { start, next, end, leaderEpoch: epochs[i] as number }
       }),
     }
   }
@@ -98,24 +103,36 @@ export class HiddenTopic {
     await this.call('describeRestore', { page: this.pageOf(row) })
   }
 
-  /** Creates or updates the topic. @returns its id */
-  async write(row: ImportRow): Promise<number> {
+  /** Creates or updates the topic. `verified`: the ends of its batches. @returns its id @throws PRODUCER_FENCED */
+  async write(row: ImportRow, verified: readonly number[]): Promise<number> {
     const { sourceId, copiedAt, partitions } = row
     const leaderEpochs = packNumbers(partitions.map(({ leaderEpoch }) => Math.max(0, leaderEpoch)))
-    const fields = { page: this.pageOf(row), sourceId, leaderEpochs, copiedAt }
+    const fields = {
+      page: this.pageOf(row),
+      sourceId,
+      leaderEpochs,
+      copiedAt,
+      verified: packNumbers(verified),
+    }
     return uint(await this.call('importTopic', fields), 'topicId')
   }
 
   /** Adds the batches that the partition lacks. It must have the one that ends at `after`. */
   async append(
-    partition: number,
+    { index: partition, leaderEpoch }: Leader,
     after: number,
     batches: readonly TimedBatch[],
     signal: AbortSignal,
   ): Promise<void> {
     await this.call(
       'restoreBatches',
-      { index: 0, partition, after, items: encodeItems(batches) },
+      {
+        index: 0,
+        partition,
+        leaderEpoch: Math.max(0, leaderEpoch),
+        after,
+        items: encodeItems(batches),
+      },
       signal,
     )
   }

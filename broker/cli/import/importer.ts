@@ -191,7 +191,7 @@ export class Importer {
       if (state !== undefined) checkIdentity(source, state)
       const known = states.has(name) ? undefined : this.copies.get(name)
       const copy = known ?? new TopicCopy(this.hiddenTopic(name), source, settings, state)
-      copies.set(name, Object.assign(copy, { source, settings }))
+      copies.set(name, copy.observe(source, settings))
     }
     for (const name of this.names)
       if (!copies.has(name) && !finished.has(name))
@@ -208,9 +208,17 @@ export class Importer {
     const resumed = [...states].flatMap(([name, state]) => (state && this.copies.get(name)) ?? [])
     const stored = resumed.flatMap(copy =>
       (states.get(copy.target.name)?.partitions ?? []).map((each, i) => {
-        return { ...each, copy, partition: copy.source.partitions[i] as SourcePartition }
+        const partition = copy.source.partitions[i] as SourcePartition
+        return { ...each, partition, next: Math.max(each.next, each.end) }
       }),
     )
+    // Only another leader can have an earlier start, since each replica deletes its own segments.
+    for (const { partition, leaderEpoch, start } of stored)
+      if (partition.leaderEpoch <= leaderEpoch && partition.start < start)
+        throw sourceChanged(
+          partition.topic,
+          `${nameOf(partition)} was recreated in Kafka: its start has moved back from ${start} to ${partition.start}`,
+        )
     const moved = stored.filter(({ partition, leaderEpoch, next }) => {
       return partition.leaderEpoch > leaderEpoch && next > partition.start
     })
@@ -225,9 +233,6 @@ export class Importer {
           `${nameOf(partition)} was truncated in Kafka to offset ${endOf(partition)}, but was copied up to ${next}`,
         )
     await this.compareTails(resumed)
-    await forEachConcurrentDrained(stored, topicsInFlightMax, each =>
-      each.copy.loadAppendTime(each.partition),
-    )
   }
 
   private async copyPending(): Promise<void> {
@@ -269,7 +274,7 @@ export class Importer {
             'tombstones before they were copied (delete.retention.ms)',
         )
     }
-    copy.copiedAt = startedAt
+    copy.markCopied(startedAt)
   }
 }
 

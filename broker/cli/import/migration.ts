@@ -1,6 +1,6 @@
 // The three ways to run an importer: copy what exists now, follow the source, or cut over once the source is idle.
 
-import { isTransient } from '../../../loglets/kafka/errors.ts'
+import { isTransient, KafkaError } from '../../../loglets/kafka/errors.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
@@ -41,7 +41,13 @@ export class Migration {
   /** Copies the records that are committed now, and makes the topics writable. @throws SOURCE_ACTIVE */
   async copy(): Promise<void> {
     const copied = await this.retry(async () => {
-      const observation = await this.observe()
+      const first = await this.observe()
+      // No node lists a group while its coordinator moves.
+      const known = new Set(first.groups.map(({ group }) => group))
+      const groups = await this.readGroups(new Set(first.topics.keys()))
+      const observation = groups.every(({ group }) => known.has(group))
+        ? first
+        : await this.observe()
       await this.importer.compareTails()
       return observation
     })
@@ -65,7 +71,7 @@ export class Migration {
     }
   }
 
-  /** Makes the topics writable once the source is idle. `timeoutMs` starts after the first round. @throws SOURCE_ACTIVE */
+  /** Publishes the topics once the source is idle. `timeoutMs` starts after the first round. @throws SOURCE_ACTIVE */
   async cutOver(timeoutMs: number): Promise<void> {
     const idle = await this.untilIdle(timeoutMs)
     await this.publish(idle)
@@ -137,7 +143,13 @@ export class Migration {
     const hasFinished = groups.some(({ offsets }) =>
       offsets.some(({ topic }) => !topics.has(topic)),
     )
-    return isComplete && !hasFinished ? { topics, groups } : this.observe()
+    if (!isComplete || hasFinished) return this.observe()
+    for (const { topic, partition } of groups.flatMap(({ offsets }) => offsets))
+      if (topics.get(topic)?.partitions[partition] === undefined)
+        throw new KafkaError(
+          `a group has an offset in ${topic}[${partition}], which Kafka does not list`,
+        )
+    return { topics, groups }
   }
 
   /** Observes the topics of `before` after they were published. */
@@ -222,11 +234,12 @@ export class Migration {
 }
 
 function isOutage(error: unknown): boolean {
-  const codes = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED'] as const
+  // The last is a race with another importer after a leader change.
+  const codes = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED', 'PRODUCER_FENCED'] as const
   return (
     isTransient(error) ||
     hasCode(error, codes) ||
-    (error instanceof LogloomError && error.retriable && error.code !== 'TOPIC_RESTORING')
+    (error instanceof LogloomError && error.retriable)
   )
 }
 

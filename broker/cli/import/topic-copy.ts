@@ -17,7 +17,7 @@ import {
 import { sourceChanged } from './import-error.ts'
 import { nameOf, type SourcePartition, type SourceTopic } from './kafka-source.ts'
 import type { SourcePage } from './source-batches.ts'
-import type { TopicSettings } from './topic-settings.ts'
+import { type TopicSettings, tombstoneMsOf } from './topic-settings.ts'
 
 interface PartitionCopy {
   /** The end of the last batch that was sent. */
@@ -45,8 +45,10 @@ export class TopicCopy {
   source: SourceTopic
   settings: TopicSettings
   /** See `ImportSource.copiedAt`. */
-  copiedAt: number
+  private copiedAt: number
   private readonly partitions: PartitionCopy[]
+  /** The lowest `delete.retention.ms` since the last check for lost tombstones; infinite without compaction. */
+  private tombstoneMs: number
   private topicId: number | undefined
   private written: ImportRow | undefined
 
@@ -59,6 +61,9 @@ export class TopicCopy {
     this.target = target
     this.source = source
     this.settings = settings
+    this.tombstoneMs = Math.min(
+      ...[settings, state ?? settings].map(({ config }) => tombstoneMsOf(config)),
+    )
     this.topicId = state?.topicId
     this.copiedAt = state?.copiedAt ?? 0
     this.partitions = (state?.partitions ?? []).map(({ next }) => {
@@ -91,6 +96,14 @@ export class TopicCopy {
     })
   }
 
+  /** Takes what a new round has read from Kafka. */
+  observe(source: SourceTopic, settings: TopicSettings): this {
+    this.source = source
+    this.settings = settings
+    this.tombstoneMs = Math.min(this.tombstoneMs, tombstoneMsOf(settings.config))
+    return this
+  }
+
   /** @throws SOURCE_CHANGED */
   checkEnds(): void {
     for (const partition of this.source.partitions) {
@@ -113,18 +126,16 @@ export class TopicCopy {
 
   /** The partitions that may lack a tombstone, because Kafka has compacted records before they were read. */
   takeUnverified(now: number): readonly SourcePartition[] {
-    const isLate = now - this.copiedAt >= (this.settings.tombstoneMs ?? Infinity)
+    const isLate = now - this.copiedAt >= this.tombstoneMs
     const found = this.source.partitions.filter(each => isLate && this.of(each).mayHaveMissed)
     for (const partition of this.partitions) partition.mayHaveMissed = false
     return found
   }
 
-  /** Append times must not decrease, so a resumed copy continues from the last one. */
-  async loadAppendTime(partition: SourcePartition): Promise<void> {
-    const copy = this.of(partition)
-    if (copy.next === 0) return
-    const { batches } = await this.target.readPage(partition.index, copy.next - 1, copy.next)
-    copy.appendTime = batches.at(-1)?.timestamp ?? 0
+  /** All that Kafka had at `time` is copied and checked. */
+  markCopied(time: number): void {
+    this.copiedAt = time
+    this.tombstoneMs = tombstoneMsOf(this.settings.config)
   }
 
   /** Writes the topic's row if it has changed. With `isFinal`, the topic ends at the stable offsets. */
@@ -132,11 +143,13 @@ export class TopicCopy {
     const row = this.rowOf(isFinal)
     const { written = { ...row, partitions: [] } } = this
     const isDue =
-      this.settings.tombstoneMs !== undefined &&
-      row.copiedAt - written.copiedAt >= copiedAtIntervalMs
+      this.tombstoneMs < Infinity && row.copiedAt - written.copiedAt >= copiedAtIntervalMs
     const isSame = JSON.stringify({ ...written, copiedAt: row.copiedAt }) === JSON.stringify(row)
     if (isSame && !isDue && !isFinal) return
-    const topicId = await this.target.write(row)
+    const topicId = await this.target.write(
+      row,
+      this.source.partitions.map(each => this.of(each).next),
+    )
     if ((this.topicId ?? topicId) !== topicId)
       throw new LogloomError(
         'RESTORE_INCOMPLETE',
@@ -170,7 +183,7 @@ export class TopicCopy {
       const [sent, after] = [batches, copy.next]
       copy.next = sent.at(-1)?.next ?? after
       if (sent.length > 0)
-        await window.run(bytes, signal => this.target.append(partition.index, after, sent, signal))
+        await window.run(bytes, signal => this.target.append(partition, after, sent, signal))
       batches = []
       bytes = 0
     }
@@ -197,7 +210,7 @@ export class TopicCopy {
   }
 
   rangeOf(partition: SourcePartition, from: number, to: number): CopyRange {
-    const isCompacted = this.settings.tombstoneMs !== undefined
+    const isCompacted = this.tombstoneMs < Infinity
     return { copy: this, target: this.target, partition, from, to, isCompacted }
   }
 

@@ -22,8 +22,6 @@ export interface TopicSettings {
   readonly ineffective: readonly string[]
   /** Infinity if records are not deleted by age. */
   readonly retentionMs: number
-  /** How long Kafka keeps a tombstone; undefined if the topic is not compacted. */
-  readonly tombstoneMs: number | undefined
 }
 
 const known = withTopicSettings([])
@@ -84,8 +82,15 @@ export function translateSettings(settings: readonly KafkaSetting[]): TopicSetti
     config,
     ineffective,
     retentionMs: policies.has('delete') && retentionMs >= 0 ? retentionMs : Infinity,
-    tombstoneMs: policies.has('compact') ? Number(values.get('delete.retention.ms')) : undefined,
   }
+}
+
+/** How long Kafka keeps a tombstone; infinite if the topic is not compacted. */
+export function tombstoneMsOf(config: TopicSettings['config']): number {
+  const key = 'delete.retention.ms'
+  return config['cleanup.policy']?.includes('compact')
+    ? Number(config[key] ?? known[key]?.default)
+    : Infinity
 }
 
 /** Kafka allows any negative number for "no limit", and numbers above 2^53. */

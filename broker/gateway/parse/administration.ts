@@ -63,6 +63,7 @@ export const adminParsers = {
     partition: uint(frame, 'partition'),
     after: uint(frame, 'after'),
     items: bin(frame, 'items'),
+    leaderEpoch: optUint(frame, 'leaderEpoch'),
   }),
   importTopic: frame => ({
     restore: str(frame, 'restore'),
@@ -70,6 +71,7 @@ export const adminParsers = {
     sourceId: str(frame, 'sourceId'),
     leaderEpochs: bin(frame, 'leaderEpochs'),
     copiedAt: uint(frame, 'copiedAt'),
+    verified: optBin(frame, 'verified'),
   }),
   readImport: frame => ({
     restore: str(frame, 'restore'),

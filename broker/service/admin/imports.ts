@@ -14,7 +14,7 @@ const readBytes = 1 << 20
 
 /** Creates the hidden topic, or updates it. */
 export const importTopic: OpHandler<'importTopic'> = async (context, request) => {
-  const { restore, page, leaderEpochs, copiedAt } = request
+  const { restore, page, leaderEpochs, copiedAt, verified } = request
   const { command, row } = checkTopicRow(context, { restore, index: 0, page })
   checkTopicName(row.topic)
   if (Object.keys(row.config).some(key => key.startsWith('logloom.')) || row.epochs.length > 1)
@@ -23,9 +23,14 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
     throw invalid('page', 'must have offsets up to 2^52')
   if (leaderEpochs.length !== 8 * row.ranges.length || !areUint32(leaderEpochs))
     throw invalid('leaderEpochs', `must have ${row.ranges.length} numbers below 2^32`)
+  if (verified !== undefined && verified.length !== leaderEpochs.length)
+    throw invalid('verified', `must have ${row.ranges.length} numbers`)
   const source = { id: checkId(request.sourceId, 'sourceId'), leaderEpochs, copiedAt }
   try {
-    return { ...(await proposeOrThrow(context, { ...command, source })).result }
+    return {
+      ...(await proposeOrThrow(context, { ...command, source, ...(verified && { verified }) }))
+        .result,
+    }
   } catch (error) {
     if (!hasCode(error, ['TOPIC_RESTORING'])) throw error
     // The topic will exist once the other restore ends, so a retry cannot succeed.

@@ -179,7 +179,18 @@ export async function restoreBatches(
     // Offsets only grow, so the same topic already has these records.
     return isReplaced() ? restoreBatches(context, request) : { next, taken: 0 }
   }
-  const command = { type: 'restoreBatches', topicId: topic.id, partition, after, items } as const
+  const { leaderEpoch } = request
+  if (leaderEpoch !== undefined && leaderEpoch >= 2 ** 32)
+    throw invalid('leaderEpoch', 'must be below 2^32')
+  const fence = isImport(topic) && leaderEpoch !== undefined && { leaderEpoch }
+  const command = {
+    type: 'restoreBatches',
+    topicId: topic.id,
+    partition,
+    after,
+    items,
+    ...fence,
+  } as const
   try {
     if (hooks !== undefined) return await restoreOwned(context, hooks, command)
     return { ...(await proposeOrThrow(context, command)).result }
@@ -292,6 +303,7 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
     next: packNumbers(topic.partitions.map(({ next }) => next)),
     ...(topic.restore?.source && {
       topicId: topic.id,
+      config: topic.config,
       ranges: topic.restore.ranges,
       source: { ...topic.restore.source },
     }),

@@ -1,8 +1,8 @@
 // The encoding of the commands in a log entry (entry.ts). All big-endian.
 //
 //   command:  0 u8 type   1 u8 flags   2 u16 zero   4 u32 payload length   8 payload
-//             flags: bit 0: has an expected offset (produce) or a producer (publish); bit 1: joins a transaction;
-//             bit 2: detached; bit 3: inline, so never detached
+//             flags: bit 0: has an expected offset (produce), a producer (publish) or a leader epoch (restoreBatches);
+//             bit 1: joins a transaction; bit 2: detached; bit 3: inline, so never detached
 //
 // Payloads:
 //
@@ -17,7 +17,7 @@
 //   relocate: 0 u32 moves
 //             4 { u32 topic id, u32 partition, u64 base offset, u64 old LSN, u32 old start, u32 length, batch } …
 //   restoreBatches (type 60):   0 u32 topic id   4 u32 partition   8 u64 preceding offset   16 u32 batches
-//             20 { u64 offset, u64 next offset, u64 append time, u32 length, batch } …
+//             20 { u64 offset, u64 next offset, u64 append time, u32 length, batch } …   [u32 leader epoch]
 //   commands of applications (types from 128):   msgpack map { payload, producer }
 //   others:   one msgpack map; acquireRecords with `unfinishedMax` has type 67
 //

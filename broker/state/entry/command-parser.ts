@@ -146,6 +146,7 @@ export class CommandParser {
           ? { ...range, ...this.optionalBatch(0), removed: true }
           : { ...range, ...this.optionalBatch(length) }
       }),
+      ...(this.has(flagPresent) && { leaderEpoch: this.u32() }),
     }
   }
 

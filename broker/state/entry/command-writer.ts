@@ -100,6 +100,7 @@ export function commandBytes(command: Command): number {
     return (
       commandHeaderBytes +
       restoreHeaderBytes +
+      (command.leaderEpoch === undefined ? 0 : 4) +
       command.items.reduce((sum, { batch }) => sum + restoredHeaderBytes + batch.length, 0)
     )
   return commandHeaderBytes + packControl(command).length
@@ -214,13 +215,15 @@ function writeRestored(
   command: Of<'restoreBatches'>,
   body?: EntryWriter,
 ): number[] {
-  writeHeader(writer, command, typeCodes.restoreBatches, 0, body)
+  const { leaderEpoch } = command
+  const flags = leaderEpoch === undefined ? 0 : flagPresent
+  writeHeader(writer, command, typeCodes.restoreBatches, flags, body)
   writer.reserve(restoreHeaderBytes)
   writer.u32(command.topicId)
   writer.u32(command.partition)
   writer.u64(command.after)
   writer.u32(command.items.length)
-  return command.items.map(item => {
+  const starts = command.items.map(item => {
     writer.reserve(restoredHeaderBytes)
     writer.u64(item.offset)
     writer.u64(item.next)
@@ -228,6 +231,11 @@ function writeRestored(
     writer.u32(item.removed === true ? removedLength : item.batch.length)
     return writeBatch(writer, item, body)
   })
+  if (leaderEpoch !== undefined) {
+    writer.reserve(4)
+    writer.u32(leaderEpoch)
+  }
+  return starts
 }
 
 function publishCode({ maps, commit, ack, conditions, action }: Of<'publish'>): number {

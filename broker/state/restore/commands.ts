@@ -102,6 +102,8 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly partition: number
       readonly after: number
       readonly items: readonly RestoredBatch<B>[]
+      /** For an import: of the Kafka leader that the batches were read from. Requires `importLevel`. */
+      readonly leaderEpoch?: number
       /** As in a produce. */
       readonly inline?: true
     }

@@ -79,8 +79,11 @@ export function checkImportedBatches(
   topic: TopicState,
   { partition, next }: PartitionState,
   items: readonly Pick<RestoredBatch, 'offset' | 'next'>[],
+  leaderEpoch = Infinity,
 ): Rejection | undefined {
   const name = `${topic.name}[${partition}]`
+  if (leaderEpoch < leaderEpochOf(topic.restore?.source as ImportSource, partition))
+    return fenced(`another importer reads ${name} from a later leader`)
   const end = items.at(-1)?.next ?? 0
   if (end > importedOffsetMax)
     return rejectedUnstored('INVALID_REQUEST', `${name} cannot be imported past offset 2^52`, {
@@ -131,9 +134,41 @@ export function updateImport(
   }
   if (!isHidden(topic)) return undefined
   const added = Math.max(0, row.ranges.length / 16 - topic.partitions.length)
-  const rejection = checkNoLoss(topic) ?? checkPartitionCount(parts.topics, added)
+  const rejection =
+    checkNoLoss(topic) ??
+    checkVerified(topic, source, row.verified) ??
+    checkPartitionCount(parts.topics, added)
   if (rejection === undefined) mergeImport(parts, topic, row, source, lsn)
   return rejection
+}
+
+/** The importer has checked only the batches that it knew of against the log of the new leader. */
+function checkVerified(
+  topic: TopicState,
+  source: ImportSource,
+  verified?: Uint8Array,
+): Rejection | undefined {
+  if (verified === undefined) return undefined
+  const known = topic.restore?.source as ImportSource
+  const grown = topic.partitions
+    .slice(0, verified.length / 8)
+    .find(
+      ({ partition, next }) =>
+        leaderEpochOf(source, partition) > leaderEpochOf(known, partition) &&
+        next > getU64(viewOf(verified), partition * 8),
+    )
+  return (
+    grown &&
+    fenced(`another importer has added to ${topic.name}[${grown.partition}] from an earlier leader`)
+  )
+}
+
+function leaderEpochOf({ leaderEpochs }: ImportSource, partition: number): number {
+  return getU64(viewOf(leaderEpochs), partition * 8)
+}
+
+function fenced(message: string): Rejection {
+  return rejectedUnstored('PRODUCER_FENCED', message, {})
 }
 
 /** Keeps the higher of each number, takes the row's settings, and deletes the batches that the source has deleted. */
@@ -156,7 +191,6 @@ export function mergeImport(
   topics.configure(topic, row.config)
   hash.number(merged.copiedAt)
   for (const text of Object.entries(row.config).flat()) hash.string(text)
-  const leaderEpochs = viewOf(merged.leaderEpochs)
   for (const partition of topic.partitions) {
     // The first batch may begin below the start, so the partition's end must not skip to there.
     const { start, end } = rangeOf(topic, partition.partition)
@@ -164,7 +198,7 @@ export function mergeImport(
     hash.number(partition.start)
     hash.number(start)
     hash.number(end)
-    hash.number(getU64(leaderEpochs, partition.partition * 8))
+    hash.number(leaderEpochOf(merged, partition.partition))
   }
 }
 

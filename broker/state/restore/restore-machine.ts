@@ -162,7 +162,9 @@ export class RestoreMachine {
         `${topic.name}[${number}] is restored up to ${next}, but the batches start at ${after}`,
         { expected: next, actual: after },
       )
-    const rejection = isImport(topic) ? checkImportedBatches(topic, partition, items) : undefined
+    const rejection = isImport(topic)
+      ? checkImportedBatches(topic, partition, items, command.leaderEpoch)
+      : undefined
     if (rejection !== undefined) return rejection
     const opened = applications.openBatches(
       command,

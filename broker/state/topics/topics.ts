@@ -45,6 +45,8 @@ export interface HiddenTopic {
   readonly ranges: Uint8Array
   /** Present for an import. Requires `importLevel`. */
   readonly source?: ImportSource
+  /** For each partition, a u64: its leader epoch is raised only if it has no batch past this offset. */
+  readonly verified?: Uint8Array
 }
 
 /** The Kafka topic that an import copies. The numbers only grow, so that several importers can update them. */

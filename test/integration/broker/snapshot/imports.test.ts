@@ -172,13 +172,17 @@ describe('an import', () => {
       .toEqual({ start: 5, end: 14, offsets: [10, 13] })
   })
 
-  it('blocks a trim of the log', async () => {
+  it('blocks a trim of the log, and cannot be finished after a forced one', async () => {
     const { running, connection } = await start()
     await fill(connection, forever.config)
     await expect(
       connection.call('trimLog', { lsn: running.broker.describeLog().tail }),
     ).rejects.toMatchObject({
       code: 'TRIM_BLOCKED',
+    })
+    await connection.call('trimLog', { lsn: running.broker.describeLog().tail, force: true })
+    await expect(connection.call('finishRestore', finish)).rejects.toMatchObject({
+      code: 'RESTORE_INCOMPLETE',
     })
   })
 

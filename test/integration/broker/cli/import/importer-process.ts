@@ -13,7 +13,6 @@ import {
   writeRequest,
   writeResponse,
 } from '../../../../../wire/kafka/codec/api.ts'
-import { withAppendTime } from './append-times.ts'
 import { ModelNode } from './model-node.ts'
 import type { World } from './world.ts'
 
@@ -65,8 +64,7 @@ export class ImporterProcess {
         reach(`killed at ${op}`)
       }
       return send(async () => {
-        const sent = op === 'restoreBatches' ? withAppendTime(fields, clock.wall()) : fields
-        const response = await broker.call(op, sent, options)
+        const response = await broker.call(op, fields, options)
         if (op === 'restoreBatches') {
           const topic = topics().find(name => String(fields['restore']).endsWith(name))
           storedEnds.set(`${topic}[${fields['partition']}]`, Number(response['next']))

@@ -6,6 +6,7 @@ import { idleMs, type Migration } from '../../../../../broker/cli/import/migrati
 import { startBroker } from '../../../../../broker/index.ts'
 import type { Connection } from '../../../../../client/connection/connection.ts'
 import { openConnection } from '../../../../../client/connection/open-connection.ts'
+import type { Frame } from '../../../../../wire/frames/frame.ts'
 import { FuzzRandom } from '../../../../support/fuzz/random.ts'
 import { ImporterProcess } from './importer-process.ts'
 import type { Transaction } from './model-batch.ts'
@@ -22,7 +23,7 @@ interface Setup {
   /** `before` runs before each broker request. @returns the error of the command, if any */
   readonly run: (
     command: (migration: Migration) => Promise<void>,
-    before?: (op: string) => unknown,
+    before?: (op: string, fields?: Frame) => unknown,
   ) => Promise<unknown>
 }
 
@@ -52,7 +53,7 @@ async function setUp(groups: readonly ModelGroup[] = []): Promise<Setup> {
     },
     run: (command, before) => {
       const call: Connection['call'] = async (op, ...rest) => {
-        await before?.(op)
+        await before?.(op, rest[0])
         return broker.call(op, ...rest)
       }
       return world.clock.run(new ImporterProcess(world, { call } as Connection).run(command))
@@ -101,7 +102,10 @@ it.each(['delete', 'compact,delete'])(
       if (op !== 'readImport' || --readsLeft !== 0) return
       log.deleteBefore(6)
       const partitions = [{ start: 6, end: 6, leaderEpoch: 0 }]
-      await new HiddenTopic(broker, 'c', 't').write({ sourceId, config, copiedAt: 0, partitions })
+      await new HiddenTopic(broker, 'c', 't').write(
+        { sourceId, config, copiedAt: 0, partitions },
+        [0],
+      )
     }
     expect(await run(migration => migration.copy(), deleteRecords)).toBeUndefined()
     expect(log.start).toBe(6)
@@ -115,6 +119,26 @@ it('finds by its last records that a topic was recreated, if its id does not sho
   partitions[0] = logOf([...'cdefghij'])
   expect(await run(migration => migration.copy())).toMatchObject({ code: 'SOURCE_CHANGED' })
 })
+
+it.each([0, 1])(
+  'finds that an empty copy starts too late, after %i leader changes',
+  async elections => {
+    const { addTopic, run } = await setUp()
+    const log = logOf([...'abcd'])
+    log.deleteBefore(4)
+    const { partitions } = addTopic('t', 'delete', log)
+    expect(await run(({ importer }) => importer.round())).toBeUndefined()
+    const other = logOf([])
+    if (elections > 0) other.elect(1)
+    for (const key of 'efghijkl')
+      other.append({
+        producerId: -1,
+        records: [{ offset: other.end, timestamp: 1, key, value: key, headers: [] }],
+      })
+    partitions[0] = other
+    expect(await run(migration => migration.copy())).toMatchObject({ code: 'SOURCE_CHANGED' })
+  },
+)
 
 it('reports a topic that Kafka got while the cutover published the others', async () => {
   const { addTopic, run } = await setUp()
@@ -135,4 +159,56 @@ it('waits for a group that no node lists at the end of the idle period', async (
   world.clock.at(idleMs - 500, () => (group.movingUntil = idleMs + 1000))
   expect(await run(migration => migration.cutOver(30_000))).toBeUndefined()
   expect(await broker.call('fetchOffsets', { group: 'g' })).toMatchObject({ offsets })
+})
+
+it.each([
+  ['importTopic', 'SOURCE_CHANGED'],
+  ['restoreBatches', 'PRODUCER_FENCED'],
+])(
+  "another importer's append from before a truncation, just before %s: %s",
+  async (moment, code) => {
+    const { addTopic, run, broker } = await setUp()
+    const log = logOf([...'abc'])
+    addTopic('t', 'delete', log)
+    let late: Frame | undefined
+    await run(
+      ({ importer }) => importer.round(),
+      (op, fields) =>
+        op === 'restoreBatches' && Promise.reject(new Error(op, { cause: (late = fields) })),
+    )
+    log.truncate(0, 1)
+    for (const key of 'defghijk')
+      log.append({
+        producerId: -1,
+        records: [{ offset: log.end, timestamp: 1, key, value: key, headers: [] }],
+      })
+    let rejection: unknown
+    const error = await run(
+      migration => migration.copy(),
+      async op => {
+        if (op !== moment || late === undefined) return
+        const [fields] = [late, (late = undefined)]
+        await broker.call('restoreBatches', fields).catch(cause => (rejection = cause))
+      },
+    )
+    expect([error, rejection].filter(Boolean)).toMatchObject([{ code }])
+  },
+)
+
+it.each(['compact', 'delete'])('finds a lost tombstone, with the policy now %s', async policy => {
+  const { addTopic, run } = await setUp()
+  const log = logOf([...'abcdefgh'])
+  const { config } = addTopic('t', 'compact', log)
+  expect(await run(({ importer }) => importer.round())).toBeUndefined()
+  for (const [key, value] of [
+    ['a', null],
+    ['z', 'v'],
+  ] as const)
+    log.append({
+      producerId: -1,
+      records: [{ offset: log.end, timestamp: 1, key, value, headers: [] }],
+    })
+  for (const now of [1, 2]) log.compact(log.end, now, 0)
+  Object.assign(config, { 'cleanup.policy': policy })
+  expect(String(await run(migration => migration.copy()))).toContain('Kafka has deleted 1 key')
 })

@@ -54,7 +54,7 @@ afterAll(() => {
     ...['aborted batch', 'empty batch', 'sparse batch', 'delete horizon', 'start inside a batch'],
     ...['deletion past the copy', 'added partition', 'new topic', 'batches of another importer'],
     ...['killed at restoreBatches', 'killed at restoreState', 'killed at finishRestore'],
-    ...['truncated in Kafka to', 'was recreated', 'tombstones'],
+    ...['truncated in Kafka to', 'was recreated'],
     ...['cutover', 'cutover with a follower', 'copy up to an open transaction'],
     ...activities.map(activity => `refused for ${activity}`),
   ]

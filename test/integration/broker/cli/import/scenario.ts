@@ -94,9 +94,8 @@ export class Scenario {
       () => {
         this.step()
         if (!this.losesData) return
-        // Two limits of the importer. A late append of one importer can bypass the epoch check of another, and without
-        // topic ids only a restart compares the last records.
-        if (followers.length === 1 && random.oneIn(30)) workload.truncate()
+        if (random.oneIn(30)) workload.truncate()
+        // Without topic ids, only a restart or the cutover compares the last records.
         if (kafka.version !== '2.7' && random.oneIn(150)) workload.recreate()
       },
       Promise.all(followers.map(each => each.run(migration => migration.follow()))),

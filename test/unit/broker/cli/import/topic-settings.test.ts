@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import {
   type TopicSettings,
+  tombstoneMsOf,
   translateSettings,
 } from '../../../../../broker/cli/import/topic-settings.ts'
 import { configSources } from '../../../../../wire/kafka/messages/configs.ts'
@@ -30,7 +31,6 @@ it('sets an inherited value unless it is a fixed default here, or concerns segme
     config: { 'delete.retention.ms': '5', 'retention.ms': '604800000' },
     ineffective: [],
     retentionMs: 604_800_000,
-    tombstoneMs: undefined,
   })
 })
 
@@ -44,9 +44,10 @@ it('reports own settings without effect, and stores those that name no Kafka nod
 it.each([
   ['compact', 'compact', Infinity, 86_400_000],
   ['compact, delete,compact', 'compact,delete', 604_800_000, 86_400_000],
-  ['', 'delete', Infinity, undefined],
+  ['', 'delete', Infinity, Infinity],
 ])('translates the policy "%s"', (policy, translated, retentionMs, tombstoneMs) => {
-  expect(translate({ 'cleanup.policy': policy })).toMatchObject({
+  const settings = translate({ 'cleanup.policy': policy })
+  expect({ ...settings, tombstoneMs: tombstoneMsOf(settings.config) }).toMatchObject({
     config: { 'cleanup.policy': translated, 'retention.ms': policy === '' ? '-1' : '604800000' },
     retentionMs,
     tombstoneMs,
