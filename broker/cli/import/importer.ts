@@ -138,7 +138,7 @@ export class Importer {
     const startedAt = this.cluster.clock.wall()
     try {
       await this.inspect()
-      await this.forEachCopy(copy => copy.update())
+      await this.updateRows()
       await this.copyPending()
       await this.forEachCopy(copy => this.checkTombstones(copy, startedAt))
       this.copiedAt = startedAt
@@ -233,6 +233,19 @@ export class Importer {
           `${nameOf(partition)} was truncated in Kafka to offset ${endOf(partition)}, but was copied up to ${next}`,
         )
     await this.compareTails(resumed)
+  }
+
+  /** With fresh settings, because older ones could replace those that a cutover has just written. */
+  private async updateRows(): Promise<void> {
+    const outdated = [...this.copies.values()].filter(({ isOutdated }) => isOutdated)
+    const fresh = await readSettings(
+      this.cluster,
+      outdated.map(({ target }) => target.name),
+    )
+    this.settings = new Map([...this.settings, ...fresh])
+    await forEachConcurrentDrained(outdated, topicsInFlightMax, copy =>
+      copy.observe(copy.source, fresh.get(copy.target.name) as TopicSettings).update(false),
+    )
   }
 
   private async copyPending(): Promise<void> {

@@ -138,14 +138,19 @@ export class TopicCopy {
     this.tombstoneMs = tombstoneMsOf(this.settings.config)
   }
 
-  /** Writes the topic's row if it has changed. With `isFinal`, the topic ends at the stable offsets. */
-  async update(isFinal = false): Promise<void> {
-    const row = this.rowOf(isFinal)
-    const { written = { ...row, partitions: [] } } = this
+  /** Whether the topic's row has changed since it was written. */
+  get isOutdated(): boolean {
+    const { written } = this
+    if (written === undefined) return true
+    const row = this.rowOf(false)
     const isDue =
       this.tombstoneMs < Infinity && row.copiedAt - written.copiedAt >= copiedAtIntervalMs
-    const isSame = JSON.stringify({ ...written, copiedAt: row.copiedAt }) === JSON.stringify(row)
-    if (isSame && !isDue && !isFinal) return
+    return isDue || JSON.stringify({ ...written, copiedAt: row.copiedAt }) !== JSON.stringify(row)
+  }
+
+  /** Writes the topic's row. With `isFinal`, the topic ends at the stable offsets. */
+  async update(isFinal: boolean): Promise<void> {
+    const row = this.rowOf(isFinal)
     const topicId = await this.target.write(
       row,
       this.source.partitions.map(each => this.of(each).next),

@@ -28,8 +28,10 @@ export class Scenario {
   private readonly workload: Workload
   /** Whether Kafka truncates and recreates topics. */
   private readonly losesData: boolean
+  private readonly seed: number
 
   constructor(seed: number, fixture: Fixture) {
+    this.seed = seed
     const random = new FuzzRandom(seed)
     this.fixture = fixture
     this.world = {
@@ -106,7 +108,7 @@ export class Scenario {
 
   private async expectRefusal(): Promise<void> {
     const { workload, world, fixture } = this
-    const activity = world.random.pick(activities)
+    const activity = activities[this.seed % activities.length] as (typeof activities)[number]
     workload.stopClients()
     workload.sustain(activity)
     const error = await this.during(
