@@ -30,6 +30,7 @@ const verb = 'mirror.status'
 const reportKeys = ['copied', 'tail', 'isSeeding', 'isSynchronous'] as const
 const pollMs = 1000
 const responseMs = 1000
+const announceMs = 5000
 
 export class MirrorPeers {
   private readonly context: MirrorContext
@@ -54,6 +55,18 @@ export class MirrorPeers {
     const nodes = this.cluster?.others() ?? []
     const statuses = await Promise.all(nodes.map(node => this.ask(node, id, undefined, signal)))
     return statuses.filter(status => status !== undefined)
+  }
+
+  /** A broker may have missed the chain that has the mirror. Each request makes it read a newer one. */
+  async announce(id: string, signal: AbortSignal): Promise<void> {
+    while (this.cluster !== undefined) {
+      await this.context.clock.sleep(announceMs, signal)
+      const request = { id, version: this.context.log.chain.version, needed: 0 }
+      const options = { timeoutMs: responseMs, signal }
+      const { net, others } = this.cluster
+      // The next round repeats a request that has failed.
+      await Promise.allSettled(others().map(node => net.call(node, verb, request, options)))
+    }
   }
 
   /** With `known`, it waits a while for other progress. Undefined if the broker is down, or has another mirror. */

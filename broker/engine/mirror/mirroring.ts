@@ -164,10 +164,16 @@ export class Mirroring {
     )
     if (!isFirst) return clock.sleep(electionMs, signal)
     this.isShipping = true
+    const ended = new AbortController()
     try {
       const shipping = new Shipper(this.context, config, () => this.onProgress())
-      await shipping.run(this.options.reporter, signal)
+      const running = shipping.run(this.options.reporter, signal)
+      this.peers.announce(config.id, ended.signal).catch((error: Error) => {
+        if (!ended.signal.aborted) this.options.reporter.failed(error)
+      })
+      await running
     } finally {
+      ended.abort()
       this.isShipping = false
       this.context.progress.notify()
     }

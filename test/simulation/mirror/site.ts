@@ -44,6 +44,7 @@ const settings = {
   groupSweepIntervalMs: 5000,
   retentionCheckIntervalMs: 500,
   logCleanerBackoffMs: 5000,
+  logSizeTargetPercent: 200,
 }
 const reseedLine = 'the log has a gap after the mirror'
 const logLines: LogLines = {
