@@ -71,7 +71,8 @@ export const hints = {
   SNAPSHOT_EXPIRED:
     'create the snapshot again; docs/reference/operations.md, "Backup and restore", lists what can interrupt one',
   SNAPSHOT_CORRUPT: 'use another copy of the file; nothing was written to the cluster',
-  RESTORE_INCOMPLETE: 'run the same restore again: it resumes where it stopped; discard an import with --drop',
+  RESTORE_INCOMPLETE:
+    'run the same restore again: it resumes where it stopped; discard an import with --drop',
   PORT_IN_USE: 'choose another --port, or stop the process that holds it',
   DATA_DIR_LOCKED: 'another broker uses this data directory; stop it or choose another --data',
   DATA_DIR_UNWRITABLE: 'make the directory writable or choose another --data',

@@ -51,9 +51,9 @@ export async function listOmissions(
     .filter(({ type }) => type === 'share')
     .map(each => each.group)
   return [
-    ...(await describeCount('ACL', '`logloom acl`', () => countAcls(cluster))),
-    ...(await describeCount('SCRAM user', '`logloom scram`', () => countUsers(cluster))),
-    ...(await describeCount('client quota', '`logloom quota`', () => countQuotas(cluster))),
+    ...(await describeAll('ACL', '`logloom acl`', () => listAcls(cluster))),
+    ...(await describeAll('SCRAM user', '`logloom scram`', () => listUsers(cluster))),
+    ...(await describeAll('client quota', '`logloom quota`', () => listQuotas(cluster))),
     ...(shareGroups.length > 0
       ? [`the positions of the share groups ${formatList(shareGroups)}`]
       : []),
@@ -72,14 +72,18 @@ function omissionsOf({ source: { name, id, partitions }, settings }: TopicCopy):
   return notes
 }
 
-async function describeCount(
+/** `list` gives the owner of each. */
+async function describeAll(
   noun: string,
   command: string,
-  count: () => Promise<number>,
+  list: () => Promise<readonly string[]>,
 ): Promise<readonly string[]> {
   try {
-    const found = await count()
-    return found === 0 ? [] : [`${pluralize(found, noun)}: see ${command}`]
+    const found = await list()
+    const owners = formatList([...new Set(found)], 10)
+    return found.length === 0
+      ? []
+      : [`${pluralize(found.length, noun)} (${owners}): see ${command}`]
   } catch (error) {
     if (hasErrorName(error, 'SECURITY_DISABLED')) return []
     const reason = hasErrorName(error, 'CLUSTER_AUTHORIZATION_FAILED')
@@ -89,7 +93,7 @@ async function describeCount(
   }
 }
 
-async function countAcls(cluster: SourceCluster): Promise<number> {
+async function listAcls(cluster: SourceCluster): Promise<readonly string[]> {
   const filter = { resourceType: any, patternType: any, operation: any, permissionType: any }
   const response = await cluster.sendToAny(describeAcls, {
     ...filter,
@@ -97,16 +101,22 @@ async function countAcls(cluster: SourceCluster): Promise<number> {
     principal: null,
     host: null,
   })
-  return checked('the ACLs', response).resources.reduce((sum, { acls }) => sum + acls.length, 0)
+  return checked('the ACLs', response).resources.flatMap(({ acls }) =>
+    acls.map(({ principal }) => principal),
+  )
 }
 
 /** With `users: null`, Kafka 4.4 never responds to a user who lacks the permission. */
-async function countUsers(cluster: SourceCluster): Promise<number> {
-  return checked('the users', await cluster.sendToAny(describeUserScramCredentials, { users: [] }))
-    .users.length
+async function listUsers(cluster: SourceCluster): Promise<readonly string[]> {
+  return checked(
+    'the users',
+    await cluster.sendToAny(describeUserScramCredentials, { users: [] }),
+  ).users.map(({ name }) => name)
 }
 
-async function countQuotas(cluster: SourceCluster): Promise<number> {
+async function listQuotas(cluster: SourceCluster): Promise<readonly string[]> {
   const response = await cluster.sendToAny(describeClientQuotas, { components: [], strict: false })
-  return checked('the quotas', response).entries?.length ?? 0
+  return (checked('the quotas', response).entries ?? []).map(({ entity }) =>
+    entity.map(({ entityName }) => entityName ?? '<default>').join('/'),
+  )
 }

@@ -77,7 +77,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('a Kafka with ACLs', () => {
 
     const plan = (await shell.type(dryRun))()
     expect(plan).toMatch(/^orders-readers +4 +yes$/m)
-    expect(plan).toContain('5 ACLs')
+    expect(plan).toContain('5 ACLs (User:reader)')
     const followed = await shell.type(follow)
     await until(() => followed().includes('s behind'))
     await stopConsumer()
