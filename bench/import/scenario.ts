@@ -52,13 +52,17 @@ interface Source {
 
 const topic = 'orders'
 const sendsPerSecond = 20
-const short: Params = { bytes: 10e9, partitions: 100, liveRate: 5000 }
+const short: Params = { bytes: 100e6, partitions: 100, liveRate: 5000 }
 
 export const kafkaImport = scenario<Params, Result>({
   name: 'import',
   group: 'peers',
   title: 'Import from Kafka',
-  params: { tiny: { bytes: 1e6, partitions: 2, liveRate: 100 }, short, full: short },
+  params: {
+    tiny: { bytes: 1e6, partitions: 2, liveRate: 100 },
+    short,
+    full: { ...short, bytes: 10e9 },
+  },
   seconds: ({ bytes }) => 60 + bytes / 2e7,
   run,
   section,

@@ -7,6 +7,7 @@ import { medianOf, ratioOf, type Spread, spreadOf } from '../stats.ts'
 export interface Params {
   /** Added to each request to the S3 server. */
   readonly delayMs: number
+  readonly sides: readonly SideName[]
   readonly rounds: number
   readonly seconds: number
   readonly warmSeconds: number

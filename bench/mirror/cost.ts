@@ -29,14 +29,15 @@ interface Side {
 }
 
 const caseNames = Object.keys(cases) as readonly CaseName[]
-const sideNames = Object.keys(sides) as readonly SideName[]
+const allSides = Object.keys(sides) as readonly SideName[]
 const lagPollMs = 100
 
 const short: Params = {
   delayMs: 50,
   rounds: 5,
-  seconds: 3,
-  warmSeconds: 3,
+  sides: ['none', 'remote'],
+  seconds: 2,
+  warmSeconds: 2,
   producers: 4,
   inFlight: 64,
   steadyRate: 500,
@@ -49,6 +50,7 @@ export const mirrorCost = scenario<Params, Result>({
   params: {
     tiny: {
       ...short,
+      sides: allSides,
       delayMs: 1,
       rounds: 1,
       seconds: 0.1,
@@ -57,20 +59,20 @@ export const mirrorCost = scenario<Params, Result>({
       inFlight: 1,
     },
     short,
-    full: { ...short, rounds: 9, seconds: 10, warmSeconds: 10 },
+    full: { ...short, sides: allSides, seconds: 4, warmSeconds: 3 },
   },
   seconds: p =>
-    caseNames.length * sideNames.length * (4 + p.warmSeconds + p.rounds * (p.seconds + 2)),
+    caseNames.length * p.sides.length * (4 + p.warmSeconds + p.rounds * (p.seconds + 2)),
   run: async (p, context) => {
     const minio = await startMinio(context)
     const rows: Result['rows'][number][] = []
     for (const name of caseNames) {
       const started: Side[] = []
-      for (const side of sideNames) started.push(await startSide(context, minio, side, name, p))
+      for (const side of p.sides) started.push(await startSide(context, minio, side, name, p))
       const samples = await withLoads(started, name, p, measures =>
         alternate(context, p.rounds, measures, measure => measure()),
       )
-      rows.push(...sideNames.map((side, i) => ({ name, side, samples: samples[i] ?? [] })))
+      rows.push(...p.sides.map((side, i) => ({ name, side, samples: samples[i] ?? [] })))
       for (const { server } of started) await server.stop('SIGKILL')
     }
     return { rows }

@@ -60,7 +60,7 @@ function casesOf(bytes: number, smallBytes: number): readonly Case[] {
 
 const short: Params = {
   delayMs: 50,
-  cases: casesOf(10e9, 100e6),
+  cases: casesOf(50e6, 50e6).filter(({ nodes }) => nodes === 1),
   recordsPerSecond: 5000,
   loadSeconds: 5,
 }
@@ -77,7 +77,7 @@ export const promotion = scenario<Params, Result>({
       loadSeconds: 0.2,
     },
     short,
-    full: { ...short, cases: casesOf(10e9, 10e9) },
+    full: { ...short, cases: casesOf(10e9, 100e6) },
   },
   seconds: p =>
     p.cases.reduce((sum, c) => sum + 20 + ((c.nodes + 1) * c.bytes) / (2 * fillRate), 0),
