@@ -41,7 +41,7 @@ export async function leaveStorage(options: PrepareStorageOptions): Promise<void
     await checkSource(from, options, backends)
     directory.raiseLevel(featureLevel)
     const { nodeId: node, store } = directory
-    const to = { read: local.read.bind(local), write: local.write.bind(local), birth: store }
+    const to = { read: local.read.bind(local), write: local.writeAs.bind(local), birth: store }
     const name = `in the data directory of node ${node}`
     await handOver({ from, to, name, node, store }).catch((cause: Error) => {
       if (!(cause instanceof HandoverRejectedError)) throw cause

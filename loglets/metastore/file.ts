@@ -62,8 +62,13 @@ export class FileMetaStore implements MetaStore {
     return this.queue.run(() => this.load())
   }
 
+  /** @throws {MetaStoreCorruptError} */
+  write(value: Uint8Array, expectedVersion: number): Promise<WriteResult> {
+    return this.writeAs(value, expectedVersion)
+  }
+
   /** `next` is for a value from a metastore in which it had a higher version. @throws {MetaStoreCorruptError} */
-  write(
+  writeAs(
     value: Uint8Array,
     expectedVersion: number,
     next = expectedVersion + 1,

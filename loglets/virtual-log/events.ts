@@ -27,10 +27,8 @@ export type VirtualLogEvent =
       readonly totalMs: number
     }
   | { readonly type: 'truncated'; readonly segments: readonly Segment[] }
-  /** This process has recorded a checkpoint in the chain, or dropped all of them. */
+  /** This process has recorded a checkpoint in the chain, dropped all of them, or changed `Chain.mirror`. */
   | { readonly type: 'checkpoints' }
-  /** This process has changed `Chain.mirror`. */
-  | { readonly type: 'mirror' }
   /** The successor marker of a sealed segment could not be stored. */
   | { readonly type: 'unmarked'; readonly segment: Segment; readonly error: Error }
   /** The log is sealed and its reconfiguration cannot be found or finished yet; it will be retried. */

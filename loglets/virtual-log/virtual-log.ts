@@ -395,7 +395,7 @@ export class VirtualLog {
       if (mirror === current) return chain
       return { ...rest, ...(mirror && { mirror }), version: chain.version + 1 }
     })
-    this.view.options.onEvent({ type: 'mirror' })
+    this.view.options.onEvent({ type: 'checkpoints' })
   }
 
   /** Records that another process has trimmed the log. */

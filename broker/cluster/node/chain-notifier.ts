@@ -7,12 +7,7 @@ import type { NodeMembership } from './node-membership.ts'
 
 const chainVerb = 'chain.changed'
 const notifyTimeoutMs = 1000
-const otherChanges: readonly VirtualLogEvent['type'][] = [
-  'modified',
-  'checkpoints',
-  'truncated',
-  'mirror',
-]
+const otherChanges: readonly VirtualLogEvent['type'][] = ['modified', 'checkpoints', 'truncated']
 
 export class ChainNotifier {
   private readonly net: Net
