@@ -4,7 +4,7 @@
 import type { Engines } from '../../loglets/backends.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { openBackends } from '../backends/open-backends.ts'
-import type { Settings } from '../config/settings.ts'
+import { addedSettings, type ExportedSettings } from '../config/settings.ts'
 import { openDataDirectory } from '../host/data-directory.ts'
 import type { LogDirManager, LogDirSettings } from '../host/log-dir-manager.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -34,7 +34,7 @@ export interface RunningLogServer {
 }
 
 export interface StartLogServerOptions {
-  readonly settings: Settings
+  readonly settings: ExportedSettings
   readonly logger: BrokerLogger
   /** Metastore providers in addition to the built-in ones. */
   readonly engines?: Engines
@@ -45,12 +45,13 @@ export interface StartLogServerOptions {
 
 /** @throws LogloomError: INVALID_CONFIG, PORT_IN_USE, DATA_DIR_* */
 export async function startLogServer({
-  settings,
+  settings: given,
   logger,
   engines: others,
   onFatal,
   onRemoved,
 }: StartLogServerOptions): Promise<RunningLogServer> {
+  const settings = { ...addedSettings, ...given }
   const config = clusterConfigOf(settings)
   if (config === undefined)
     throw new LogloomError('INVALID_CONFIG', 'a log server needs a cluster: set node and peers', {

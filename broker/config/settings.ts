@@ -18,6 +18,18 @@ type ValueOf<S extends Setting> = S['type'] extends 'number'
 
 export type Settings = { readonly [K in SettingName]: ValueOf<DeclaredSettings[K]> }
 
+/** The defaults of the settings that a program for release 0.14.0 does not know. */
+export const addedSettings = {
+  fromStorage: '',
+  label: [],
+  promote: false,
+  rack: '',
+  removeMirror: '',
+} as const
+
+/** The package's `Settings`, which such a program can still build. */
+export type ExportedSettings = Omit<Settings, keyof typeof addedSettings> & Partial<Settings>
+
 export type PortSetting = Extract<SettingName, `${string}Port`>
 
 export interface SettingSources {
