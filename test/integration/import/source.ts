@@ -19,6 +19,8 @@ export const sourceProperties = {
   'offsets.topic.num.partitions': '3',
   'transaction.state.log.num.partitions': '1',
   'log.cleaner.backoff.ms': '100',
+  // Kafka's default. If it deletes a cleaned segment while it sends from it, it closes the consumer's connection.
+  'log.segment.delete.delay.ms': '60000',
   'auto.create.topics.enable': 'false',
   'log.retention.ms': '-1',
 }
