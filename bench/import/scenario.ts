@@ -103,7 +103,7 @@ async function withTarget<T>(
   flushPageCache()
   const result = await work(target)
   await target.stop('SIGKILL')
-  await context.remove(data)
+  context.remove(data)
   return result
 }
 

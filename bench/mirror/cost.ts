@@ -119,7 +119,7 @@ function withLoads<T>(
 function describeLoad({ server }: Side, name: CaseName, p: Params): Producers {
   const { partitions, shape, isSteady } = cases[name]
   return {
-    urls: new Array<string>(isSteady ? 1 : p.producers).fill(server.url),
+    urls: Array.from({ length: isSteady ? 1 : p.producers }, () => server.url),
     topic: 'bench',
     partitions,
     shape: shapes[shape],

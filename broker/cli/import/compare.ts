@@ -183,7 +183,7 @@ function digestOf({ timestamp, key, value, headers }: BatchRecord): Digest {
 }
 
 function hashOf(fields: readonly (Uint8Array | null)[]): string {
-  const hash = createHash('sha256').update(`${fields.map(field => field?.length)};`)
+  const hash = createHash('sha256').update(`${fields.map(field => field?.length).join()};`)
   for (const field of fields) if (field !== null) hash.update(field)
   return hash.digest('binary')
 }

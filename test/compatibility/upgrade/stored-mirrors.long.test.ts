@@ -53,7 +53,7 @@ describe.each(formats)('the mirror of %s', format => {
     directory.release()
     // The mock has another port each time, so the stored address no longer works.
     const [, removeMirror = ''] =
-      /"mirrorOf":{"id":"([^"]+)"/.exec(`${s3.objects.get('log/metastore')}`) ?? []
+      /"mirrorOf":{"id":"([^"]+)"/.exec(String(s3.objects.get('log/metastore'))) ?? []
     const primary = await start({ ...settings, storage: '', data, removeMirror })
     expect(await contentsOf(primary.url)).toEqual(contents)
     await primary.broker.changeMirror({ action: 'start', spec: spec('new'), acks: 'both' })

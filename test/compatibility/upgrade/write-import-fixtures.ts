@@ -71,7 +71,11 @@ await withDirectory(async directory => {
     [addPartition, 'SIGKILL', ['--state-commit-interval-ms', '3600000']],
   ] as const) {
     const broker = await startBrokerProcess({ data, cli, env: pastClock, args })
-    await connected(broker.url, work).finally(() => broker.kill(signal))
+    try {
+      await connected(broker.url, work)
+    } finally {
+      await broker.kill(signal)
+    }
   }
   await forgetMachine(data)
   execFileSync('tar', [...tarOptions, '-czf', path, '-C', data, '.'])

@@ -19,9 +19,9 @@ export class Application {
   /** Every fourth transaction is aborted. @returns a function that stops the producer */
   async produce(side: Source): Promise<() => Promise<void>> {
     const producer = await side.producer({ transactionalId: this.topic })
-    let isRunning = true
+    const stopping = new AbortController()
     const run = async (): Promise<void> => {
-      for (let round = 1; isRunning; round++) {
+      for (let round = 1; !stopping.signal.aborted; round++) {
         const isAborted = round % 4 === 0
         const messages = Array.from({ length: recordsPerSend }, (_, i) => {
           return { key: `key ${i}`, value: String(isAborted ? -1 : this.sent + i).padEnd(200) }
@@ -35,7 +35,7 @@ export class Application {
     }
     const running = run()
     const stop = (): Promise<void> => {
-      isRunning = false
+      stopping.abort()
       return running
     }
     // `stop` reports it.

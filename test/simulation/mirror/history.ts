@@ -18,7 +18,7 @@ export const partitions = 2
 
 export class History {
   /** The records below these offsets may have been deleted. */
-  readonly deletedBelow = new Array<number>(partitions).fill(0)
+  readonly deletedBelow = Array.from({ length: partitions }, () => 0)
   /** Whether the operator was told that the mirror is synchronous, and has not ended that. */
   private isSynchronous = false
   /** A promotion must keep the log below this position. */
@@ -83,7 +83,8 @@ export class History {
   ): Promise<ReadonlySet<number>> {
     const topic = broker.topicByName(topicName)
     const offsets = new Set<number>()
-    for (let at = from; topic !== undefined; ) {
+    if (topic === undefined) return offsets
+    for (let at = from; ; ) {
       at = Math.max(at, topic.partitions[partition]?.start ?? 0)
       const { items, next, end } = await broker.read(topic.id, partition, at, 10_000)
       for (const item of items) {
@@ -97,9 +98,8 @@ export class History {
         offsets.add(item.offset)
       }
       at = next
-      if (at >= end) break
+      if (at >= end) return offsets
     }
-    return offsets
   }
 
   /** The broker has each record that is neither lost nor deleted, and a gap for a client that was ahead. */

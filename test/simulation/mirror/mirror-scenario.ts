@@ -159,7 +159,7 @@ class MirrorRun {
         check(found.missing.length === 0, `the mirror lacks objects: ${found.missing[0]?.detail}`)
         check(
           !lacksState(found),
-          `the mirror has no usable checkpoint: ${found.checkpointProblems}`,
+          `the mirror has no usable checkpoint: ${found.checkpointProblems.join('; ')}`,
         )
         return promoteMirror({ ...common, metaStore, spec: bucket.spec })
       })

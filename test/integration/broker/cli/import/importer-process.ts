@@ -55,10 +55,10 @@ export class ImporterProcess {
   }
 
   private wrap(broker: Connection): Call {
-    const { random, clock, storedEnds, reach } = this.world
+    const { random, storedEnds, reach } = this.world
     const send = this.channel()
     const topics = (): readonly string[] => [...this.world.kafka.topics.keys()]
-    return (op, fields = {}, options) => {
+    return (op, fields, options) => {
       if (op === this.fatalOperation && random.oneIn(2)) {
         this.requestsLeft = 0
         reach(`killed at ${op}`)
@@ -66,8 +66,8 @@ export class ImporterProcess {
       return send(async () => {
         const response = await broker.call(op, fields, options)
         if (op === 'restoreBatches') {
-          const topic = topics().find(name => String(fields['restore']).endsWith(name))
-          storedEnds.set(`${topic}[${fields['partition']}]`, Number(response['next']))
+          const topic = topics().find(name => String(fields?.['restore']).endsWith(name))
+          storedEnds.set(`${topic}[${Number(fields?.['partition'])}]`, Number(response['next']))
           if (response['taken'] === 0) reach('batches of another importer')
         }
         return response

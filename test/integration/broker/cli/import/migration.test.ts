@@ -93,7 +93,7 @@ it.each(['delete', 'compact,delete'])(
   'accepts that another importer applies a deletion during a comparison (%s)',
   async policy => {
     const { addTopic, run, broker } = await setUp()
-    const log = logOf([...'abcdefgh'])
+    const log = logOf('abcdefgh'.split(''))
     const { id: sourceId, config } = addTopic('t', policy, log)
     expect(await run(({ importer }) => importer.round())).toBeUndefined()
     // With compaction, the third read is the search for lost tombstones.
@@ -114,9 +114,9 @@ it.each(['delete', 'compact,delete'])(
 
 it('finds by its last records that a topic was recreated, if its id does not show it', async () => {
   const { addTopic, run } = await setUp()
-  const { partitions } = addTopic('t', 'delete', logOf([...'ab']))
+  const { partitions } = addTopic('t', 'delete', logOf('ab'.split('')))
   expect(await run(({ importer }) => importer.round())).toBeUndefined()
-  partitions[0] = logOf([...'cdefghij'])
+  partitions[0] = logOf('cdefghij'.split(''))
   expect(await run(migration => migration.copy())).toMatchObject({ code: 'SOURCE_CHANGED' })
 })
 
@@ -124,7 +124,7 @@ it.each([0, 1])(
   'finds that an empty copy starts too late, after %i leader changes',
   async elections => {
     const { addTopic, run } = await setUp()
-    const log = logOf([...'abcd'])
+    const log = logOf('abcd'.split(''))
     log.deleteBefore(4)
     const { partitions } = addTopic('t', 'delete', log)
     expect(await run(({ importer }) => importer.round())).toBeUndefined()
@@ -168,7 +168,7 @@ it.each([
   "another importer's append from before a truncation, just before %s: %s",
   async (moment, code) => {
     const { addTopic, run, broker } = await setUp()
-    const log = logOf([...'abc'])
+    const log = logOf('abc'.split(''))
     addTopic('t', 'delete', log)
     let late: Frame | undefined
     await run(
@@ -197,7 +197,7 @@ it.each([
 
 it.each(['compact', 'delete'])('finds a lost tombstone, with the policy now %s', async policy => {
   const { addTopic, run } = await setUp()
-  const log = logOf([...'abcdefgh'])
+  const log = logOf('abcdefgh'.split(''))
   const { config } = addTopic('t', 'compact', log)
   expect(await run(({ importer }) => importer.round())).toBeUndefined()
   for (const [key, value] of [

@@ -43,10 +43,10 @@ export class Scheduler implements Clock {
 
   /** Runs events until `work` has settled. */
   async run<T>(work: Promise<T>): Promise<T> {
-    let isSettled = false
-    const settle = (): boolean => (isSettled = true)
+    const state = { isSettled: false }
+    const settle = (): boolean => (state.isSettled = true)
     work.then(settle, settle)
-    while (!isSettled) {
+    while (!state.isSettled) {
       const event = this.events.shift()
       this.time = Math.max(this.time, event?.time ?? 0)
       if (this.time > timeMax) throw new Error('the scenario makes no progress')
