@@ -20,7 +20,7 @@ import {
 } from '../../snapshot/rows.ts'
 import type { RestoredBatch, RestoredGroup } from '../../state/restore/commands.ts'
 import { partitionsMax } from '../../state/topics/topics.ts'
-import type { Leader } from './kafka-source.ts'
+import { type Leader, nameOf } from './kafka-source.ts'
 import type { SourceBatch } from './source-batches.ts'
 import type { GroupOffset } from './source-groups.ts'
 
@@ -119,22 +119,23 @@ export class HiddenTopic {
 
   /** Adds the batches that the partition lacks. It must have the one that ends at `after`. */
   async append(
-    { index: partition, leaderEpoch }: Leader,
+    leader: Leader,
     after: number,
     batches: readonly TimedBatch[],
     signal: AbortSignal,
   ): Promise<void> {
-    await this.call(
-      'restoreBatches',
-      {
-        index: 0,
-        partition,
-        leaderEpoch: Math.max(0, leaderEpoch),
-        after,
-        items: encodeItems(batches),
-      },
-      signal,
-    )
+    const fields = {
+      index: 0,
+      partition: leader.index,
+      leaderEpoch: Math.max(0, leader.leaderEpoch),
+      after,
+      items: encodeItems(batches),
+    }
+    await this.call('restoreBatches', fields, signal).catch(error => {
+      // A large batch has a request of its own.
+      const isTooLarge = hasCode(error, ['MESSAGE_TOO_LARGE'])
+      throw isTooLarge ? batchTooLarge(leader, batches[0] as TimedBatch, error) : error
+    })
   }
 
   /** The first of the stored batches that overlap `[from, to)`. */
@@ -186,6 +187,17 @@ export class HiddenTopic {
 
 export const itemBytesOf = ({ bytes }: SourceBatch): number =>
   itemHeaderBytes + wrapperBytes + bytes.length
+
+function batchTooLarge(
+  leader: Leader,
+  { offset, bytes }: SourceBatch,
+  cause: LogloomError,
+): LogloomError {
+  const hint =
+    "check the broker's topicBatchBytesMax; otherwise delete the batch in Kafka, or choose the other topics"
+  const message = `${nameOf(leader)}: the batch at offset ${offset} has ${bytes.length} bytes: ${cause.message}`
+  return new LogloomError('MESSAGE_TOO_LARGE', message, cause.details, { cause, hint })
+}
 
 function encodeItems(batches: readonly TimedBatch[]): Uint8Array {
   const items = Buffer.allocUnsafe(batches.reduce((sum, batch) => sum + itemBytesOf(batch), 0))

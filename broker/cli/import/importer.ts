@@ -6,6 +6,7 @@ import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { matchesPattern } from '../../state/groups/pattern.ts'
 import { RequestWindow } from '../base/request-window.ts'
@@ -138,7 +139,7 @@ export class Importer {
     const startedAt = this.cluster.clock.wall()
     try {
       await this.inspect()
-      await this.updateRows()
+      await this.updateRows(this.copies.values())
       await this.copyPending()
       await this.forEachCopy(copy => this.checkTombstones(copy, startedAt))
       this.copiedAt = startedAt
@@ -212,9 +213,13 @@ export class Importer {
         return { ...each, partition, next: Math.max(each.next, each.end) }
       }),
     )
-    // Only another leader can have an earlier start, since each replica deletes its own segments.
+    // A new leader can also have an earlier start, since each replica deletes its own segments. Topic ids are exact.
     for (const { partition, leaderEpoch, start } of stored)
-      if (partition.leaderEpoch <= leaderEpoch && partition.start < start)
+      if (
+        partition.topicId === zeroUuid &&
+        partition.leaderEpoch <= leaderEpoch &&
+        partition.start < start
+      )
         throw sourceChanged(
           partition.topic,
           `${nameOf(partition)} was recreated in Kafka: its start has moved back from ${start} to ${partition.start}`,
@@ -236,8 +241,8 @@ export class Importer {
   }
 
   /** With fresh settings, because older ones could replace those that a cutover has just written. */
-  private async updateRows(): Promise<void> {
-    const outdated = [...this.copies.values()].filter(({ isOutdated }) => isOutdated)
+  private async updateRows(copies: Iterable<TopicCopy>): Promise<void> {
+    const outdated = [...copies].filter(({ isOutdated }) => isOutdated)
     const fresh = await readSettings(
       this.cluster,
       outdated.map(({ target }) => target.name),
@@ -269,16 +274,23 @@ export class Importer {
   }
 
   private async checkTombstones(copy: TopicCopy, startedAt: number): Promise<void> {
-    for (const partition of copy.takeUnverified(this.cluster.clock.wall())) {
+    const unverified = copy.takeUnverified(this.cluster.clock.wall())
+    for (const partition of unverified) {
+      const readOffsets = async (): Promise<SourcePartition> => {
+        const [topic] = await withOffsets(this.cluster, [
+          { ...copy.source, partitions: [partition] },
+        ])
+        return topic?.partitions[0] as SourcePartition
+      }
+      // Kafka may have deleted segments since the round began. The copy cannot keep them unverified.
+      const start = Math.min((await readOffsets()).start, partition.stable)
+      if (start > partition.start) copy.moveStart(partition, start)
       const keys = new DeletedKeys()
-      let range = copy.rangeOf(partition, partition.start, partition.stable)
+      let range = copy.rangeOf(partition, start, partition.stable)
       for (let pass = 0; pass < tombstonePassesMax && (pass === 0 || keys.count > 0); pass++) {
         await keys.scan(this.cluster, range, partition.stable)
         // The later record of a key may have arrived since.
-        const [latest] = await withOffsets(this.cluster, [
-          { ...copy.source, partitions: [partition] },
-        ])
-        range = copy.rangeOf(partition, range.to, latest?.partitions[0]?.stable ?? range.to)
+        if (keys.count > 0) range = copy.rangeOf(partition, range.to, (await readOffsets()).stable)
       }
       if (keys.count > 0)
         throw sourceChanged(
@@ -288,6 +300,8 @@ export class Importer {
         )
     }
     copy.markCopied(startedAt)
+    // An error in another topic must not repeat this scan.
+    if (unverified.length > 0) await this.updateRows([copy])
   }
 }
 

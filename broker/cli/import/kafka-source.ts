@@ -1,15 +1,20 @@
-// Reads the topics of the Kafka cluster that is imported. No request changes anything there, and each is sent once:
-// the caller repeats its whole step. Requests to a leader carry its epoch, so none succeeds after a leader change.
+// Reads the topics of the Kafka cluster that is imported. No request changes anything there, and after an error the
+// caller repeats its whole step. Requests to a leader carry its epoch, so none succeeds after a leader change.
 
 import type { KafkaEndpoint } from '../../../loglets/kafka/address.ts'
 import type { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
 import type { VersionsMin } from '../../../loglets/kafka/connection.ts'
-import { checked, codeOf, KafkaError } from '../../../loglets/kafka/errors.ts'
+import { checked, codeOf, KafkaError, permanentError } from '../../../loglets/kafka/errors.ts'
 import type { Connection } from '../../../loglets/kafka/port.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { hasCode } from '../../../wire/errors.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
-import { fetch, listOffsets, offsetForLeaderEpoch } from '../../../wire/kafka/messages/records.ts'
+import {
+  fetch,
+  listOffsets,
+  offsetForLeaderEpoch,
+  zeroUuid,
+} from '../../../wire/kafka/messages/records.ts'
 import { sourceCorrupt } from './import-error.ts'
 import { type Fetched, readPage, type SourcePage } from './source-batches.ts'
 
@@ -63,8 +68,11 @@ const fetchBytes = 8 << 20
 const partitionBytes = 4 << 20
 const partitionsPerFetchMax = 200
 const leadersReadMax = 4
-/** Long enough for a read from tiered storage. */
-const fetchWaitMs = 2000
+const fetchWaitMs = 1000
+/** A read from tiered storage that times out returns no records and no error (KIP-1018). */
+const emptyFetchesMax = 20
+/** Later versions name topics only by their ids. */
+const fetchByName = { ...fetch, versions: [11, 12] } as const
 const listTimeoutMs = 20_000
 
 export const nameOf = ({ topic, index }: Leader): string => `${topic}[${index}]`
@@ -161,27 +169,34 @@ export async function readRanges<Range extends ReadRange>(
   )
   const byLeader = groupBy(cursors, ({ range }) => leaderIdOf(range.partition))
   await forEachConcurrentDrained([...byLeader], leadersReadMax, async ([leaderId, own]) => {
+    /** Consecutive responses without a batch for the first partition, which is sure to get one if there is one. */
+    let emptyFetches = 0
     for (let left = own; left.length > 0; left = left.filter(each => each.from < each.range.to)) {
       const asked = left.slice(0, partitionsPerFetchMax)
       const fetched = await fetchFrom(cluster.connectionTo(leaderId, 'fetch'), asked)
       // Kafka has throttled the request, and delays the next one itself.
       if (fetched === undefined) continue
-      let hasAdvanced = false
+      const first = { ...(asked[0] as Cursor) }
       for (const cursor of asked) {
         const { range, from } = cursor
-        const page = await pageOf(range, from, fetched(range.partition), cursor === asked[0])
+        const wasEmpty = cursor === asked[0] && emptyFetches > 0
+        const page = await pageOf(range, from, fetched(range.partition), wasEmpty)
         if (page.next === from) continue
         cursor.from = page.next
-        hasAdvanced = true
         await onPage(range, page, from)
       }
-      const { range, from } = asked[0] as Cursor
-      if (!hasAdvanced)
+      emptyFetches = asked[0]?.from === first.from ? emptyFetches + 1 : 0
+      if (emptyFetches >= emptyFetchesMax)
         throw new KafkaError(
-          `${nameOf(range.partition)}: Kafka returned no records at offset ${from}`,
+          `${nameOf(first.range.partition)}: Kafka returned no records at offset ${first.from}`,
         )
     }
   })
+}
+
+interface FetchResult extends Fetched {
+  readonly lastStableOffset: number
+  readonly preferredReadReplica: number
 }
 
 interface Cursor {
@@ -192,7 +207,7 @@ interface Cursor {
 async function fetchFrom(
   connection: Connection,
   cursors: readonly Cursor[],
-): Promise<((leader: Leader) => Fetched) | undefined> {
+): Promise<((leader: Leader) => FetchResult) | undefined> {
   const topics = byTopic(
     cursors,
     ({ range }) => range.partition,
@@ -202,9 +217,10 @@ async function fetchFrom(
     },
   )
   const request = { maxWaitMs: fetchWaitMs, minBytes: 1, maxBytes: fetchBytes, topics }
+  const api = topics.some(({ topicId }) => topicId === zeroUuid) ? fetchByName : fetch
   const response = checked(
     'a fetch',
-    await connection.send(fetch, { ...request, isolationLevel: readCommitted }),
+    await connection.send(api, { ...request, isolationLevel: readCommitted }),
   )
   if (response.topics.length === 0 && response.throttleTimeMs > 0) return undefined
   const names = new Map(topics.map(({ topicId, name }) => [topicId, name]))
@@ -214,20 +230,27 @@ async function fetchFrom(
   )
 }
 
-/** Only the first partition of a response is sure to get its next batch, if there is one. */
+/** After two empty responses, compaction has removed the rest of the range. `wasEmpty`: there was one already. */
 async function pageOf(
   range: ReadRange,
   from: number,
-  fetched: Fetched,
-  isFirst: boolean,
+  fetched: FetchResult,
+  wasEmpty: boolean,
 ): Promise<SourcePage> {
-  if (isFirst && range.isCompacted && fetched.records.length === 0)
-    return { batches: [], next: range.to, isCompacted: true }
+  const { records, lastStableOffset, preferredReadReplica } = fetched
+  const { partition, isCompacted, to } = range
+  if (records.length === 0 && ![-1, partition.leaderId].includes(preferredReadReplica))
+    throw permanentError(
+      `Kafka redirects reads of ${nameOf(partition)} to node ${preferredReadReplica}, but an import reads only ` +
+        'from leaders: unset replica.selector.class',
+    )
+  if (records.length === 0 && wasEmpty && isCompacted && lastStableOffset >= to)
+    return { batches: [], next: to, isCompacted }
   try {
-    return await readPage(fetched, from, range.to)
+    return await readPage(fetched, from, to)
   } catch (error) {
     if (!hasCode(error, ['BATCH_CORRUPT', 'UNSUPPORTED_CODEC'])) throw error
-    throw sourceCorrupt(`${nameOf(range.partition)} from offset ${from}`, (error as Error).message)
+    throw sourceCorrupt(`${nameOf(partition)} from offset ${from}`, (error as Error).message)
   }
 }
 

@@ -32,6 +32,10 @@ export class Migration {
   /** The groups whose offsets were copied. */
   groups: readonly SourceGroup[] = []
   private readonly options: MigrationOptions
+  /** Offsets that Kafka has kept for partitions that no longer exist, by {@link describeOffset}. */
+  private readonly orphans = new Set<string>()
+  /** Since when a group has had an offset in a partition that Kafka does not list. */
+  private unlistedAt: number | undefined
 
   constructor(options: MigrationOptions) {
     this.options = options
@@ -102,10 +106,14 @@ export class Migration {
         { hint },
       )
     }
-    return readGroups(
+    const groups = await readGroups(
       named.length === 0 ? all : all.filter(({ group }) => named.includes(group)),
       topics,
     )
+    return groups.map(each => ({
+      ...each,
+      offsets: each.offsets.filter(offset => !this.orphans.has(describeOffset(each.group, offset))),
+    }))
   }
 
   /** Repeats `work` after errors that may end by themselves, until it has made no progress for `limitMs`. */
@@ -143,13 +151,26 @@ export class Migration {
     const hasFinished = groups.some(({ offsets }) =>
       offsets.some(({ topic }) => !topics.has(topic)),
     )
-    if (!isComplete || hasFinished) return this.observe()
-    for (const { topic, partition } of groups.flatMap(({ offsets }) => offsets))
-      if (topics.get(topic)?.partitions[partition] === undefined)
-        throw new KafkaError(
-          `a group has an offset in ${topic}[${partition}], which Kafka does not list`,
-        )
+    if (!isComplete || hasFinished || this.findOrphans({ topics, groups })) return this.observe()
     return { topics, groups }
+  }
+
+  /** Stale metadata also omits a partition, so that is retried first. @returns whether there are new orphans */
+  private findOrphans({ topics, groups }: Observation): boolean {
+    const unlisted = groups.flatMap(({ group, offsets }) =>
+      offsets
+        .filter(({ topic, partition }) => topics.get(topic)?.partitions[partition] === undefined)
+        .map(each => describeOffset(group, each)),
+    )
+    const now = this.options.cluster.clock.now()
+    this.unlistedAt = unlisted.length === 0 ? undefined : (this.unlistedAt ?? now)
+    if (this.unlistedAt === undefined) return false
+    const reason = `Kafka does not list the partition of ${formatList(unlisted)}`
+    if (now - this.unlistedAt < idleMs) throw new KafkaError(reason)
+    this.options.warn(`${reason}, which is not copied`)
+    for (const each of unlisted) this.orphans.add(each)
+    this.unlistedAt = undefined
+    return true
   }
 
   /** Observes the topics of `before` after they were published. */
@@ -231,6 +252,10 @@ export class Migration {
         'stop its producers, and copy those records by hand; or delete the topic here, and import it again',
       )
   }
+}
+
+function describeOffset(group: string, { topic, partition, offset }: GroupOffset): string {
+  return `the offset ${offset} of the group ${group} in ${topic}[${partition}]`
 }
 
 function isOutage(error: unknown): boolean {

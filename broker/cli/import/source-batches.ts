@@ -65,6 +65,7 @@ export async function readPage(fetched: Fetched, from: number, to: number): Prom
     const isAborted = (flags & attribute.transactional) !== 0 && aborting.has(producerId)
     if (flags & attribute.control) aborting.delete(producerId)
     else if (count > 0 && !isAborted) {
+      checkTimestamp(offset, readI64(bytes, at.maxTimestamp))
       const plain = flags & attribute.deleteHorizon ? await withoutDeleteHorizon(bytes) : bytes
       batches.push({ offset, next, bytes: withoutProducer(plain) })
     }
@@ -91,6 +92,14 @@ function checkBatch(bytes: Uint8Array): Omit<SourceBatch, 'next'> {
   if (getU32(bytes, at.crc) !== crc32c(bytes.subarray(at.attributes)))
     corrupt(`the batch at offset ${offset} has a wrong CRC`)
   return { offset, bytes }
+}
+
+/** Produce rejects such a batch too, and the SDK cannot read it. */
+function checkTimestamp(offset: number, timestamp: number): void {
+  if (timestamp > Number.MAX_SAFE_INTEGER)
+    corrupt(
+      `the batch at offset ${offset} has a timestamp above 2^53 - 1, which is not in milliseconds`,
+    )
 }
 
 function withoutProducer(batch: Uint8Array): Uint8Array {

@@ -8,7 +8,9 @@ import {
   describeClientQuotas,
   describeUserScramCredentials,
 } from '../../../wire/kafka/messages/security.ts'
+import { wireLimits } from '../../../wire/limits.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
 import { formatList } from '../base/table.ts'
 import type { SourceCluster, SourceTopic } from './kafka-source.ts'
 import { listAllGroups } from './source-groups.ts'
@@ -67,6 +69,10 @@ function omissionsOf({ source: { name, id, partitions }, settings }: TopicCopy):
   )
   if (partitions.some(({ stable, end }) => stable < end))
     notes.push(`the records of ${name} from its open transaction on, until that has ended`)
+  if (Number(settings.config['max.message.bytes']) > wireLimits.topicBatchBytesMax)
+    notes.push(
+      `batches of ${name} above ${formatBytes(wireLimits.topicBatchBytesMax)}, if it has any: one stops the import`,
+    )
   if (id === zeroUuid)
     notes.push(`${name} has no topic id, so only its last records show whether it was recreated`)
   return notes

@@ -20,6 +20,8 @@ import type { SourcePage } from './source-batches.ts'
 import { type TopicSettings, tombstoneMsOf } from './topic-settings.ts'
 
 interface PartitionCopy {
+  /** A new leader may still have records below it, which its predecessor had deleted. */
+  start: number
   /** The end of the last batch that was sent. */
   next: number
   /** The offset of the next fetch. Aborted records and markers may lie between the two. */
@@ -66,8 +68,8 @@ export class TopicCopy {
     )
     this.topicId = state?.topicId
     this.copiedAt = state?.copiedAt ?? 0
-    this.partitions = (state?.partitions ?? []).map(({ next }) => {
-      return { next, position: next, appendTime: 0, mayHaveMissed: next > 0 }
+    this.partitions = (state?.partitions ?? []).map(({ start, next }) => {
+      return { start, next, position: next, appendTime: 0, mayHaveMissed: next > 0 }
     })
   }
 
@@ -87,10 +89,10 @@ export class TopicCopy {
   /** The last offsets that were copied. */
   get tails(): readonly CopyRange[] {
     return this.source.partitions.map(each => {
-      const { next, position } = this.of(each)
+      const { start, next, position } = this.of(each)
       return this.rangeOf(
         each,
-        Math.max(each.start, next - comparedOffsets),
+        Math.max(each.start, start, next - comparedOffsets),
         Math.min(position, each.stable),
       )
     })
@@ -102,6 +104,11 @@ export class TopicCopy {
     this.settings = settings
     this.tombstoneMs = Math.min(this.tombstoneMs, tombstoneMsOf(settings.config))
     return this
+  }
+
+  moveStart(partition: SourcePartition, start: number): void {
+    const partitions = this.source.partitions.with(partition.index, { ...partition, start })
+    this.source = { ...this.source, partitions }
   }
 
   /** @throws SOURCE_CHANGED */
@@ -225,6 +232,7 @@ export class TopicCopy {
 
   private of({ index }: SourcePartition): PartitionCopy {
     return (this.partitions[index] ??= {
+      start: 0,
       next: 0,
       position: 0,
       appendTime: 0,

@@ -103,7 +103,7 @@ export class ImporterProcess {
       this.world.clock.at(0, () => Promise.reject(new Error(`${api.name} is not a known read`)))
       throw new Killed()
     }
-    const old = this.world.kafka.version === '4' ? undefined : oldVersions[api.name]
+    const old = this.world.kafka.version === '2.8' ? oldVersions[api.name] : undefined
     const header = { key: api.key, version: old ?? api.versions[1], correlationId: 0, clientId: '' }
     const body = (chunks: readonly Uint8Array[]): Buffer => Buffer.concat(chunks).subarray(4)
     const response = handler(readRequest(api, header, body(writeRequest(api, header, request))))

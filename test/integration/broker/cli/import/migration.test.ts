@@ -7,6 +7,7 @@ import { startBroker } from '../../../../../broker/index.ts'
 import type { Connection } from '../../../../../client/connection/connection.ts'
 import { openConnection } from '../../../../../client/connection/open-connection.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
+import { zeroUuid } from '../../../../../wire/kafka/messages/records.ts'
 import { FuzzRandom } from '../../../../support/fuzz/random.ts'
 import { ImporterProcess } from './importer-process.ts'
 import type { Transaction } from './model-batch.ts'
@@ -120,13 +121,17 @@ it('finds by its last records that a topic was recreated, if its id does not sho
   expect(await run(migration => migration.copy())).toMatchObject({ code: 'SOURCE_CHANGED' })
 })
 
-it.each([0, 1])(
-  'finds that an empty copy starts too late, after %i leader changes',
-  async elections => {
+it.each([
+  [0, { id: zeroUuid }],
+  [1, { id: zeroUuid }],
+  [1, {}],
+])(
+  'finds that an empty copy starts too late, after %i leader changes (%j)',
+  async (elections, fields) => {
     const { addTopic, run } = await setUp()
     const log = logOf('abcd'.split(''))
     log.deleteBefore(4)
-    const { partitions } = addTopic('t', 'delete', log)
+    const { partitions } = Object.assign(addTopic('t', 'delete', log), fields)
     expect(await run(({ importer }) => importer.round())).toBeUndefined()
     const other = logOf([])
     if (elections > 0) other.elect(1)
@@ -211,4 +216,79 @@ it.each(['compact', 'delete'])('finds a lost tombstone, with the policy now %s',
   for (const now of [1, 2]) log.compact(log.end, now, 0)
   Object.assign(config, { 'cleanup.policy': policy })
   expect(String(await run(migration => migration.copy()))).toContain('Kafka has deleted 1 key')
+})
+
+const endsOf = async (broker: Connection): Promise<unknown> =>
+  (await new HiddenTopic(broker, 'c', 't').describe())?.partitions.map(({ start, next }) => [
+    start,
+    next,
+  ])
+
+it('accepts a new leader that has not deleted the same records yet', async () => {
+  const { addTopic, run, broker } = await setUp()
+  const log = logOf('abcd'.split(''))
+  log.deleteBefore(2)
+  const { partitions } = addTopic('t', 'delete', log)
+  expect(await run(({ importer }) => importer.round())).toBeUndefined()
+  partitions[0] = logOf('abcd'.split(''))
+  partitions[0].elect(1)
+  expect(await run(({ importer }) => importer.round())).toBeUndefined()
+  expect(await run(migration => migration.cutOver(0))).toBeUndefined()
+  expect(await endsOf(broker)).toEqual([[2, 4]])
+})
+
+it.each([
+  ['compact', 1],
+  ['delete', 10],
+])('with the policy %s, repeats a fetch after %i empty responses', async (policy, count) => {
+  const { addTopic, run, broker } = await setUp()
+  addTopic('t', policy, Object.assign(logOf(['a', 'b']), { emptyFetchesLeft: count }))
+  expect(await run(({ importer }) => importer.round())).toBeUndefined()
+  expect(await endsOf(broker)).toEqual([[0, 2]])
+})
+
+it('fails if Kafka redirects the reads of a compacted topic to a follower', async () => {
+  const { addTopic, run } = await setUp()
+  addTopic('t', 'compact', Object.assign(logOf(['a']), { preferredReadReplica: 2 }))
+  expect(String(await run(migration => migration.copy()))).toContain('unset replica.selector.class')
+})
+
+it('finishes the search for lost tombstones while Kafka deletes segments, and stores that', async () => {
+  const { addTopic, run, broker } = await setUp()
+  const logs = [logOf('abab'.split('')), logOf('abcabc'.split(''))] as const
+  for (const log of logs) log.compact(log.end, 0, 0)
+  addTopic('t', 'compact,delete', ...logs)
+  const error = await run(
+    ({ importer }) => importer.round(),
+    op => op === 'readImport' && logs[1].deleteBefore(4),
+  )
+  expect(error).toBeUndefined()
+  expect(await endsOf(broker)).toEqual([
+    [0, 4],
+    [4, 6],
+  ])
+  expect((await new HiddenTopic(broker, 'c', 't').describe())?.copiedAt).toBeGreaterThan(0)
+})
+
+it('cuts over without an offset that Kafka has kept for a removed partition', async () => {
+  const offsets = [0, 5].map(partition => ({ topic: 't', partition, offset: 1, metadata: '' }))
+  const idle = { coordinatorId: 1, movingUntil: 0, subscription: [], pending: undefined }
+  const { addTopic, run, broker } = await setUp([{ ...idle, name: 'g', type: 'classic', offsets }])
+  addTopic('t', 'delete', logOf(['a']))
+  expect(await run(migration => migration.cutOver(0))).toBeUndefined()
+  expect(await broker.call('fetchOffsets', { group: 'g' })).toMatchObject({ offsets: [offsets[0]] })
+})
+
+it.each([
+  ['a timestamp in nanoseconds', { timestamp: 2 ** 60 }, 'a timestamp above 2^53 - 1'],
+  ['16 MiB', { value: 'v'.repeat(2 ** 24) }, 'the limit is 157'],
+])('names the batch that it cannot store: %s', async (_, fields, reason) => {
+  const { addTopic, run } = await setUp()
+  const log = logOf(['a'])
+  const record = { offset: 1, timestamp: 1, key: null, value: 'v', headers: [], ...fields }
+  log.append({ producerId: -1, records: [record] })
+  addTopic('t', 'delete', log)
+  const { message } = (await run(migration => migration.copy())) as Error
+  expect(message).toMatch(/t\[0\].* offset 1 /)
+  expect(message).toContain(reason)
 })

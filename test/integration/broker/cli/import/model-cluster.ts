@@ -31,7 +31,7 @@ export interface ModelCluster {
   /** Also the prefix of all names. */
   readonly id: string
   readonly nodeIds: readonly number[]
-  /** '2.7' is Kafka 2.8 with that `inter.broker.protocol.version`, which has no topic ids. */
+  /** '2.7' is a later Kafka with that `inter.broker.protocol.version`, which has no topic ids. */
   readonly version: '2.7' | '2.8' | '4'
   readonly topics: Map<string, ModelTopic>
   readonly groups: readonly ModelGroup[]

@@ -7,10 +7,11 @@ import { configSources, type describeConfigs } from '../../../../../wire/kafka/m
 import type { consumerGroupDescribe } from '../../../../../wire/kafka/messages/consumer-groups.ts'
 import type { describeGroups, listGroups } from '../../../../../wire/kafka/messages/groups.ts'
 import type { offsetFetch } from '../../../../../wire/kafka/messages/offsets.ts'
-import type {
-  fetch,
-  listOffsets,
-  offsetForLeaderEpoch,
+import {
+  type fetch,
+  type listOffsets,
+  type offsetForLeaderEpoch,
+  zeroUuid,
 } from '../../../../../wire/kafka/messages/records.ts'
 import { encodeBatch } from './model-batch.ts'
 import { type ModelGroup, metadataOf } from './model-cluster.ts'
@@ -103,7 +104,8 @@ export class ModelNode {
     const budget = { bytes: random.pick([1, 300, 1000, 1 << 20]), isFirst: true }
     return {
       topics: topics.map(({ name, topicId, partitions }) => {
-        const found = name || [...kafka.topics.values()].find(({ id }) => id === topicId)?.name
+        const byId = [...kafka.topics.values()].find(({ id }) => id === topicId && id !== zeroUuid)
+        const found = name || byId?.name
         const results = partitions.map(each => {
           const log = found === undefined ? codeOf('UNKNOWN_TOPIC_ID') : this.lead(found, each)
           return this.read(log, each, isolationLevel === 1, budget)
@@ -199,6 +201,11 @@ export class ModelNode {
     if (fetchOffset < log.start || fetchOffset > log.end) {
       reach('offset out of range')
       return { ...empty, errorCode: codeOf('OFFSET_OUT_OF_RANGE') }
+    }
+    if (log.preferredReadReplica >= 0 || log.emptyFetchesLeft > 0) {
+      log.emptyFetchesLeft--
+      const { preferredReadReplica, stable } = log
+      return { ...empty, errorCode: 0, lastStableOffset: stable, preferredReadReplica }
     }
     const limit = isReadCommitted ? log.stable : log.end
     const records: Uint8Array[] = []

@@ -3,6 +3,9 @@
 import type { ModelBatch, ModelRecord, Transaction } from './model-batch.ts'
 
 export class ModelPartition {
+  preferredReadReplica = -1
+  /** As when reads from tiered storage time out. */
+  emptyFetchesLeft = 0
   batches: ModelBatch[] = []
   transactions: Transaction[] = []
   start = 0
