@@ -173,6 +173,10 @@ export class Broker extends StateView implements BrokerCore {
     return lagBytes === undefined ? undefined : { lagBytes, uploadedBytes }
   }
 
+  get isBlockedByMirror(): boolean {
+    return this.engine.mirroring.isBlocking
+  }
+
   get isFull(): boolean {
     return this.engine.space.gate.isFull
   }

@@ -16,6 +16,8 @@ export interface MirrorConfig {
    * apply a later segment without knowing this.
    */
   readonly enforcedAfter?: number
+  /** From a takeover until the mirror has proved to be a prefix of the log. */
+  readonly isRestored?: true
   /** Why nothing is shipped until the mirror is removed. */
   readonly failure?: 'promoted' | 'diverged'
 }

@@ -20,7 +20,8 @@ export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 export interface AvailabilityOptions {
   readonly clock: Clock
   readonly logger: BrokerLogger
-  readonly broker: Pick<BrokerCore, 'stalledMs' | 'setWithdrawal'>
+  readonly broker: Pick<BrokerCore, 'stalledMs' | 'setWithdrawal'> &
+    Partial<Pick<BrokerCore, 'isBlockedByMirror'>>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
   readonly hasQuorum: () => boolean
@@ -103,6 +104,8 @@ export class Availability {
     if (this.isBeingRemoved) return [unavailable(`use another broker: ${removalReason}`)]
     // A full state store has its own finding.
     if (this.stall === undefined || !Number.isFinite(this.options.broker.stalledMs)) return []
+    // So does the mirror, which an operator must be able to pause through a load balancer.
+    if (this.options.broker.isBlockedByMirror && this.state !== 'withdrawn') return []
     const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
     return [
       unavailable(

@@ -29,7 +29,7 @@ export function findingsOf(engine: Engine): readonly Finding[] {
     ...transactionFindings(machine, clockGuard.now),
     ...corruptionFindings(engine.corruptRanges),
     ...(options.findings?.() ?? []),
-    ...stallFindings(engine.applier, engine.proposer),
+    ...(engine.mirroring.isBlocking ? [] : stallFindings(engine.applier, engine.proposer)),
     ...engine.tasks.findings(),
     ...levels.findings(),
     ...chainLimitFindings(options.log),

@@ -121,6 +121,7 @@ export class Maintenance {
         relocateRange: (from, to, signal) => this.cleaner.relocateRange(from, to, signal),
       }),
       ensureCheckpoint: position => trimmer.ensureCheckpoint(position),
+      isHeld: position => trimmer.isHeld(position),
       checkSpec: spec => logOperations.checkSpec(spec),
       reporters: { seal: tasks.reporterOf('tier-seal'), cleanup: tasks.reporterOf('tier-cleanup') },
       throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),

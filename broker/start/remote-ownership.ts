@@ -43,7 +43,12 @@ export async function establishOwnership(
     logger.warn({}, 'the previous owner is not fenced yet: restart once all nodes are upgraded')
     return
   }
-  await awaitBackend(() => log.takeOver(), { clock: nodeClock, logger, shouldWait: isOutage })
+  const takeOver = async (): Promise<void> => {
+    await log.takeOver()
+    if (log.chain.mirror)
+      await log.changeMirror(latest => latest && { ...latest, isRestored: true })
+  }
+  await awaitBackend(takeOver, { clock: nodeClock, logger, shouldWait: isOutage })
   origin.claim(false)
   logger.info({ epoch: log.chain.epoch ?? 0 }, 'this directory has taken over the remote storage')
 }

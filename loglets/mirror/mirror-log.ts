@@ -31,6 +31,7 @@ import { ChainView, type ChainViewOptions } from '../virtual-log/chain-view.ts'
 import { CheckpointStore } from '../virtual-log/checkpoint-store.ts'
 import { newFillerMarker } from '../virtual-log/filler-marker.ts'
 import { LogletLifecycle } from '../virtual-log/loglet-lifecycle.ts'
+import { modifySegment } from '../virtual-log/modify.ts'
 import { sealAndDrain } from '../virtual-log/reconfigure.ts'
 import type { LsnItem } from '../virtual-log/segment.ts'
 import { trimSegments, truncateChain } from '../virtual-log/trim.ts'
@@ -91,6 +92,10 @@ export class MirrorLog {
   get completeTail(): Lsn | undefined {
     const { seedingFrom, previous } = this.chain.mirrorOf
     return seedingFrom === undefined ? this.tail : previous?.segments.at(-1)?.start
+  }
+
+  get isEmpty(): boolean {
+    return this.completeTail === undefined && this.tail === this.trimPoint
   }
 
   /** Creates an empty mirror that begins at `start`, in a metastore without a value. */
@@ -194,6 +199,14 @@ export class MirrorLog {
     const reached = await trimSegments(this.view, before, this.trimPoint)
     await truncateChain(this.view, this.lifecycle, reached)
     this.trimPoint = reached
+  }
+
+  /** Like {@link trim}, for one sealed segment anywhere in the mirror. */
+  async trimSegment(index: number, signal: AbortSignal): Promise<void> {
+    const { spec } = this.options
+    const trimPoint = (): Lsn => this.trimPoint
+    const request = { index, spec, scope: 'cluster', trimPoint, markerError: undefined } as const
+    await modifySegment(this.view, this.lifecycle, request, { signal, isTrimmed: true })
   }
 
   /** Deletes replaced checkpoints and segments. Makes no request if there are none. */

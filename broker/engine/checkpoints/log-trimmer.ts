@@ -146,6 +146,11 @@ export class LogTrimmer {
     await checkpoints?.spread(position, undefined, acceptsStore)
   }
 
+  /** Whether a mirror still needs the log below `position`. */
+  isHeld(position: number): boolean {
+    return (this.options.mirror?.limit(position, false) ?? position) < position
+  }
+
   /** Tells the other brokers the trim point, unless the state has it. A crash may have prevented that after a trim. */
   async announce(): Promise<void> {
     const { log, machine, propose } = this.options

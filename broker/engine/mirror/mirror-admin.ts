@@ -79,7 +79,14 @@ async function start(
     checkLog(options, spec, latest)
     const chosen = acks ?? latest?.acks ?? 'primary'
     const { enforcedAfter } = latest?.id === id && chosen === 'both' ? latest : {}
-    return { id, spec, acks: chosen, ...(enforcedAfter !== undefined && { enforcedAfter }) }
+    const { isRestored } = latest?.id === id ? latest : {}
+    return {
+      id,
+      spec,
+      acks: chosen,
+      ...(enforcedAfter !== undefined && { enforcedAfter }),
+      ...(isRestored && { isRestored }),
+    }
   })
 }
 
@@ -141,9 +148,8 @@ async function attach(
   // It may be a mirror that was removed, or that an interrupted command has created.
   return withMirror(options, { id, spec }, async mirror => {
     await mirror.open()
-    const isEmpty = mirror.completeTail === undefined && mirror.tail === mirror.trimPoint
     const comparison = await compareWithLog(mirror, log, await options.checkTail())
-    if (comparison === 'prefix' || (comparison === 'unknown' && isEmpty)) return id
+    if (comparison === 'prefix' || (comparison === 'unknown' && mirror.isEmpty)) return id
     throw occupied
   })
 }

@@ -1,7 +1,7 @@
 // The shipper's work besides the entries: the mirror's checkpoints and trims, and the start of `acks: 'both'`.
 // It makes no request unless something is due.
 
-import { lastSegment } from '../../../loglets/chain.ts'
+import { lastSegment, type Segment, segmentAt } from '../../../loglets/chain.ts'
 import { trimLimitOf } from '../../../loglets/checkpoint-record.ts'
 import { type Lsn, lsn } from '../../../loglets/contract.ts'
 import { leafSpecOf } from '../../../loglets/durability.ts'
@@ -106,24 +106,40 @@ export class MirrorMaintenance {
     if (hasAllAcked(log.chain, progress.report)) await mirror.setSynchronous(true)
   }
 
-  /** Follows the primary's trim point, for which it stores checkpoints at the rate of the retention checks. */
+  /** Follows the primary's trims, for which it stores checkpoints at the rate of the retention checks. */
   private async trim(): Promise<void> {
-    const { clock, machine, mirror, progress, settings, signal } = this.options
+    const { checkTail, clock, machine, mirror, progress, settings, signal } = this.options
     const { applied, meter } = machine
     const { trimPoint } = meter
     const { kept } = mirror.checkpoints
-    const before = lsn(Math.min(trimPoint, trimLimitOf(kept)))
+    const limit = trimLimitOf(kept)
+    const before = lsn(Math.min(trimPoint, limit))
+    const { index, end = Infinity } = this.findDeletedSegment() ?? {}
     if (before > mirror.trimPoint) {
       // The entries that deleted or relocated the batches precede the command that announced the trim.
       await progress.reach(applied, signal)
       await mirror.trim(before)
+    } else if (index !== undefined && end <= limit) {
+      // No command announces this, and this broker may not have applied those entries yet.
+      await progress.reach(await checkTail(), signal)
+      await mirror.trimSegment(index, signal)
     } else if (
-      before < trimPoint &&
-      mirror.trimPoint < trimPoint &&
+      (index !== undefined || (before < trimPoint && mirror.trimPoint < trimPoint)) &&
       checkpointAgeMs(clock, kept) >= settings.retentionCheckIntervalMs
     ) {
       await this.storeCheckpoint()
     }
+  }
+
+  /** The mirror's first segment whose positions tiering has deleted from the log. */
+  private findDeletedSegment(): Segment | undefined {
+    const { log, mirror, settings } = this.options
+    if (settings.tierTo === '') return undefined
+    return mirror.chain.segments.find(({ start, end, isTrimmed, discarded }) => {
+      if (end === undefined || end === start || isTrimmed || discarded) return false
+      const original = segmentAt(log.chain, start)
+      return original?.isTrimmed === true && end <= (original.end ?? 0)
+    })
   }
 
   private async storeCheckpoint(): Promise<void> {

@@ -32,6 +32,8 @@ export class MirrorProgress {
   /** How many callers wait for the mirror, which then ships without its flush interval. */
   urgentWaits = 0
   private neededAtReset = 0
+  /** While the mirror is seeded: the time of the oldest entry that a promotion would lose. */
+  private seedingSince: number | undefined
   private readonly clock: Clock
   private readonly waiters = new Set<() => void>()
 
@@ -49,10 +51,17 @@ export class MirrorProgress {
     return this.isBehind ? Math.max(0, Math.round(this.clock.wall() - since)) : 0
   }
 
+  /** Also counts the time for which the mirror has been seeded, since its new entries are useless until then. */
+  get promotionLagMs(): number {
+    const now = this.clock.wall()
+    return Math.max(this.lagMs, Math.round(now - (this.seedingSince ?? now)))
+  }
+
   /** Forgets another mirror's progress. */
   reset(needed: number): void {
     this.report = undefined
     this.problem = undefined
+    this.seedingSince = undefined
     this.needed = needed
     this.neededAtReset = needed
     this.behindSince = this.clock.wall()
@@ -69,6 +78,7 @@ export class MirrorProgress {
     // The mirror may have fallen behind long before this broker started.
     if (this.report === undefined && report.copied < this.neededAtReset && report.stamp > 0)
       this.behindSince = report.stamp
+    this.seedingSince = report.isSeeding ? this.clock.wall() - this.promotionLagMs : undefined
     this.report = report
     this.notify()
   }

@@ -14,7 +14,7 @@ export type MirrorDescription = Unbranded<MirrorStatus>
 
 /** Longer than a failover of the shipper takes. */
 const lagMsMax = 10_000
-const waitMsMax = 3000
+export const blockedMs = 3000
 
 /** The position from which no broker applies an entry that the mirror lacks; undefined if there is none yet. */
 export function synchronousFrom(chain: Chain): number | undefined {
@@ -32,7 +32,7 @@ export function describeMirror(context: MirrorContext): MirrorDescription | unde
   const { log, machine, progress } = context
   const { mirror } = log.chain
   if (mirror === undefined) return undefined
-  const { report, problem, lagMs, isBehind } = progress
+  const { report, problem, promotionLagMs: lagMs, isBehind } = progress
   const { meter } = machine
   const lagBytes = meter.total - meter.estimateBelow(report?.copied ?? log.trimPoint)
   return {
@@ -59,7 +59,7 @@ export function mirrorFindings(
   const cause = problem === undefined ? '' : ` (${problem})`
   const mirror = `the mirror ${spec}`
   const findings: Finding[] = []
-  if (waitMs >= waitMsMax) {
+  if (waitMs >= blockedMs) {
     const remedy = 'repair the mirror, or run `logloom log mirror pause`'
     const text = `${remedy}: with acks=both, writes have waited ${Math.round(waitMs / 1000)} s for ${mirror}${cause}`
     findings.push({ ...unavailable(text), isServing: true })

@@ -2,10 +2,10 @@
 // apply with `acks: 'both'`, limits trims, and stops the broker once the mirror was promoted.
 
 import { LogletSealedError } from '../../../loglets/contract.ts'
-import { MirrorPromotedError } from '../../../loglets/mirror/mirror-metastore.ts'
+import { MirrorPromotedError, restrictToMirror } from '../../../loglets/mirror/mirror-metastore.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { NotOwnerError } from '../../../loglets/virtual-log/ownership.ts'
-import { sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
+import { abortable, sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { Finding } from '../../host/health.ts'
@@ -16,8 +16,8 @@ import { notOwner } from '../not-owner.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import { MirrorGate } from './mirror-gate.ts'
 import { MirrorPeers, type PeerStatus } from './mirror-peers.ts'
-import { describeMirror, mirrorFindings, promotedError } from './mirror-status.ts'
-import { MirrorDivergedError, Shipper } from './shipper.ts'
+import { blockedMs, describeMirror, mirrorFindings, promotedError } from './mirror-status.ts'
+import { MirrorDivergedError, Shipper, watchForPromotion } from './shipper.ts'
 
 export interface MirroringOptions {
   readonly cluster: MirrorOptions['cluster']
@@ -44,6 +44,8 @@ export class Mirroring {
   private config: MirrorConfig | undefined
   private running: Promise<void> | undefined
   private isShipping = false
+  /** Whether a diverged mirror was checked for a promotion. */
+  private isChecked = false
   private failures = 0
   private failingSince: number | undefined
 
@@ -53,6 +55,11 @@ export class Mirroring {
     this.gate = new MirrorGate(context, this.stopping.signal)
     this.peers = new MirrorPeers(context, options.cluster, () => this.status())
     this.logThrottle = new LogThrottle(context.clock)
+  }
+
+  /** Whether apply has been waiting for the mirror long enough for {@link findings} to report it. */
+  get isBlocking(): boolean {
+    return this.gate.waitMs >= blockedMs
   }
 
   /** Call it before the replay. @throws NODE_FENCED */
@@ -66,7 +73,8 @@ export class Mirroring {
   /** Call it before serving clients, so that a primary whose mirror was promoted serves none. */
   awaitContact(): Promise<void> {
     const { progress } = this.context
-    const isKnown = (): boolean => progress.report !== undefined || !this.isActive
+    const isKnown = (): boolean =>
+      progress.report !== undefined || this.config === undefined || this.isChecked
     return progress.waitUpTo(waitMsMax, isKnown, this.stopping.signal)
   }
 
@@ -136,6 +144,7 @@ export class Mirroring {
       const { signal } = this.current
       try {
         if (config !== undefined && this.isActive) await this.takeRole(config, signal)
+        else if (config?.failure === 'diverged') await this.watchDiverged(config, signal)
         else await this.idle(signal)
       } catch (error) {
         if (!signal.aborted && config !== undefined)
@@ -151,6 +160,21 @@ export class Mirroring {
     if (this.config !== undefined) this.gate.warnIfWaiting()
     await this.context.progress.until(() => false, signal)
     throw signal.reason
+  }
+
+  /** Its promotion is the usual remedy, and must fence this log too. */
+  private async watchDiverged(config: MirrorConfig, signal: AbortSignal): Promise<never> {
+    const { context } = this
+    const metaStore = restrictToMirror(context.metaStoreOf(config), config.id)
+    const check = async (): Promise<void> => {
+      this.gate.warnIfWaiting()
+      await abortable(metaStore.read(), signal)
+      this.isChecked = true
+      context.progress.notify()
+    }
+    this.options.reporter.succeeded()
+    await check()
+    return watchForPromotion(context, check, signal)
   }
 
   /** Follows the shipper. If there is none, the broker with the fewest failures and the first name becomes it. */
@@ -240,7 +264,7 @@ export class Mirroring {
   private record({ id }: MirrorConfig, failure: 'promoted' | 'diverged'): Promise<void> {
     return this.ignoreOutage(
       this.context.log.changeMirror(latest =>
-        latest?.id === id ? { ...latest, failure } : latest,
+        latest?.id === id && latest.failure !== 'promoted' ? { ...latest, failure } : latest,
       ),
     )
   }

@@ -33,10 +33,24 @@ const flushMsDefault = 1000
 /** Entries are read this often between two flushes, which spreads the work. */
 const readIntervalMs = 20
 const readBytes = 4 << 20
-/** How often a paused mirror is checked for a promotion, while the log grows. */
-const pausedCheckMs = 10_000
+/** How often a mirror that is not written is checked for a promotion, while the log grows. */
+const promotionCheckMs = 10_000
 /** A promotion lists the blocks of the last segment, so a segment ends after this many flushes. */
 const segmentFlushesMax = new Knob('mirror.segmentFlushes', 100_000)
+
+/** Calls `check`, which throws once the mirror was promoted, some time after each write to the log. */
+export async function watchForPromotion(
+  { clock, progress }: MirrorContext,
+  check: () => Promise<void>,
+  signal: AbortSignal,
+): Promise<never> {
+  for (let { needed } = progress; ; ) {
+    await progress.until(() => progress.needed > needed, signal)
+    await clock.sleep(promotionCheckMs, signal)
+    needed = progress.needed
+    await check()
+  }
+}
 
 export class Shipper {
   private readonly context: MirrorContext
@@ -75,7 +89,9 @@ export class Shipper {
         reporter,
         signal: this.signal,
       })
-      const work = this.config.isPaused ? [this.watch()] : [this.ship(), maintenance.run()]
+      const work = this.config.isPaused
+        ? [watchForPromotion(this.context, () => this.mirror.refresh(), this.signal)]
+        : [this.ship(), maintenance.run()]
       return await abortable(Promise.race(work), this.signal)
     } finally {
       release()
@@ -87,16 +103,39 @@ export class Shipper {
 
   private async open(): Promise<void> {
     const { context, config, mirror } = this
-    context.log.requireOwnership(config.spec)
+    try {
+      context.log.requireOwnership(config.spec)
+    } catch (error) {
+      // A promotion also fences a copy of the data directory.
+      await mirror.refresh()
+      throw error
+    }
     await mirror.open()
-    if ((await compareWithLog(mirror, context.log, await this.checkTail())) === 'diverged')
-      throw new MirrorDivergedError(`the mirror and the log differ before position ${mirror.tail}`)
+    await this.compare()
     if (config.enforcedAfter === undefined) await mirror.setSynchronous(undefined)
     const last = await mirror.read(lsn(mirror.tail - 1))
     this.signal.throwIfAborted()
     this.stamp = last?.kind === 'entry' ? stampOf(last.bytes) : 0
     this.isVerified = true
     this.publish()
+  }
+
+  /** @throws {MirrorDivergedError} */
+  private async compare(): Promise<void> {
+    const { context, config, mirror } = this
+    const comparison = await compareWithLog(mirror, context.log, await this.checkTail())
+    if (comparison === 'diverged')
+      throw new MirrorDivergedError(`the mirror and the log differ before position ${mirror.tail}`)
+    if (config.isRestored !== true) return
+    if (comparison === 'unknown' && !mirror.isEmpty)
+      throw new MirrorDivergedError(
+        `the log was restored, and no longer has position ${mirror.tail - 1} to compare with the mirror`,
+      )
+    await context.log.changeMirror(latest => {
+      if (latest?.id !== config.id) return latest
+      const { isRestored: _, ...compared } = latest
+      return compared
+    })
   }
 
   private async ship(): Promise<never> {
@@ -136,12 +175,21 @@ export class Shipper {
       if (last !== undefined) this.stamps.push({ end: last.lsn + 1, stamp: stampOf(last.bytes) })
       for (const item of items) {
         signal.throwIfAborted()
+        if (this.isBoundary()) await mirror.roll()
         if (item.kind === 'entry') await mirror.append(item.bytes)
         else if (item.gap === 'filler') while (mirror.next < item.to) await mirror.append('filler')
         else await this.skip(item)
         if (slicer.step()) await slicer.next(signal)
       }
     }
+  }
+
+  /** Tiering deletes segments anywhere in the log, which the mirror can follow only if it has the same segments. */
+  private isBoundary(): boolean {
+    const { log, settings } = this.context
+    const { chain, next } = this.mirror
+    if (settings.tierTo === '') return false
+    return (segmentAt(log.chain, next)?.start ?? 0) > lastSegment(chain).start
   }
 
   private async skip(item: LsnItem & { readonly kind: 'gap' }): Promise<void> {
@@ -166,17 +214,6 @@ export class Shipper {
         `or discard them with \`logloom log trim ${to} --force\``,
       'refused',
     )
-  }
-
-  /** Ships nothing, but notices a promotion. */
-  private async watch(): Promise<never> {
-    const { clock, progress } = this.context
-    for (;;) {
-      const { needed } = progress
-      await progress.until(() => progress.needed > needed, this.signal)
-      await clock.sleep(pausedCheckMs, this.signal)
-      await this.mirror.refresh()
-    }
   }
 
   private checkTail(): Promise<number> {

@@ -45,6 +45,8 @@ export interface TieringOptions extends TierLimits {
   readonly sparse: Pick<SparseSegments, 'find' | 'isSparse' | 'empty'>
   /** Resolves once checkpoints cover the position, so that no broker needs to replay the log before it. */
   readonly ensureCheckpoint: (position: number) => Promise<void>
+  /** Whether a mirror still needs the log below the position. */
+  readonly isHeld?: (position: number) => boolean
   /** @throws if any broker could not read segments with this spec */
   readonly checkSpec: (spec: string) => Promise<void>
   readonly throttle: IoThrottle
@@ -237,10 +239,13 @@ export class Tiering {
 
   /** Relocates the segment's live batches to the tail and deletes the segment. @returns whether it succeeded */
   private async free(segment: Segment, signal: AbortSignal): Promise<boolean> {
-    const { log, logger, ensureCheckpoint, sparse, tierTo } = this.options
+    const { log, logger, ensureCheckpoint, isHeld, sparse, tierTo } = this.options
     const bytes = this.options.bytesOf(segment)
-    if (segment.end === undefined || !(await sparse.empty(segment, signal))) return false
-    await ensureCheckpoint(segment.end)
+    const { end } = segment
+    if (end === undefined || isHeld?.(end) || !(await sparse.empty(segment, signal))) return false
+    await ensureCheckpoint(end)
+    // A mirror may have been started meanwhile.
+    if (isHeld?.(end)) return false
     const { installed } = await log.modify(segment.index, tierTo, { signal, isTrimmed: true })
     if (installed) logger?.info({ segment: segment.index, bytes }, 'unused log segment deleted')
     return installed

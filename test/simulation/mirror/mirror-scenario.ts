@@ -57,7 +57,7 @@ class MirrorRun {
 
   async main(): Promise<void> {
     const { rng } = this.world
-    let primary = await this.startSite({})
+    let primary = await this.startSite(rng.chance(0.25) ? { tierTo: this.createTier() } : {})
     for (let round = 0; ; round++) {
       const bucket = await this.mirrorAndPromote(primary)
       const promoted = await this.startSite({ specs: [bucket.spec], metaStore: bucket.metaStore })
@@ -87,7 +87,16 @@ class MirrorRun {
     return { world, driver, strict, reached }
   }
 
-  private async startSite(log: Pick<SiteOptions, 'specs' | 'metaStore'>): Promise<Primary> {
+  private createTier(): string {
+    const bucket = new SimBucket(this.world, 'tier')
+    bucket.heal()
+    this.buckets.set(bucket.spec, bucket)
+    return bucket.spec
+  }
+
+  private async startSite(
+    log: Pick<SiteOptions, 'specs' | 'metaStore' | 'tierTo'>,
+  ): Promise<Primary> {
     const onReseed = (): void => {
       this.reached('seeded again')
       if (this.operators.get(site)?.mayReseed === false)
@@ -128,6 +137,7 @@ class MirrorRun {
       await this.withProgress('a task', site, operator.doSomething())
     }
     if (rng.chance(0.3)) await operator.checkProgress()
+    if (site.isTiered) await driver.latency(15_000)
     await driver.sleep(rng.pick([30, 1500]) * rng.next())
     const isDestroyed = rng.chance(0.5)
     if (isDestroyed) site.destroy()
@@ -152,6 +162,8 @@ class MirrorRun {
       const readChain = async (): Promise<Chain> => {
         const chain = decodeChain((await metaStore.read()).value as Uint8Array)
         if (chain.mirrorOf?.previous !== undefined) this.count('promoted the previous copy')
+        if (chain.segments.some(({ isTrimmed }) => isTrimmed))
+          this.count('promoted with a deleted segment')
         return completeCopyOf(chain)
       }
       const attempt = strict.call('promote', unavailable, async () => {

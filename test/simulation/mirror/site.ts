@@ -25,6 +25,8 @@ export interface SiteOptions {
   readonly specs?: readonly string[]
   /** The metastore of a log that exists. */
   readonly metaStore?: MetaStore
+  /** The bucket that it moves its segments to, after two seconds. */
+  readonly tierTo?: string
   /** Called when a mirror that was complete is seeded again. */
   readonly onReseed: () => void
 }
@@ -51,6 +53,7 @@ const logLines: LogLines = {
   ...brokerLogLines(false),
   'cannot write to the mirror': [],
   'cannot read the chain': [],
+  'could not move a log segment to tiered storage': [],
   'waiting for the mirror': [],
   'the removed mirror does not know': [],
   'the mirror was removed': [],
@@ -86,6 +89,10 @@ export class Site {
       onCrash: node => this.onExit(node),
       onWiped: node => this.stores.delete(node),
     })
+  }
+
+  get isTiered(): boolean {
+    return this.options.tierTo !== undefined
   }
 
   get brokers(): readonly Broker[] {
@@ -153,7 +160,7 @@ export class Site {
   }
 
   private async serve(started: Started): Promise<void> {
-    const { buckets, strict, world } = this.options
+    const { buckets, strict, tierTo = '', world } = this.options
     const { log, node, process, net } = started
     const store = this.stores.get(node) ?? new MemoryStore()
     this.stores.set(node, store)
@@ -178,7 +185,7 @@ export class Site {
         random: world.rng,
         store: new SimStore(store, process),
         checkpoints: exchangeCheckpoints(this.cluster, started),
-        settings,
+        settings: { ...settings, tierTo, tierAfterMs: 2000 },
         logger,
         mirror: {
           openMetaStore: spec => (buckets.get(spec) as SimBucket).openMetaStore(process),

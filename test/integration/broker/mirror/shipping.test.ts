@@ -12,25 +12,15 @@ import {
   storageBrokers,
   withClient,
 } from '../../../support/broker/cluster/storage-brokers.ts'
-import { mirrored, untilMirrored } from '../../../support/broker/start/mirrored.ts'
+import {
+  mirrored,
+  trimAll,
+  untilMirrored,
+  writeGarbage,
+} from '../../../support/broker/start/mirrored.ts'
 import { until } from '../../../support/until.ts'
 
 const problemsOf = ({ broker }: RunningBroker): string => broker.health().problems.join('\n')
-
-/** Writes a topic, and deletes it. */
-function writeGarbage(broker: RunningBroker, bytes = 1000): Promise<void> {
-  return withClient(broker, async client => {
-    const producer = client.producer({ compressionType: 'none' })
-    for (let left = bytes; left > 0; left -= 500_000)
-      await producer.send('garbage', { value: new Uint8Array(Math.min(left, 500_000)) })
-    await client.admin().deleteTopic('garbage')
-  })
-}
-
-async function trimAll(broker: RunningBroker): Promise<void> {
-  await writeGarbage(broker)
-  await broker.broker.trimLog(broker.broker.applied, true)
-}
 
 it('starts on a trimmed log, and follows switches, fillers and restarts', async () => {
   const { primary, start, startLocal } = await mirrored('primary', {}, trimAll)
@@ -121,6 +111,11 @@ it('after a trim past it, it keeps its last copy until it is seeded again', asyn
     method === 'PUT' && key.includes('checkpoint-') ? 'drop' : undefined
   await primary.broker.changeMirror({ action: 'resume' })
   await until(() => problemsOf(primary).includes('is being seeded again'))
+  // The entries have caught up, but are useless without the checkpoint.
+  await until(() => {
+    const { lagBytes, lagMs = 0 } = primary.broker.describeMirror() ?? {}
+    return lagBytes === 0 && lagMs > 300
+  })
   expect(await readAll(await start({ readOnly: true }))).toEqual(['old'])
   s3.before = () => undefined
   await untilMirrored(primary)

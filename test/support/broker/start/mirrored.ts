@@ -8,6 +8,7 @@ import {
   type StorageBroker,
   type StorageBrokers,
   storageBrokers,
+  withClient,
 } from '../cluster/storage-brokers.ts'
 
 export interface Mirrored extends StorageBrokers {
@@ -50,4 +51,19 @@ export async function untilMirrored({ broker }: Pick<RunningBroker, 'broker'>): 
     const isInMode = state === (acks === 'both' ? 'synchronous' : 'asynchronous')
     return isInMode && lagBytes === 0 && lagMs === 0 && problem === undefined
   })
+}
+
+/** Writes a topic, and deletes it. */
+export function writeGarbage(broker: RunningBroker, bytes = 1000): Promise<void> {
+  return withClient(broker, async client => {
+    const producer = client.producer({ compressionType: 'none' })
+    for (let left = bytes; left > 0; left -= 500_000)
+      await producer.send('garbage', { value: new Uint8Array(Math.min(left, 500_000)) })
+    await client.admin().deleteTopic('garbage')
+  })
+}
+
+export async function trimAll(broker: RunningBroker): Promise<void> {
+  await writeGarbage(broker)
+  await broker.broker.trimLog(broker.broker.applied, true)
 }
