@@ -58,8 +58,21 @@ const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
   {
     name: 'mirror trim: it is trimmed up to its checkpoint, with live records',
     file: 'broker/engine/mirror/mirror-maintenance.ts',
-    find: 'Math.min(trimPoint, trimLimitOf(kept))',
-    replace: 'trimLimitOf(kept)',
+    find: 'Math.min(trimPoint, limit)',
+    replace: 'limit',
+  },
+  {
+    name: 'mirror trim: tiering ignores the mirror',
+    file: 'broker/engine/checkpoints/log-trimmer.ts',
+    find: '(this.options.mirror?.limit(position, false) ?? position) < position',
+    replace: 'false',
+    failure: 'trimmed past a mirror',
+  },
+  {
+    name: 'mirror trim: it deletes a segment that the log still has',
+    file: 'broker/engine/mirror/mirror-maintenance.ts',
+    find: 'original?.isTrimmed === true && end <= (original.end ?? 0)',
+    replace: 'original !== undefined',
   },
   {
     name: 'mirror: an incomplete copy replaces the previous one',

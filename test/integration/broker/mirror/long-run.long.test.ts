@@ -1,10 +1,17 @@
 // A mirror after minutes of a broker's life: with tiered storage, in a long outage, and after a restore.
 
 import { cp, rm } from 'node:fs/promises'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
-import { readAll, send, withClient } from '../../../support/broker/cluster/storage-brokers.ts'
+import { disasterRecoveryLevel } from '../../../../broker/state/feature-level.ts'
+import {
+  readAll,
+  send,
+  storageBrokers,
+  withClient,
+} from '../../../support/broker/cluster/storage-brokers.ts'
+import { ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { FakeTieredStorage } from '../../../support/broker/maintenance/tiering/tiered-storage.ts'
 import {
   mirrored,
@@ -12,6 +19,7 @@ import {
   untilMirrored,
   writeGarbage,
 } from '../../../support/broker/start/mirrored.ts'
+import { errorResponse } from '../../../support/loglets/s3/fake-s3.ts'
 import { until } from '../../../support/until.ts'
 
 const fenced = { code: 'NODE_FENCED' }
@@ -76,6 +84,24 @@ it('with acks=both, the broker stays ready in an outage', async () => {
     await primary.broker.changeMirror({ action: 'pause' })
     await sent
   })
+})
+
+it('so do the nodes of a cluster', async () => {
+  const { s3, spec } = await storageBrokers()
+  const nodes = await ThreeNodes.prepare()
+  onTestFinished(() => nodes.close())
+  await nodes.startAll()
+  const brokers = [...nodes.running.values()].map(({ broker }) => broker)
+  const first = nodes.running.get('n1') as RunningBroker
+  await until(() => first.broker.levels.has(disasterRecoveryLevel))
+  await first.broker.changeMirror({ action: 'start', spec: spec(), acks: 'both' })
+  for (const node of nodes.running.values()) await untilMirrored(node)
+  s3.before = () => errorResponse(403, 'AccessDenied')
+  const sent = send(first, 'a')
+  await until(() => brokers.every(broker => broker['engine'].applier.stalledMs > 10_500))
+  expect(brokers.map(({ isReady }) => isReady)).toEqual([true, true, true])
+  await first.broker.changeMirror({ action: 'pause' })
+  await sent
 })
 
 /** A backup of the primary's directory, which lacks the mirror's last record. */
