@@ -39,7 +39,7 @@ async function tiered(): ReturnType<typeof mirrored> {
 
 function bytesOf({ broker }: RunningBroker, isCounted = (_spec: string): boolean => true): number {
   const { segments } = broker.describeLog()
-  return segments.reduce((sum, { spec, bytes = 0 }) => sum + (isCounted(spec) ? bytes : 0), 0)
+  return segments.reduce((sum, { spec, bytes }) => sum + (isCounted(spec) ? bytes : 0), 0)
 }
 
 /** The log keeps the mirror's last entry, so a later one must be in another segment. */
