@@ -194,9 +194,12 @@ export class Shipper {
 
   private async skip(item: LsnItem & { readonly kind: 'gap' }): Promise<void> {
     const gap = { kind: this.classify(item), from: item.from, to: item.to }
-    if (!this.context.progress.report?.isSeeding)
-      this.context.logger?.warn(gap, 'the log has a gap after the mirror: seeding the mirror again')
+    const { logger, progress } = this.context
+    const wasSeeding = progress.report?.isSeeding === true
+    // This fails if another shipper has already copied those positions.
     await this.mirror.skip(gap)
+    if (!wasSeeding)
+      logger?.warn(gap, 'the log has a gap after the mirror: seeding the mirror again')
   }
 
   /** @throws {LogletLostError} for a loss that may be temporary */
