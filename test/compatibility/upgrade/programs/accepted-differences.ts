@@ -71,6 +71,14 @@ const from091: readonly AcceptedDifference[] = [
       'Only consumers called `look`. It had no effect on a reader that an application could get.',
     checks: [['exports: logloom/client Reader', 'look was removed']],
   },
+  {
+    reason:
+      'Not in 0.9.1, so no program reads them. Its `Settings` takes its keys from `settingsTable`, here the new one.',
+    checks: ['fromStorage', 'label', 'promote', 'rack', 'removeMirror'].map(name => [
+      'exports: logloom Settings',
+      `${name} is not assignable`,
+    ]),
+  },
 ]
 
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
