@@ -117,13 +117,10 @@ export class History {
           `${value} at ${partition}/${offset} ${isLost ? 'was lost, but is there' : 'is missing'}`,
         )
       const ahead = own.findLast(({ isLost }) => isLost)
-      if (ahead === undefined) continue
-      const { items } = await broker.read(
-        broker.topicByName(topicName)?.id ?? -1,
-        partition,
-        ahead.offset,
-        1,
-      )
+      const topic = broker.topicByName(topicName)
+      // A trim deletes an offset jump that no record precedes. The reader then gets OFFSET_TRIMMED.
+      if (ahead === undefined || ahead.offset < (topic?.partitions[partition]?.start ?? 0)) continue
+      const { items } = await broker.read(topic?.id ?? -1, partition, ahead.offset, 1)
       check(items[0]?.kind === 'gap', `a reader at ${partition}/${ahead.offset} gets no gap`)
     }
   }
