@@ -437,11 +437,12 @@ export class ClusterNode {
       await this.membership.discovery?.close()
       await this.roster.close()
       this.checkpoints.close()
-      await this.metaStore.flush?.()
       this.metaStore.close()
       this.sequencers.close()
       await this.logServer?.close()
       await this.net.close()
+      // No request can follow now, so the acceptor writes nothing after the directory's lock is released.
+      await this.metaStore.flush?.()
       await this.pendingImport?.close()
       this.certificate?.close()
     })()
