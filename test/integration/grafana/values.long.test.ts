@@ -122,17 +122,17 @@ describe.skipIf(!hasPrometheus)(
 
     it('show the rates, batch sizes and latency of a known load', async () => {
       const [batches, recordsPerBatch] = [30, 10]
-      const scrapedAfter = (ms: number): Promise<boolean> =>
+      const scrapedAfter = (ms: number): Promise<number> =>
         until(async () => {
           const [scrape] = await prometheus.query(
             `timestamp(logloom_build_info{instance="${instance}"})`,
           )
-          return Number(scrape?.value[1]) * 1000 > ms
+          const atMs = Math.round(Number(scrape?.value[1]) * 1000)
+          return atMs > ms && atMs
         })
       await client.admin().createTopic('known')
-      await scrapedAfter(Date.now())
-      const sinceMs = Date.now()
-      await scrapedAfter(sinceMs)
+      // `rate()` extrapolates to its window's start, but less for a counter near 0, which would shift the quantiles.
+      const sinceMs = (await scrapedAfter(Date.now())) - 1
       const producer = client.producer()
       const records = Array.from({ length: recordsPerBatch }, () => ({
         topic: 'known',
@@ -150,7 +150,7 @@ describe.skipIf(!hasPrometheus)(
           expect(offset).toBeLessThan(batches * recordsPerBatch)
       const [partition] = (await client.admin().describeTopic('known')).partitions
       const bytes = partition?.bytes ?? 0
-      // `rate()` extrapolates to both ends of its window, which adds less to a longer one.
+      // `rate()` extrapolates to the end of its window, which adds less to a longer one.
       await scrapedAfter(Math.max(Date.now(), sinceMs + 8000))
       const overview = view('overview')
       const value = async (title: string): Promise<number> =>
@@ -164,7 +164,7 @@ describe.skipIf(!hasPrometheus)(
         await eventually(
           async () => ((await value(title)) * (Date.now() - sinceMs)) / 1000 / total,
         ).toSatisfy((ratio: number) => ratio > 0.99 && ratio < 1.25, title)
-      // The sum and the count are extrapolated alike, except that neither goes below 0.
+      // The sum and the count are extrapolated alike.
       await eventually(() => value('Records per batch')).toBeCloseTo(recordsPerBatch, 0)
       await eventually(() => value('Batch size')).toBeCloseTo(bytes / batches, -2)
       const [p50, p99] = [await value('Produce p50'), await value('Produce p99')]
