@@ -160,6 +160,9 @@ export class MirrorOperator {
       await strict.until('the writes while paused', progressMs, () => clients.acked >= written)
       const tail = Math.min(...this.statuses().map(status => status.tail ?? Infinity))
       const isTrimmed = (broker: Broker): boolean => {
+        // A live segment in tiered storage keeps the trim point, and later ones are deleted instead.
+        const { segments } = broker['engine'].options.log.chain
+        if (segments.some(({ isTrimmed, end = 0 }) => isTrimmed && end > tail)) return true
         const { live, total } = broker.logBytes
         const bytesMax = 4 * live + 20_000 + (knobs.get('mirror.heldBytes')?.value ?? 0)
         return total < bytesMax && broker.describeLog().trim > tail
