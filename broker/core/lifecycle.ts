@@ -199,6 +199,8 @@ export class Lifecycle {
   private async replay(): Promise<void> {
     const { engine } = this
     const { machine, applier } = engine
+    // The log may have no quorum without the nodes that were fenced.
+    engine.mirroring.checkFence()
     const tail = await engine.barrier.checkTail()
     if (machine.applied > tail)
       throw new LogloomError(

@@ -21,6 +21,7 @@ interface BarrierHost {
   readonly applier: Applier
   readonly stopping: AbortController
   readonly failure: Error | undefined
+  readonly isOpen: boolean
   fail(error: Error): void
 }
 
@@ -87,6 +88,8 @@ export class ReadBarrier {
         if (error instanceof ForeignSealError || error instanceof NotOwnerError)
           this.host.fail(error)
         if (!isUnavailable(error) || this.host.stopping.signal.aborted) throw error
+        // A broker that fails during its start is not closed until this returns.
+        if (this.host.failure !== undefined && !this.host.isOpen) throw error
         await this.healer.heal(index, (error as Error).message)
       }
     }

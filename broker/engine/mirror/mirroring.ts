@@ -62,10 +62,15 @@ export class Mirroring {
     return this.gate.waitMs >= blockedMs
   }
 
-  /** Call it before the replay. @throws NODE_FENCED */
-  start(): void {
+  /** @throws NODE_FENCED if the chain records a promotion */
+  checkFence(): void {
     const { mirror } = this.context.log.chain
     if (mirror?.failure === 'promoted') throw promotedError(mirror)
+  }
+
+  /** Call it before the replay. @throws NODE_FENCED */
+  start(): void {
+    this.checkFence()
     this.onChainChanged()
     this.running = this.run()
   }
