@@ -2,7 +2,6 @@
 
 import { cp, rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { disasterRecoveryLevel } from '../../../../broker/state/feature-level.ts'
 import {
@@ -19,6 +18,7 @@ import {
   untilMirrored,
   writeGarbage,
 } from '../../../support/broker/start/mirrored.ts'
+import { takeOver } from '../../../support/broker/start/take-over.ts'
 import { errorResponse } from '../../../support/loglets/s3/fake-s3.ts'
 import { until } from '../../../support/until.ts'
 
@@ -118,12 +118,6 @@ async function withBackup(): Promise<
   await original.close()
   await rm(primary.data, { recursive: true })
   return { ...setup, data }
-}
-
-async function takeOver(data: string): Promise<void> {
-  const directory = await openDataDirectory(data)
-  directory.origin.claim(true)
-  directory.release()
 }
 
 const untilDiverged = ({ broker }: RunningBroker): Promise<unknown> =>

@@ -2,7 +2,6 @@
 
 import { cp, rm } from 'node:fs/promises'
 import { expect, it } from 'vitest'
-import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { disasterRecoveryLevel } from '../../../../broker/state/feature-level.ts'
 import {
@@ -18,6 +17,7 @@ import {
   untilMirrored,
   writeGarbage,
 } from '../../../support/broker/start/mirrored.ts'
+import { takeOver } from '../../../support/broker/start/take-over.ts'
 import { until } from '../../../support/until.ts'
 
 const problemsOf = ({ broker }: RunningBroker): string => broker.health().problems.join('\n')
@@ -138,9 +138,7 @@ it('neither a copy of the directory nor a restored one overwrites it', async () 
   await until(() => problemsOf(copy).includes('logloom log takeover'))
   for (let i = 0; i < 5; i++) await send(copy, 'other')
   await copy.close()
-  const directory = await openDataDirectory(data)
-  directory.origin.claim(true)
-  directory.release()
+  await takeOver(data)
   const restored = await startLocal({ data })
   await until(() => restored.broker.describeMirror()?.state === 'diverged')
   expect(problemsOf(restored)).toContain('has entries that this log lacks')

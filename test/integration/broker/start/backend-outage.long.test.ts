@@ -4,7 +4,6 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
-import { openDataDirectory } from '../../../../broker/host/data-directory.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { BlockLogletProvider } from '../../../../loglets/block/block-provider.ts'
 import type { LogletProvider } from '../../../../loglets/contract.ts'
@@ -19,6 +18,7 @@ import { ZooKeeperLogletProvider } from '../../../../loglets/zookeeper/zookeeper
 import { SimZooKeeper } from '../../../simulation/sim-zookeeper.ts'
 import { clusterSecret } from '../../../support/broker/cluster/storage-brokers.ts'
 import { read, write } from '../../../support/broker/start/bucket.ts'
+import { takeOver } from '../../../support/broker/start/take-over.ts'
 import { withDirectory } from '../../../support/broker-process.ts'
 import { FakeEtcd } from '../../../support/loglets/etcd/fake-etcd.ts'
 import { FakeKafka } from '../../../support/loglets/kafka/fake-kafka.ts'
@@ -98,12 +98,6 @@ const backends: Readonly<Record<string, Backend>> = {
 }
 
 const removeState = (data: string) => rm(join(data, 'state'), { recursive: true })
-
-async function takeOver(data: string): Promise<void> {
-  const directory = await openDataDirectory(data)
-  directory.origin.claim(true)
-  directory.release()
-}
 
 describe.each(Object.entries(backends))('an outage of %s', (_, backend) => {
   it.each([
