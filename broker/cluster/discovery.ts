@@ -107,7 +107,9 @@ export class Discovery {
           { hint: 'upgrade logloom' },
         )
       const others = brokers.filter(({ node }) => node !== self.node)
-      const own = { ...self, level: Math.max(level, remoteStateLevel), renewals: 0 }
+      // No broker has run on a new log, a mirror or a copy. Its first session must start a timeline.
+      const claimed = level === 0 ? self.level : Math.max(level, remoteStateLevel)
+      const own = { ...self, level: claimed, renewals: 0 }
       return withBrokers(registry, [...others, own])
     })
     this.fence.arm()

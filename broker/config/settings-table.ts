@@ -130,6 +130,15 @@ const storage = {
     '',
     'id of a loss on S3 or etcd to accept, from the `LOG_LOST` error of a start',
   ),
+  assumeLoss: flag(
+    false,
+    'make offsets jump when a synchronous mirror is promoted, or at the first start on a copy',
+  ),
+  offsetJump: count(
+    2 ** 32,
+    'offsets that a partition skips after a loss; if it has lost more records, offsets are reused',
+    { max: 2 ** 32 },
+  ),
   loglet: text(
     'striped:auto:file',
     'loglet spec for a new log; change an existing log with `logloom log switch`',

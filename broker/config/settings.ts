@@ -20,8 +20,10 @@ export type Settings = { readonly [K in SettingName]: ValueOf<DeclaredSettings[K
 
 /** The defaults of the settings that a program for release 0.14.0 does not know. */
 export const addedSettings = {
+  assumeLoss: false,
   fromStorage: '',
   label: [],
+  offsetJump: 2 ** 32,
   promote: false,
   rack: '',
   removeMirror: '',

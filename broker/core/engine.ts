@@ -39,6 +39,7 @@ import { SpaceMonitor } from '../engine/space/space-monitor.ts'
 import { storeBackpressure, storeRetryAfterMs } from '../engine/store-backpressure.ts'
 import { ClockGuard } from '../engine/time/clock-guard.ts'
 import { clockTask } from '../engine/time/clock-task.ts'
+import { TimelineStarter } from '../engine/timeline-starter.ts'
 import { BackgroundTasks } from '../host/background-tasks.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
@@ -67,6 +68,7 @@ export class Engine {
   readonly clockGuard: ClockGuard
   readonly options: BrokerOptions
   readonly machine: StateMachine
+  readonly timelines: TimelineStarter
   readonly cache: TailCache
   readonly applier: Applier
   readonly proposer: Proposer
@@ -129,6 +131,7 @@ export class Engine {
       propose: command => this.propose(command),
     })
     this.checkClock = clockTask(this.clockGuard, options)
+    this.timelines = new TimelineStarter(options, settings, machine)
     this.cache = new TailCache(settings.tailCacheBytes)
     this.reader = new Reader({
       log,
@@ -187,6 +190,7 @@ export class Engine {
       onLost: (from, to) => {
         if (!isPromotionGap(log.chain, from))
           this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`)
+        if (!this.isClosing) this.proposer.onSessionLost()
       },
       onFatal,
       onUnavailable: error => this.barrier.backOffAndRefresh(machine.applied, error),
@@ -205,7 +209,14 @@ export class Engine {
       stamp: () => this.clockGuard.stamp(),
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
       hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
-      withOpen: () => [...this.levels.finalizeCommands(), ...this.clockGuard.openCommands()],
+      withOpen: () => {
+        const finalize = this.levels.finalizeCommands()
+        return [
+          ...finalize,
+          ...this.clockGuard.openCommands(),
+          ...this.timelines.openCommands(finalize),
+        ]
+      },
       beforeReopen: () => this.beforeReopen(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),

@@ -47,7 +47,7 @@ export class Lifecycle {
         await lifecycle.checkpointAfterLoss()
         await options.clockSource?.refreshClocks()
         if (!options.readOnly) engine.clockGuard.start(loadClockState(options, engine.machine))
-        await engine.proposer.open()
+        await lifecycle.openFirstSession()
         await lifecycle.checkMirror()
       } catch (error) {
         const cause = engine.failure ?? error
@@ -134,6 +134,14 @@ export class Lifecycle {
     await engine.persister.close()
   }
 
+  /** No client is served before the log is recovered. */
+  private async openFirstSession(): Promise<void> {
+    const { options, proposer, timelines } = this.engine
+    if (!options.readOnly) await timelines.inspect()
+    await proposer.open()
+    await Promise.all(timelines.finishStart().map(command => proposer.propose(command)))
+  }
+
   /** @throws NODE_FENCED if the mirror was promoted while this broker was down */
   private async checkMirror(): Promise<void> {
     const { engine } = this
@@ -191,7 +199,9 @@ export class Lifecycle {
       tasks.every('session-watch', stampEveryMs, heartbeat),
       tasks.every('feature-level', finalizeCheckMs, async () => {
         for (const command of engine.levels.finalizeCommands()) await proposer.propose(command)
-        return engine.levels.has(featureLevel) ? taskDone : undefined
+        const isFinal = engine.levels.has(featureLevel)
+        await engine.timelines.beginAfterUpgrade(command => proposer.propose(command))
+        return isFinal ? taskDone : undefined
       }),
     )
   }

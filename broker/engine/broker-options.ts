@@ -59,6 +59,10 @@ export interface BrokerSettings {
   readonly tierAfterBytes: number
   /** Loglet spec to which sealed volatile segments are copied; undefined if the broker has no data directory. */
   readonly durableSpec?: string
+  /** How far each partition's offsets jump after a loss. */
+  readonly offsetJump: number
+  /** Whether offsets also jump at the first start on a copy. */
+  readonly assumeLoss: boolean
   /** Whether other brokers append to the same log. Enables tail following, heartbeats and state hash checks. */
   readonly shared: boolean
   /** Interval at which an idle broker on a shared log appends a heartbeat (a `stamp` command). */
@@ -91,6 +95,8 @@ export const defaultBrokerSettings: BrokerSettings = {
   storage: '',
   tierAfterMs: 86_400_000,
   tierAfterBytes: 10 * 2 ** 30,
+  offsetJump: 2 ** 32,
+  assumeLoss: false,
   shared: false,
   stampEveryMs: 2000,
   sessionTimeoutMs: 15_000,
@@ -145,6 +151,10 @@ export interface BrokerOptions {
   /** Set if `log` is a private fork of another log. */
   readonly readOnly?: ReadOnlyMode | undefined
   readonly nodeId: string
+  /** See `DirectoryOrigin.copyId`. */
+  readonly directoryCopyId?: string | undefined
+  /** The id of a new log's first topic. If it is random, clients can tell its topics from another log's. Default: 1. */
+  readonly firstTopicId?: number
   readonly settings?: Partial<BrokerSettings>
   readonly observe?: BrokerObserver
   /** Additional findings for `health`, for example about the disk and the cluster. */

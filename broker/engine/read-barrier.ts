@@ -7,6 +7,7 @@ import { ForeignSealError } from '../../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { errorTable, LogloomError } from '../../wire/errors.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
+import type { StateMachine } from '../state/state-machine.ts'
 import type { Applier } from './applier.ts'
 import type { BrokerOptions } from './broker-options.ts'
 import { Healer, isUnavailable } from './healer.ts'
@@ -19,6 +20,7 @@ const unavailableRetryMs = 50
 interface BarrierHost {
   readonly options: Pick<BrokerOptions, 'log' | 'clock' | 'random' | 'logger'>
   readonly applier: Applier
+  readonly machine: Pick<StateMachine, 'applied' | 'history'>
   readonly stopping: AbortController
   readonly failure: Error | undefined
   readonly isOpen: boolean
@@ -136,5 +138,8 @@ export class ReadBarrier {
     }
     this.host.applier.advance(tail)
     await this.host.applier.appliedUpTo(tail)
+    // Until the next session has made the offsets jump, a reader that was ahead would be out of range.
+    const { applier, machine } = this.host
+    while (machine.history.pendingLosses.length > 0) await applier.appliedUpTo(machine.applied + 1)
   }
 }

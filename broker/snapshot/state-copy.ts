@@ -117,7 +117,11 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
         revocations: [...registry.revocations.all()],
       }
     : undefined
-  const { nextProducerId } = machine.producers
+  // An archive's ids must be below this one.
+  const nextProducerId = producers.reduce(
+    (next, { id }) => Math.max(next, id + 1),
+    machine.producers.nextProducerId,
+  )
   const [oldest] = machine.transactions.registry.open()
   const openForMs = includesOpen || oldest === undefined ? 0 : Math.max(1, time - oldest.startedAt)
   const groupConfigs = [...machine.groupConfigs.byName]

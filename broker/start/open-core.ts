@@ -1,5 +1,6 @@
 // Opens the part of a broker that needs no clients: its cluster node, log and state. start-broker.ts adds the gateway.
 
+import { randomInt } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
@@ -183,6 +184,9 @@ export async function openCore(
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
     readOnly,
     nodeId,
+    // With `storage`, the directory is only a cache.
+    directoryCopyId: settings.storage === '' ? directory?.origin.copyId : undefined,
+    firstTopicId: randomInt(2 ** 14, 2 ** 20),
     settings: {
       ...settings,
       shared: cluster !== undefined,

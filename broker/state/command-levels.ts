@@ -25,6 +25,7 @@ import {
   sharesLevel,
   snapshotsLevel,
   subjectsLevel,
+  timelinesLevel,
   tooOld,
 } from './feature-level.ts'
 import type { RestoredSecurityEntry, RestoredShareGroup } from './restore/commands.ts'
@@ -44,6 +45,7 @@ const levels: LevelTable = {
   stamp: () => firstFeatureLevel,
   void: () => firstFeatureLevel,
   finalizeLevel: ({ level }) => level,
+  beginTimeline: () => timelinesLevel,
   reportClock: () => longRunLevel,
   correctTime: () => longRunLevel,
   // The level gate also checks the level that the application states for the command.

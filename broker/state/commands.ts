@@ -7,6 +7,7 @@
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
 import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
+import type { BeginTimeline } from './history/commands.ts'
 import type { ProducerIdentity } from './producers/producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
 import type { SecurityCommand } from './security/commands.ts'
@@ -192,6 +193,7 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       /** Requires feature level 24. */
       readonly downtime?: Downtime
     }
+  | BeginTimeline
   | ReportClock
   | CorrectTime
   | ApplicationCommand

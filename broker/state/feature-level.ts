@@ -72,6 +72,8 @@ export const groupedBlocksLevel = 27
 export const disasterRecoveryLevel = 28
 /** Hidden topics without a fixed end, for `logloom import`. */
 export const importLevel = 28
+/** Timelines, random producer ids, and one recovery for each kind of loss. */
+export const timelinesLevel = 29
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

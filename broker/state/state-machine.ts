@@ -34,10 +34,11 @@ import type { Coordinated, GroupCommand } from './groups/commands.ts'
 import { GroupConfigs } from './groups/group-configs.ts'
 import { GroupMachine } from './groups/group-machine.ts'
 import { GroupRegistry } from './groups/registry.ts'
+import { History, type Loss } from './history/history.ts'
+import { applyLoss, beginTimeline, type RecoveryParts } from './history/recover.ts'
 import { LogMeter } from './index/log-meter.ts'
 import { ProducerMachine } from './producers/producer-machine.ts'
 import { Producers } from './producers/producers.ts'
-import { isImport, markLoss } from './restore/hidden-topics.ts'
 import { RestoreMachine } from './restore/restore-machine.ts'
 import { SecurityMachine } from './security/security-machine.ts'
 import { SecurityRegistry } from './security/security-registry.ts'
@@ -53,10 +54,9 @@ import type { CorrectTime } from './time/commands.ts'
 import { correctState } from './time/correct-state.ts'
 import { LogTime } from './time/log-time.ts'
 import { AppendMachine } from './topics/append-machine.ts'
-import { otherLossMark } from './topics/lost-ranges.ts'
 import { TopicMachine } from './topics/topic-machine.ts'
 import { TopicRegistry } from './topics/topic-registry.ts'
-import { isHidden, lostOffsets } from './topics/topics.ts'
+import { lostOffsets } from './topics/topics.ts'
 import { TouchedPartitions } from './topics/touched-partitions.ts'
 import { TransactionMachine } from './transactions/transaction-machine.ts'
 import { unpackTrusted } from './trusted-frame.ts'
@@ -90,10 +90,6 @@ export interface MachineChanges {
 
 type HoldRow = [hold: string, begunAt: number, until: number]
 
-/** How far producer ids jump over discarded entries. */
-const lostProducerIds = 2 ** 24
-/** How far the ids of topics and ACLs jump at a promotion. */
-const lostTopicIds = 2 ** 22
 const noEffect: ApplyResult = { applied: [] }
 /**
  * The meta row's `version` at `baseLevel`. At higher levels, `version` is the finalized level, because releases up to
@@ -114,6 +110,7 @@ export class StateMachine {
   readonly transactions: TransactionMachine
   readonly applications: Applications
   readonly meter: LogMeter
+  readonly history: History
   /** Changed partitions. The caller clears it. */
   readonly touched = new TouchedPartitions()
   /** Called with each state hash sample in the log. It must not affect the state. */
@@ -121,6 +118,7 @@ export class StateMachine {
   private readonly appendMachine: AppendMachine
   private readonly topicMachine: TopicMachine
   private readonly producerMachine: ProducerMachine
+  private readonly recoveryParts: RecoveryParts
   private readonly hash = new StateHash()
   private appliedLsn = 0
   /** Stays true if apply throws. */
@@ -155,6 +153,7 @@ export class StateMachine {
     this.shares = shares
     this.groupConfigs = new GroupConfigs(store, shares.registry, hash)
     this.meter = new LogMeter(store)
+    this.history = new History(store)
     this.sessions = new Sessions(store)
     this.time = new LogTime(this.sessions, topics.timeCorrections)
     this.sessions.onClose = session => groups.sessionClosed(session.id, this.time.now)
@@ -174,6 +173,7 @@ export class StateMachine {
     this.transactions = transactions
     this.appendMachine = new AppendMachine({ ...common, transactions })
     this.topicMachine = new TopicMachine({ ...common, transactions, restores, meter })
+    this.recoveryParts = { ...common, transactions, history: this.history, security: this.security }
     const meta = store.get(metaKey)
     if (meta !== undefined) this.load(unpackTrusted(meta))
     applications.load()
@@ -191,6 +191,7 @@ export class StateMachine {
     this.topics.firstOffset = (row.firstOffset as number | undefined) ?? 0
     this.meter.trimPoint = (row.trimPoint as number | undefined) ?? 0
     this.producers.nextProducerId = row.nextProducerId as number
+    this.producers.nextRandomId = row.nextRandomId as number | undefined
     // Absent in states that predate groups.
     this.groups.registry.nextGroupId = (row.nextGroupId as number | undefined) ?? 1
     this.shares.registry.nextShareGroupId = (row.nextShareGroupId as number | undefined) ?? 1
@@ -255,63 +256,16 @@ export class StateMachine {
     this.appliedLsn = to
   }
 
-  /**
-   * Skips lost positions. Their content is unknown, so each partition's next offset jumps ahead and all sessions end,
-   * which ensures that no offset or sequence is reused. The cause is recorded as described in lost-ranges.ts.
-   */
+  /** Skips lost positions. Their content is unknown, so all sessions end, and the next one recovers the state. */
   lose(from: number, to: number, isPowerCut = false): void {
-    this.expectPosition(from)
-    const start = isPowerCut || this.level < integrityLevel ? 0 : otherLossMark
-    this.transactions.abortAll({
-      time: this.time.now,
-      effectLsn: from,
-      entryLsn: from,
-      session: -1,
-    })
-    for (const topic of this.topics.byId.values()) {
-      if (isHidden(topic) && isImport(topic)) {
-        markLoss(this.topics, topic, from)
-        continue
-      }
-      // A topic that was already closed cannot have lost anything.
-      for (const partition of topic.status === 'closed' ? [] : topic.partitions) {
-        this.topics.append(partition, {
-          base: partition.next,
-          span: lostOffsets,
-          count: 0,
-          lsn: from,
-          start,
-          length: 0,
-          effectLsn: from,
-          timestamp: this.time.now,
-          maxTimestamp: partition.maxTimestamp,
-        })
-        this.touched.add(partition)
-      }
-    }
-    this.applications.lost()
-    this.sessions.closeAll()
-    this.sessions.term = from
-    this.hash.string('lost')
-    this.hash.number(from)
-    this.hash.number(to)
-    this.appliedLsn = to
+    this.skipLost({ from, kind: isPowerCut ? 'power-cut' : 'unreadable' }, to)
   }
 
-  /**
-   * Skips the discarded end of a log, with one jump for each `lostSpan`. Its entries may have created partitions and
-   * producers too, so later ones do not get their offsets and ids. Readers treat the gap of a promotion as they do that
-   * of a power cut: the operator has accepted the risk, and the state is that of the entries that survived.
-   */
+  /** Skips the discarded end of a log, as one loss for each `lostSpan`. */
   discard(from: number, to: number, isPromotion = false): void {
+    const kind = isPromotion ? 'promotion' : 'discarded'
     for (let at = from; at < to; at += lostSpan) {
-      this.lose(at, Math.min(to, at + lostSpan), isPromotion)
-      this.topics.firstOffset += lostOffsets
-      this.producers.nextProducerId += lostProducerIds
-      if (!isPromotion) continue
-      // Clients keep running through a promotion, with the ids that they know.
-      this.topics.nextTopicId += lostTopicIds
-      this.security.registry.nextAclId += lostTopicIds
+      this.skipLost({ from: at, kind }, Math.min(to, at + lostSpan))
     }
   }
 
@@ -339,6 +293,7 @@ export class StateMachine {
     this.groupConfigs.takeChanges(ops)
     this.security.registry.takeChanges(ops)
     this.meter.takeChanges(ops)
+    this.history.takeChanges(ops)
     ops.push({
       type: 'put',
       key: metaKey,
@@ -350,6 +305,7 @@ export class StateMachine {
         term: this.sessions.term,
         nextTopicId: this.topics.nextTopicId,
         nextProducerId: this.producers.nextProducerId,
+        ...(this.history.hasBegun && { nextRandomId: this.producers.nextRandomId }),
         nextTransaction: this.transactions.registry.nextNumber,
         nextGroupId: this.groups.registry.nextGroupId,
         nextShareGroupId: this.shares.registry.nextShareGroupId,
@@ -377,6 +333,17 @@ export class StateMachine {
     if (lsn !== this.appliedLsn) throw new Error(`apply at ${lsn}, expected ${this.appliedLsn}`)
   }
 
+  private skipLost(loss: Loss, to: number): void {
+    this.expectPosition(loss.from)
+    applyLoss(this.recoveryParts, loss, this.time.now, this.level)
+    this.sessions.closeAll()
+    this.sessions.term = loss.from
+    this.hash.string('lost')
+    this.hash.number(loss.from)
+    this.hash.number(to)
+    this.appliedLsn = to
+  }
+
   private open(lsn: number, entry: ParsedEntry): ApplyResult {
     const command = entry.commands[0]?.command
     if (command?.type !== 'open')
@@ -396,8 +363,21 @@ export class StateMachine {
     if (this.sessions.live.size === 1) this.groups.restartTimeouts(this.time.now)
     this.hash.string(node)
     this.hash.number(lsn)
-    for (const { command: next } of entry.commands)
+    const context = { time: this.time.now, effectLsn: lsn, entryLsn: lsn, session: lsn }
+    for (const { command: next } of entry.commands) {
       if (next.type === 'finalizeLevel') this.finalize(next.level)
+      else if (next.type === 'beginTimeline') beginTimeline(this.recoveryParts, next, context)
+    }
+    // Its broker has encoded the entry before it learned of `timelinesLevel`.
+    if (this.history.pendingLosses.length > 0) {
+      const defaults = {
+        seed: this.history.logId,
+        nextTopicId: 1,
+        offsetJump: lostOffsets,
+        copies: [],
+      }
+      beginTimeline(this.recoveryParts, { type: 'beginTimeline', ...defaults }, context)
+    }
     return { applied: [], opened: { id: lsn, node, incarnation } }
   }
 
@@ -550,6 +530,9 @@ export class StateMachine {
         break
       case 'finalizeLevel':
         this.finalize(command.level)
+        break
+      case 'beginTimeline':
+        beginTimeline(this.recoveryParts, command, context)
         break
       case 'reportClock': {
         const session = this.sessions.live.get(context.session)

@@ -23,6 +23,7 @@ import {
   RowsError,
 } from '../../snapshot/rows.ts'
 import { internalTopicsLevel } from '../../state/feature-level.ts'
+import { lostProducerIds } from '../../state/history/recover.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
 import { isImport } from '../../state/restore/hidden-topics.ts'
 import { isHidden, type TopicState } from '../../state/topics/topics.ts'
@@ -254,7 +255,10 @@ export const restoreState: OpHandler<'restoreState'> = async (
     type: 'restoreState',
     restore,
     ...rows,
-    ...(nextProducerId === undefined ? {} : { nextProducerId }),
+    // The source may have issued more ids after the snapshot.
+    ...(nextProducerId === undefined
+      ? {}
+      : { nextProducerId: Math.min(nextProducerId, 2 ** 52) + lostProducerIds }),
   })
   return { ...decision.result }
 }

@@ -116,6 +116,7 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   finalizeLevel: 90,
   reportClock: 122,
   correctTime: 123,
+  beginTimeline: 124,
   alterGroupConfig: 116,
   deleteShareOffsets: 117,
 }

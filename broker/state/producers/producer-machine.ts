@@ -91,7 +91,7 @@ export class ProducerMachine {
       } satisfies ServiceResponse<'initProducer'>)
     }
     const known = this.producers.get(producerId)
-    if (producerId >= this.producers.nextProducerId || producerId < 1)
+    if (!this.producers.mayBeIssued(producerId) || producerId < 1)
       return rejectedUnstored('UNKNOWN_PRODUCER', `producer ${producerId} was never issued`, {
         producerId,
       })

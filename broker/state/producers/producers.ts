@@ -30,6 +30,9 @@ const evictedOneIn = 10
 /** Log time after which an idle transactional id expires (Kafka's transactional.id.expiration.ms). */
 export const transactionalIdExpirationMs = 7 * 86_400_000
 
+/** Each timeline issues ids from a random point in the 2⁴⁸ ids from here. No sequential id is this large. */
+const randomIdsFrom = 2 ** 48
+
 export interface Producer {
   readonly id: number
   epoch: number
@@ -48,7 +51,10 @@ interface Owned {
 }
 
 export class Producers {
+  /** Ids are sequential until the first timeline. Lower ids than this may have been issued. */
   nextProducerId = 1
+  /** The next id in the range of the current timeline, if there is one. */
+  nextRandomId: number | undefined
   private readonly store: StateStore
   private readonly producers = new Map<number, Producer>()
   private readonly byTransactionalId = new Map<string, Producer>()
@@ -115,13 +121,29 @@ export class Producers {
     return this.producers.values()
   }
 
+  /** Continues with ids that no lost entry, copy or other log has issued. `random` has 48 bits. */
+  beginRange(random: number): void {
+    this.nextRandomId = randomIdsFrom + random
+  }
+
+  /** Whether the id may have been issued, by this log or by one that it has replaced. */
+  mayBeIssued(id: number): boolean {
+    const isRandom = id >= randomIdsFrom && id < 4 * randomIdsFrom
+    return id < this.nextProducerId || (isRandom && this.nextRandomId !== undefined)
+  }
+
   allocate(logTime: number, transactionalId?: string, owner?: string): Producer {
-    return this.insert(this.nextProducerId++, 0, logTime, { transactionalId, owner })
+    // A client may use a random id that it was not given.
+    while (this.nextRandomId !== undefined && this.producers.has(this.nextRandomId)) {
+      this.nextRandomId++
+    }
+    const id = this.nextRandomId === undefined ? this.nextProducerId++ : this.nextRandomId++
+    return this.insert(id, 0, logTime, { transactionalId, owner })
   }
 
   /** Restores a transactional producer from another cluster. It keeps its id unless that is taken. */
   restore(id: number, epoch: number, logTime: number, transactionalId: string): Producer {
-    if (this.producers.has(id) || id >= this.nextProducerId)
+    if (this.producers.has(id) || !this.mayBeIssued(id))
       return this.allocate(logTime, transactionalId)
     return this.insert(id, epoch, logTime, { transactionalId })
   }
@@ -171,7 +193,7 @@ export class Producers {
   ): Decision {
     let producer = this.producers.get(identity.id)
     if (producer === undefined || identity.epoch > producer.epoch) {
-      if (identity.sequence !== 0 || identity.id >= this.nextProducerId)
+      if (identity.sequence !== 0 || !this.mayBeIssued(identity.id))
         return rejectedUnstored(
           'UNKNOWN_PRODUCER',
           `producer ${identity.id} with epoch ${identity.epoch} is unknown`,
@@ -223,7 +245,7 @@ export class Producers {
     decide: () => Decision,
   ): Decision {
     const { id, epoch, sequence } = identity
-    if (id >= this.nextProducerId)
+    if (!this.mayBeIssued(id))
       return rejectedUnstored('UNKNOWN_PRODUCER', `producer ${id} was never issued`, {
         producerId: id,
       })

@@ -27,6 +27,7 @@
 //   26 entity                        client quota, by its entity as JSON
 //   27 mechanism principal           SCRAM credential
 //   28 minter 0 subject              revocation of a subject
+//   29                               the log's id and timelines (history/history.ts)
 //   31 hash                          a group's configs, by a hash of its name
 //   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
@@ -38,6 +39,7 @@ import { ContentHash } from '../checkpoints/content-hash.ts'
 
 export const metaKey = Uint8Array.of(1)
 export const migrationKey = Uint8Array.of(24)
+export const historyKey = Uint8Array.of(29)
 export const allKeys = { low: Uint8Array.of(0), high: new Uint8Array(32).fill(0xff) }
 
 export const topicKey = (topicId: number): Uint8Array => key(2, [topicId])

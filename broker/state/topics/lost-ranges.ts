@@ -15,9 +15,18 @@ import { type IndexEntry, lostOffsets } from './topics.ts'
 
 /** No batch can start at this byte of a log entry. */
 export const otherLossMark = 2 ** 32 - 1
+/** Marks the jump of a power cut, a promotion or a restored copy, from the first timeline on. */
+export const expectedLossMark = 2 ** 32 - 2
+
+/** The `start` of the index entry for a jump. */
+export function jumpEntryMark(isExpected: boolean, hasTimelines: boolean): number {
+  if (!isExpected) return otherLossMark
+  return hasTimelines ? expectedLossMark : 0
+}
 
 /** Whether the entry represents offsets that were skipped after a power cut, or after a promotion. */
 export function isPowerCut({ length, span, start, lsn }: IndexEntry, chain: Chain): boolean {
+  if (length === 0 && start === expectedLossMark) return true
   if (length > 0 || span !== lostOffsets || start === otherLossMark) return false
   // The entry was restored from a snapshot, so its position says nothing about the cause.
   if (start > 0) return true

@@ -125,6 +125,11 @@ export class TransactionMachine {
     for (const transaction of this.registry.open()) this.finish(transaction, false, context)
   }
 
+  /** Fences the transactions that a recovery may have touched. */
+  interrupt(context: ApplyContext): void {
+    this.abortAll(context)
+  }
+
   /** Removes the transactions of the listed producers that have expired. */
   producersExpired(producerIds: readonly number[], context: ApplyContext): void {
     for (const id of producerIds) {
