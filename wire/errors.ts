@@ -29,11 +29,12 @@ const retriableCodes: ReadonlySet<string> = new Set<ErrorCode>([
   'PEER_DUPLICATE',
 ])
 
-/** The cause of an SDK warning: a likely bug, a slow or failing connect, lost records, a failed job, or SQL. */
+/** The cause of an SDK warning: a likely bug, a slow or failing connect, a loss or restore, a failed job, or SQL. */
 export type WarningCode =
   | 'LOGLOOM_MISTAKE'
   | 'LOGLOOM_CONNECTION'
   | 'LOGLOOM_RECORDS_LOST'
+  | 'LOGLOOM_HISTORY_CHANGED'
   | 'LOGLOOM_QUEUE'
   | 'LOGLOOM_SQL'
 

@@ -13,6 +13,9 @@ import type { Claim } from '../state/groups/claim.ts'
 import type { Group } from '../state/groups/group.ts'
 import type { GroupConfig } from '../state/groups/group-configs.ts'
 import { type MemberView, memberViewOf } from '../state/groups/member-view.ts'
+import { findDivergence, findResumePoint, type ResumePoint } from '../state/history/divergence.ts'
+import type { History } from '../state/history/history.ts'
+import type { TimelineToken } from '../state/history/timeline-token.ts'
 import type { Producer, Producers } from '../state/producers/producers.ts'
 import type { SecurityView } from '../state/security/security-registry.ts'
 import { addTo, removeFrom } from '../state/set-map.ts'
@@ -45,6 +48,30 @@ export class StateView {
 
   get applied(): number {
     return this.machine.applied
+  }
+
+  /** See {@link StateMachine.visiblePosition}. */
+  get visiblePosition(): number {
+    return this.machine.visiblePosition
+  }
+
+  get history(): History {
+    return this.machine.history
+  }
+
+  /** See {@link findDivergence}. */
+  findDivergence(token: TimelineToken, seen: number): ReturnType<typeof findDivergence> {
+    return findDivergence(this.machine, token, seen)
+  }
+
+  /** See {@link findResumePoint}. */
+  findResumePoint(
+    token: TimelineToken,
+    topic: TopicState,
+    state: PartitionState,
+    offset: number,
+  ): ResumePoint {
+    return findResumePoint(this.machine, token, topic, state, offset)
   }
 
   get liveSessions(): number {

@@ -27,6 +27,7 @@ import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { helloReply } from './hello.ts'
+import type { HistoryTracker } from './history-tracker.ts'
 import { InboundFlow, type MessageHandler } from './inbound.ts'
 import type { SessionOperation } from './operations.ts'
 import { Output } from './output.ts'
@@ -71,6 +72,8 @@ export class Connection
   private readonly handshake: Handshake
   /** Set after the handshake if the client uses them. */
   private heartbeats: Heartbeats | undefined
+  /** Set after the handshake if the client tracks the log's history. */
+  private history: HistoryTracker | undefined
   /** Set once the handshake is complete. */
   private authenticated: Authenticated | undefined
 
@@ -161,11 +164,12 @@ export class Connection
 
   /** Sends a server-initiated frame whose last field is already encoded. */
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void {
-    if (!this.closed) this.write(packFramePrefix(frame, lastKey), ...packed)
+    if (this.beginFrame())
+      this.write(packFramePrefix(this.history?.stamp(frame) ?? frame, lastKey), ...packed)
   }
 
   pushShared(message: SharedMessage): void {
-    if (this.closed) return
+    if (!this.beginFrame()) return
     this.heartbeats?.onOutput(message.chunks)
     this.afterWrite(this.output.writeShared(message))
   }
@@ -266,7 +270,8 @@ export class Connection
     context.load.connectionLimiter.onHandshake(this.socket)
     this.socket.raiseMessageLimit?.(writeFrameBytesMax(context.settings))
     this.handshake.end()
-    this.send({ id, ...helloReply(context, principal) })
+    this.send({ id, ...helloReply(context, principal), ...this.handshake.history?.check() })
+    this.history = this.handshake.history
     const { hasHeartbeats, wantsFragments = false } = this.handshake.client
     if (hasHeartbeats) this.heartbeats = new Heartbeats(context.settings)
     this.output.isFragmented = wantsFragments
@@ -367,7 +372,7 @@ export class Connection
   private async replyInSlices(frame: Frame, longList: string): Promise<void> {
     try {
       const chunks = await packSliced(frame, longList)
-      if (!this.closed) this.write(...chunks)
+      if (this.beginFrame()) this.write(...chunks)
     } catch (error) {
       this.replyFailed(frame, error)
     }
@@ -379,9 +384,23 @@ export class Connection
     this.send({ id, error: toClientError(this.context, error, 'reply').toWire() })
   }
 
+  /** Announces a new timeline before anything that depends on it. @returns false if the connection is closed */
+  private beginFrame(): boolean {
+    const { history } = this
+    if (this.closed || history === undefined) return !this.closed
+    if (history.hasDiverged) {
+      // This may be called in the middle of a push.
+      queueMicrotask(() => this.disconnect('the log has lost entries'))
+      return false
+    }
+    const push = history.takePush()
+    if (push !== undefined) this.write(packFrame(push))
+    return !this.closed
+  }
+
   private send(frame: Frame): void {
-    if (this.closed) return
-    const bytes = packFrame(frame)
+    if (!this.beginFrame()) return
+    const bytes = packFrame(this.history?.stamp(frame) ?? frame)
     if (this.heartbeats !== undefined && this.output.isFull) this.heartbeats.onExcess(bytes.length)
     this.write(bytes)
   }

@@ -6,6 +6,7 @@ import { type Frame, unpackFrame } from '../../wire/frames/frame.ts'
 import { anonymous, type Principal } from '../security/principal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type ClientInfo, credentialOf, parseHello } from './hello.ts'
+import { HistoryTracker } from './history-tracker.ts'
 
 /** Maximum frame size before authentication. */
 const helloBytesMax = 65_536
@@ -26,6 +27,8 @@ export interface PendingConnection {
 export class Handshake {
   /** From the hello. */
   client: ClientInfo = { name: '', kafkaCodecs: [] }
+  /** Set if the client tracks the log's history. */
+  history: HistoryTracker | undefined
   private readonly context: ServiceContext
   private readonly connection: PendingConnection
   /** Messages that arrived during authentication. */
@@ -67,27 +70,32 @@ export class Handshake {
   }
 
   private hello(bytes: Uint8Array): void {
-    const { authenticator } = this.context
+    const { authenticator, broker } = this.context
     let id: number | null = null
     try {
       const frame: Frame = unpackFrame(bytes)
       if (typeof frame.id === 'number') id = frame.id
       this.client = parseHello(frame)
-      if (!authenticator.required) this.connection.completeHandshake(id, anonymous, [])
+      if (typeof frame.timeline === 'string') this.history = new HistoryTracker(broker, frame)
+      const mustWait = authenticator.required || this.history?.needsCatchUp === true
+      if (!mustWait) this.connection.completeHandshake(id, anonymous, [])
       else void this.authenticate(id, credentialOf(frame) ?? this.connection.offeredToken)
     } catch (error) {
       this.connection.reject(toAuthError(error), id)
     }
   }
 
-  /** The hello timeout keeps running during authentication. */
+  /** The hello timeout keeps running during authentication, and while the broker catches up. */
   private async authenticate(id: number | null, token: string | undefined): Promise<void> {
     const waiting: Uint8Array[] = []
     this.waiting = waiting
     this.connection.suspend()
     try {
-      const { authenticator } = this.context
-      const principal = await authenticator.authenticate(token, this.connection.address)
+      const { authenticator, broker } = this.context
+      const principal = authenticator.required
+        ? await authenticator.authenticate(token, this.connection.address)
+        : anonymous
+      if (this.history?.needsCatchUp === true) await broker.fresh()
       if (!this.ended) this.connection.completeHandshake(id, principal, waiting)
     } catch (error) {
       this.connection.reject(toAuthError(error), id)

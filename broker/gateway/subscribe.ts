@@ -27,6 +27,7 @@ import { filterOf, formatOf, invalid, offsetSpec, rows, topicPartitionOf } from 
 import { read } from './parse/records.ts'
 import type { StreamStart } from './partition-stream.ts'
 import type { PushScheduler, PushSource } from './push-scheduler.ts'
+import { parseResumedStart, type ResumedStart, resolveResumedStart } from './resumed-start.ts'
 import { type Receiver, Subscription } from './subscription.ts'
 import { type Member, SubscriptionSet } from './subscription-set.ts'
 
@@ -36,6 +37,7 @@ const lookupsInFlightMax = 128
 type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs' | 'isClosing' | 'onClosing'>
 
 interface SubscribeRequest extends ReadRequest {
+  readonly resumed: ResumedStart | undefined
   readonly credit: number
   readonly until: number | undefined
   readonly sliced: boolean | undefined
@@ -47,6 +49,8 @@ interface WantedPartition {
   readonly topic: string
   readonly partition: number
   readonly from: OffsetSpec
+  /** It replaces `from`. */
+  readonly resumed: ResumedStart | undefined
   /** The exclusive end offset, unless the partition ends earlier. */
   readonly until: number | undefined
   readonly filter?: RecordFilter | undefined
@@ -71,12 +75,14 @@ interface SubscribeManyRequest extends FormatOptions {
 
 export function parseSubscribe(frame: Frame): SubscribeRequest {
   const [until, topicId] = [optUint(frame, 'until'), optUint(frame, 'topicId')]
+  const resumed = parseResumedStart(frame)
   return {
+    resumed,
     credit: uint(frame, 'credit'),
     until,
     topicId,
     sliced: optBool(frame, 'sliced'),
-    ...read(frame),
+    ...read(resumed ? { ...frame, from: resumed.offset } : frame),
   }
 }
 
@@ -115,12 +121,14 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
     if (slots.has(slot)) throw invalid(frame, `slot ${slot} is listed twice`, 'partitions')
     slots.add(slot)
     const { topic, partition } = topicPartitionOf(row)
-    const [from, until] = [offsetSpec(row, 'from'), optUint(row, 'until')]
+    const resumed = parseResumedStart(row)
+    const [from, until] = [resumed?.offset ?? offsetSpec(row, 'from'), optUint(row, 'until')]
     return {
       slot,
       topic,
       partition,
       from,
+      resumed,
       until,
       filter,
       sliced: optBool(row, 'sliced'),
@@ -242,21 +250,28 @@ async function resolveManagedStart(
   const topic = await manager.find(request.topic, request.topicId)
   manager.onRead(topic)
   const isFresh = (): Promise<void> => Promise.resolve()
-  const start = await startIn(context, topic, request, undefined, format, isFresh)
+  // The values of a stream belong together, so its readers never go back.
+  const resumed = request.resumed && { ...request.resumed, isStrict: true }
+  const start = await startIn(context, topic, { ...request, resumed }, undefined, format, isFresh)
   return request.from === 'beginning' ? { ...start, next: beginningOf(topic) } : start
 }
 
 async function startIn(
   context: ServiceContext,
   topic: TopicState,
-  { partition, from, until: limit, filter, sliced }: WantedPartition,
+  { partition, from, resumed, until: limit, filter, sliced }: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
 ): Promise<ResolvedStart> {
   const state = await context.topics.findPartition(topic, partition, fresh)
+  const divergence =
+    resumed && asOf !== undefined && context.broker.findDivergence(resumed.token, asOf)
+  if (divergence) throw divergence
   const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
-  let next = await startOffset(context, from, topic, partition, past, fresh)
+  let next = resumed
+    ? resolveResumedStart(context.broker, resumed, topic, state)
+    : await startOffset(context, from, topic, partition, past, fresh)
   const until =
     limit === undefined ? past?.end : Math.min(limit, past?.end ?? lastStableOffset(state))
   const last = typeof from === 'object' && 'last' in from ? from.last : undefined

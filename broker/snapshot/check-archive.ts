@@ -36,6 +36,8 @@ export interface ArchiveHead {
   /** Wall clock of the client that took it, ms. */
   readonly takenAt: number
   readonly clusterId: string
+  /** Absent if the log had no timelines. */
+  readonly logId?: number
   /** Broker version. */
   readonly version: string
   readonly nextProducerId: number
@@ -431,6 +433,7 @@ function headOf(path: string, chunk: Chunk): ArchiveHead {
     time: number('time'),
     takenAt: number('takenAt'),
     clusterId: text('clusterId'),
+    ...(frame['logId'] !== undefined && { logId: number('logId') }),
     version: text('version'),
     nextProducerId: number('nextProducerId'),
   }

@@ -115,6 +115,8 @@ export class StateMachine {
   readonly touched = new TouchedPartitions()
   /** Called with each state hash sample in the log. It must not affect the state. */
   onHashSample: ((sample: HashSample, session: number) => void) | undefined
+  /** The end of the last applied entry that a client can have noticed. A synchronous mirror may lack later heartbeats. */
+  visiblePosition = 0
   private readonly appendMachine: AppendMachine
   private readonly topicMachine: TopicMachine
   private readonly producerMachine: ProducerMachine
@@ -353,6 +355,7 @@ export class StateMachine {
     const { epoch } = this.time.corrections
     const session = this.sessions.open(lsn, command, epoch === 0 ? stamp : noStamp)
     this.sessions.term = lsn
+    this.visiblePosition = lsn + 1
     for (const { command: next } of entry.commands) {
       if (next.type === 'reportClock') this.time.report(session, next, stamp)
       else if (next.type === 'correctTime' && next.epoch === epoch) this.correctTime(next, lsn)
@@ -403,6 +406,9 @@ export class StateMachine {
       const context = { time: this.time.now, effectLsn, entryLsn, session: session.id }
       this.hash.number(effectLsn)
       this.hash.number(entry.header.sequence)
+      if (entry.commands.length > 1 || entry.commands[0]?.command.type !== 'stamp') {
+        this.visiblePosition = effectLsn + 1
+      }
       const defersRebalances = entry.header.together === true
       if (defersRebalances) this.groups.deferRebalances()
       const decisions = entry.commands.map(located => this.decide(located, context))

@@ -77,6 +77,7 @@ export class Committer {
     options: Partial<CommandOptions> = {},
     via: Publisher = isConditional(request) ? this.#pooled : this.#ordered,
   ): Promise<Frame> {
+    const since = { divergence: this.#connection.divergence }
     // Avoids async, because a million calls can wait for the window at once.
     const committed = new Promise<Frame>((resolve, reject) => {
       checkCommitLimits(request)
@@ -91,7 +92,7 @@ export class Committer {
       const run = (): void => {
         this.#pending++
         this.#window.reserve(heldBytes)
-        via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options }).then(
+        via.run(request, { timeoutMs: this.deliveryTimeoutMs, since, ...options }).then(
           response => (end(), resolve(response)),
           (error: unknown) => (
             end(), resolve(Promise.reject(explainConflict(request, error)).catch(explainUnknownOp))

@@ -8,7 +8,7 @@
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { retryAfterOf } from '../../wire/failure-kind.ts'
-import { type Frame, LogloomError, onAbort } from '../../wire/index.ts'
+import { type Frame, LogloomError, onAbort, type RequestChannel, warn } from '../../wire/index.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
 import type { Tracing } from '../tracing/tracing.ts'
@@ -69,6 +69,9 @@ export class Connection {
   readonly retries: RetryBudget
   /** Set while the client has pipes, which fail unless it reconnects within seconds of a broker's restart. */
   hasPipes = false
+  /** The latest HISTORY_CHANGED. Offsets, revisions and locks from before a change of this value are outdated. */
+  divergence: LogloomError | undefined
+  #lastChannel: RequestChannel | undefined
   readonly #options: ConnectionOptions
   readonly #stop = new AbortController()
   readonly #waiters = new Set<Waiter>()
@@ -286,6 +289,7 @@ export class Connection {
       await this.#probe.beforeDial(url)
       link = await this.#openLink(url, {
         timeoutMs,
+        previous: this.#lastChannel,
         onUnavailable: unavailable => void this.#failOver(unavailable),
         onGoaway: draining => this.#scheduleClose(draining),
         onThrottle: (throttleMs, isPaused) => this.#throttled(url, throttleMs, isPaused),
@@ -309,7 +313,13 @@ export class Connection {
     this.tracing?.connected(url)
     this.#throttledUntilMs = 0
     if (link.brokers.length > 0) this.#discovered = link.brokers
-    const { serverId, version } = link
+    const { serverId, version, divergence } = link
+    this.#lastChannel = link.channel
+    if (divergence) {
+      this.divergence = divergence
+      warn(`${divergence.message}; ${divergence.hint}`, 'LOGLOOM_HISTORY_CHANGED')
+      this.status.publish({ type: 'recovering', url, error: divergence })
+    }
     this.status.publish({ type: 'open', url, serverId, version })
     for (const waiter of this.#waiters) waiter.resolve(link)
     for (const listener of this.#listeners) listener(link)

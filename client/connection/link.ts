@@ -8,6 +8,7 @@ import {
   LogloomError,
   openSocket,
   RequestChannel,
+  type WireError,
   wireLimits,
 } from '../../wire/index.ts'
 import { kafkaCodecs } from '../../wire/kafka/batch-format.ts'
@@ -43,6 +44,8 @@ export interface LinkOptions {
   /** PEM certificates of the CA that signed the broker's certificate. */
   readonly ca?: string | readonly string[] | undefined
   readonly token?: string | undefined
+  /** The channel of the previous link, whose history the broker checks. */
+  readonly previous?: RequestChannel | undefined
   /** Called once when the broker announces that it is shutting down. */
   readonly onGoaway?: (link: Link) => void
   /** Called repeatedly while the broker cannot write, and another one may. */
@@ -80,6 +83,8 @@ export class Link {
   readonly credentialMs: number | undefined
   /** The authenticated principal. Empty if the broker requires no authentication. */
   readonly principal: string
+  /** HISTORY_CHANGED, if the log lacks something that the previous link saw. */
+  readonly divergence: LogloomError | undefined
   /** How long the handshake took. */
   roundTripMs = 0
   /** Set after `goaway`. No new work starts on a draining link. */
@@ -94,7 +99,8 @@ export class Link {
     this.#pushes = pushes
     this.serverId = stringOf(hello['serverId'])
     this.version = stringOf(hello['version'])
-    const { features } = hello
+    const { features, divergence } = hello
+    this.divergence = divergence ? LogloomError.fromWire(divergence as WireError) : undefined
     this.features = new Set(Array.isArray(features) ? (features as string[]) : [])
     this.brokers = advertisedUrls(hello['brokers'])
     const auth = (hello['auth'] ?? {}) as Frame
@@ -232,6 +238,8 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       kafkaCodecs,
       failover: true,
       heartbeats: true,
+      timeline: o.previous?.timeline ?? '',
+      seen: o.previous?.seen,
       fragments: socket.bytesRead === undefined,
       ...(token === undefined ? {} : { auth: { token } }),
     }

@@ -28,6 +28,7 @@ import { type WindowBounds, windowShare } from '../reader/adaptive-window.ts'
 import { type BatchOptions, batchOptions, resolveMaxRecords } from '../reader/batch-options.ts'
 import { decoderOf, type ReadableTopic } from '../reader/decoder.ts'
 import { reportMissingTopic } from '../reader/missing-topic.ts'
+import type { ResumedFrom } from '../reader/partition-feed.ts'
 import { readSettings } from '../reader/read-options.ts'
 import { SubscriptionSet } from '../reader/subscription-set.ts'
 import { ConsumerEvents, type ConsumerListener } from './consumer-events.ts'
@@ -89,6 +90,8 @@ export class Consumer<V = string, K = string> {
   readonly #ready = new Set<HeldPartition>()
   /** Partitions that may have an offset to commit. */
   readonly #advanced = new Set<HeldPartition>()
+  /** Where partitions were at a divergence. If their commits are lost, `latest` would skip records. */
+  readonly #resumes = new Map<string, ResumedFrom>()
   #failure: Error | undefined
   #claimed = false
   #runner: { readonly isByKey: boolean } | undefined
@@ -559,7 +562,11 @@ export class Consumer<V = string, K = string> {
   }
 
   #lose(lost: readonly HeldPartition[], error: LogloomError): void {
+    const { timeline } = error.details
     for (const held of lost) {
+      const offset = held.committed ?? held.position
+      if (timeline !== undefined && offset !== undefined)
+        this.#resumes.set(held.key, { offset, timeline, strict: false })
       this.#held.delete(partitionKey(held))
       held.stop()
       held.abort.abort(error)
@@ -588,7 +595,10 @@ export class Consumer<V = string, K = string> {
       )
       return
     }
-    const from = offset ?? (autoOffsetReset === 'earliest' ? 'beginning' : 'end')
+    const from =
+      offset ??
+      (autoOffsetReset === 'earliest' ? 'beginning' : (this.#resumes.get(held.key) ?? 'end'))
+    this.#resumes.delete(held.key)
     const onInvalid = this.#deadLetterPolicy.forReader(held.abort, () => reader.stored)
     const reader: PartitionReader = new PartitionReader(this.#connection, held, {
       from,
@@ -662,17 +672,23 @@ export class Consumer<V = string, K = string> {
   #open(held: HeldPartition, source: AnyBatch): TakenBatch {
     const { seekEpoch } = held
     const { signal } = held.abort
+    const memberId = this.#member?.id
     const context: BatchContext = {
       stored: source.stored,
-      originAt: (next, isBatch) => this.#originAt(held, next, isBatch),
-      commitAt: (next, isBatch) => this.#commitAt(held, next, isBatch),
+      originAt: (next, isBatch) => this.#originAt(held, memberId, next, isBatch),
+      commitAt: (next, isBatch) => this.#commitAt(this.#originAt(held, memberId, next, isBatch)),
     }
     const records = source.records.map(record => new ConsumerRecord(record, signal, context))
     if (this.#events.has('lag')) this.#events.lag(held, source.end - source.next)
     return { held, context, seekEpoch, records, source }
   }
 
-  #originAt(held: HeldPartition, next: number, isBatch: boolean): Origin {
+  #originAt(
+    held: HeldPartition,
+    memberId: string | undefined,
+    next: number,
+    isBatch: boolean,
+  ): Origin {
     const { topic, partition, generation } = held
     const offset = next - 1
     const check = (): void => {
@@ -684,11 +700,14 @@ export class Consumer<V = string, K = string> {
         { hint: "run with order: 'partition', with concurrency 1, or leave commits to autoCommit" },
       )
     }
-    return { consumer: this, commit: { topic, partition, generation, offset: next }, check }
+    return {
+      consumer: this,
+      commit: { topic, partition, generation, offset: next, memberId },
+      check,
+    }
   }
 
-  async #commitAt(held: HeldPartition, next: number, isBatch: boolean): Promise<void> {
-    const { check, commit } = this.#originAt(held, next, isBatch)
+  async #commitAt({ check, commit }: Origin): Promise<void> {
     check()
     await this.#committer.commit([commit])
   }

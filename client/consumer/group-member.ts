@@ -7,6 +7,7 @@
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { sleep } from '../base/clock.ts'
@@ -46,6 +47,8 @@ export interface Assignment {
 export interface OffsetCommit extends OwnedPartition {
   readonly offset: number
   readonly metadata?: string
+  /** The member that has read the records. Another history can reuse its generation. Default: the current one. */
+  readonly memberId?: string | undefined
 }
 
 export type OffsetCommits = readonly OffsetCommit[] | (() => readonly OffsetCommit[])
@@ -86,6 +89,7 @@ export class GroupMember {
     this.#settings = settings
     this.#events = events
     this.#stopListening = connection.onLink(link => {
+      if (link?.divergence) this.#replaceMember(link, link.divergence)
       if (link) void this.#join(link)
       else this.#fail(connection.closedBy as LogloomError)
     })
@@ -102,10 +106,12 @@ export class GroupMember {
    * @throws STALE_GENERATION, UNKNOWN_MEMBER (nothing was committed); CONNECTION_CLOSED, TIMEOUT (outcome unknown)
    */
   commit(offsets: OffsetCommits): Promise<void> {
+    const memberId = this.#id
+    const own = (entry: OffsetCommit): OffsetCommit => ({ memberId, ...entry })
     return new Promise((resolve, reject) => {
       if (typeof offsets === 'function') {
         this.#serialize(() =>
-          this.#commitTogether([{ offsets: offsets(), resolve, reject }]),
+          this.#commitTogether([{ offsets: offsets().map(own), resolve, reject }]),
         ).catch(reject)
         return
       }
@@ -114,7 +120,7 @@ export class GroupMember {
         void this.#serialize(() => this.#commitTogether(commits))
         this.#nextCommits = commits
       }
-      this.#nextCommits.push({ offsets, resolve, reject })
+      this.#nextCommits.push({ offsets: offsets.map(own), resolve, reject })
     })
   }
 
@@ -173,13 +179,21 @@ export class GroupMember {
     offsets: readonly OffsetCommit[],
     send: (fields: Frame) => Promise<R>,
   ): Promise<R> {
+    const stale = offsets.find(({ memberId = this.#id }) => memberId !== this.#id)
+    if (stale !== undefined) {
+      const { topic, partition, generation: actual } = stale
+      const message = `${topic}[${partition}] was read before this consumer rejoined its group`
+      const options = { cause: this.#connection.divergence, hint: featureHints.STALE_GENERATION }
+      throw new LogloomError('STALE_GENERATION', message, { topic, partition, actual }, options)
+    }
+    const memberId = this.#id
     const result = await send({
       group: this.#settings.groupId,
-      memberId: this.#id,
+      memberId,
       sequence: ++this.#sequence,
-      offsets: offsets.map(entry => ({ ...entry })),
+      offsets: offsets.map(({ memberId: _, ...entry }) => entry),
     })
-    this.#events.onCommitted(offsets)
+    if (memberId === this.#id) this.#events.onCommitted(offsets)
     return result
   }
 
@@ -280,6 +294,20 @@ export class GroupMember {
     this.#id = randomId()
     this.#sequence = 0
     void this.#join(link)
+  }
+
+  /** Its commits may be lost with their output, so it starts over from those that have survived. */
+  #replaceMember(link: Link, divergence: LogloomError): void {
+    // Nothing waits for the response. If this fails, the session timeout removes the member.
+    link.channel.send({
+      op: 'leaveGroup',
+      id: 0,
+      group: this.#settings.groupId,
+      memberId: this.#id,
+    })
+    this.#events.onLost(divergence)
+    this.#id = randomId()
+    this.#sequence = 0
   }
 
   #fail(error: LogloomError): void {

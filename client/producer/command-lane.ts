@@ -5,6 +5,7 @@
 
 import { type Frame, type LogloomError, onAbort } from '../../wire/index.ts'
 import type { Connection } from '../connection/connection.ts'
+import { findOutdatedError } from '../connection/divergence.ts'
 import type { Link } from '../connection/link.ts'
 import { Lane, type LaneItem, type Stamp } from './lane.ts'
 import type { ProducerIdSource } from './producer-id.ts'
@@ -13,6 +14,8 @@ export interface CommandOptions {
   readonly signal?: AbortSignal | undefined
   /** Timeout in ms, including retries. */
   readonly timeoutMs: number
+  /** The connection's divergence when the request was made, if it has waited since. */
+  readonly since?: Pick<Connection, 'divergence'>
   /** Rebuilds the request after STALE_PARTITIONS. @throws if it cannot be rebuilt */
   readonly renew?: (error: LogloomError) => Frame
 }
@@ -36,7 +39,7 @@ export class CommandLane {
   /** Runs one command. Aborting cancels it only if it has not been sent; otherwise it may still take effect. */
   run(op: string, fields: Frame, o: CommandOptions): Promise<Frame> {
     const { clock, requestTimeoutMs } = this.#connection
-    const { renew } = o
+    const { renew, since = { divergence: this.#connection.divergence } } = o
     let current = fields
     if (o.signal?.aborted) return Promise.reject(o.signal.reason as Error)
     return new Promise((resolve, reject) => {
@@ -57,7 +60,14 @@ export class CommandLane {
         count: 1,
         deadlineMs,
         ready: true,
-        transmit: (link, stamp) => send(link, op, current, stamp, requestTimeoutMs),
+        transmit: (link, stamp) => {
+          const { divergence } = this.#connection
+          const outdated =
+            divergence && divergence !== since.divergence && findOutdatedError(current, divergence)
+          return outdated
+            ? Promise.reject(outdated)
+            : send(link, op, current, stamp, requestTimeoutMs)
+        },
         ...(renew && {
           renew: error => {
             current = renew(error)

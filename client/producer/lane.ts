@@ -52,6 +52,8 @@ interface Entry {
   attempt: number
   inFlight: boolean
   inDoubt: boolean
+  /** No attempt can be below this log position. */
+  sentAfter: number
   /** Set once it has been resent with a new token. */
   wasDenied: boolean
   settled: boolean
@@ -72,7 +74,8 @@ export class Lane {
   #acquiring = false
   /** Set when a sequence number was left unused. Later items need a new producer ID once the window is empty. */
   #needsNewId = false
-  #ownId = false
+  /** The ID that it has given up. */
+  #formerId: ProducerId | undefined
   #nextSequence = 0
   #recovering = false
   #lostId = false
@@ -86,6 +89,8 @@ export class Lane {
    */
   #retryAtMs = Number.NEGATIVE_INFINITY
   #closedBy: LogloomError | undefined
+  /** The last divergence that the window was checked against. */
+  #divergence: LogloomError | undefined
   /** Deferred failure callbacks. They may reenter `pump`, so they run only once the lane's state is consistent. */
   #pendingFailures: (() => void)[] = []
 
@@ -126,8 +131,21 @@ export class Lane {
 
   /** Sends whatever can be sent now. Call it after a reconnect and when an item becomes ready. */
   pump(): void {
+    const { divergence } = this.#connection
+    if (divergence && divergence !== this.#divergence) this.#onDivergence(divergence)
     this.#sendQueued()
     this.onProgress()
+  }
+
+  /** An attempt that can only be in the lost part is resent. A restored snapshot cannot deduplicate the others. */
+  #onDivergence(divergence: LogloomError): void {
+    const { event, position } = divergence.details
+    this.#divergence = this.#lastError = divergence
+    for (const entry of this.#window) entry.inDoubt &&= entry.sentAfter < Number(position)
+    const isOtherLog = event === 'snapshot' || event === 'replaced'
+    if (!isOtherLog || !this.#window.some(entry => entry.inDoubt)) return
+    this.#resetProducerId()
+    this.#flushFailures()
   }
 
   #sendQueued(): void {
@@ -218,7 +236,7 @@ export class Lane {
     if (this.#needsNewId) {
       if (this.#window.length > 0) return false
       this.#needsNewId = false
-      this.#ownId = true
+      this.#formerId = this.#id ?? this.#formerId
       this.#id = undefined
       this.#nextSequence = 0
     }
@@ -229,7 +247,7 @@ export class Lane {
   #acquireId(ids: ProducerIdSource): void {
     if (this.#acquiring) return
     this.#acquiring = true
-    const ready = this.#ownId ? ids.fresh() : ids.shared()
+    const ready = this.#formerId ? ids.replace(this.#formerId) : ids.shared()
     ready.then(
       id => {
         this.#acquiring = false
@@ -258,6 +276,7 @@ export class Lane {
   #transmit(entry: Entry, link: Link): void {
     const attempt = ++entry.attempt
     entry.inFlight = true
+    if (!entry.inDoubt) entry.sentAfter = link.channel.seen
     const { sequence } = entry
     const id = this.#id
     const stamp = id && { producerId: id.producerId, producerEpoch: id.producerEpoch, sequence }
@@ -294,7 +313,9 @@ export class Lane {
     this.#retryAtMs = Math.max(this.#retryAtMs, retryAtMs)
     // Attempts that timed out here may still be running on the broker and count toward its in-flight limit.
     const isOverLimit = error.code === 'LIMIT_EXCEEDED' && this.#window.some(other => other.inDoubt)
-    switch (isOverLimit ? 'retry' : classifyFailure(error, entry.inDoubt)) {
+    const isSelfFenced = error.code === 'PRODUCER_FENCED' && this.#ids?.isSuperseded(this.#id)
+    const kind = isSelfFenced ? 'unknownProducer' : classifyFailure(error, entry.inDoubt)
+    switch (isOverLimit ? 'retry' : kind) {
       case 'decided':
         this.#fail(entry, error)
         return
@@ -431,7 +452,9 @@ export class Lane {
     for (const entry of entries) {
       if (entry.settled) continue
       if (entry.inDoubt || entry.inFlight) {
-        const message = `${this.#name}: sent without a response, and its sequence number is no longer usable`
+        const reason =
+          this.#connection.link?.divergence?.message ?? 'its sequence number is no longer usable'
+        const message = `${this.#name}: sent without a response, and ${reason}`
         this.#fail(entry, outcomeUnknown(message, this.#lastError))
       } else resend.push(entry)
     }
@@ -484,6 +507,7 @@ function entryOf(item: LaneItem): Entry {
     attempt: 0,
     inFlight: false,
     inDoubt: false,
+    sentAfter: 0,
     wasDenied: false,
     settled: false,
   }

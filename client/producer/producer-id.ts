@@ -17,6 +17,7 @@ export class ProducerIdSource {
   readonly #connection: Connection
   readonly #transactionalId: string | undefined
   #shared: Promise<ProducerId> | undefined
+  #latest: ProducerId | undefined
 
   constructor(connection: Connection, transactionalId?: string) {
     this.#connection = connection
@@ -26,7 +27,7 @@ export class ProducerIdSource {
   /** The ID shared by all of a producer's healthy lanes. @throws if the connection is permanently closed */
   shared(): Promise<ProducerId> {
     if (!this.#shared) {
-      const shared = this.fresh()
+      const shared = this.#request()
       shared.catch(() => {
         if (this.#shared === shared) this.#shared = undefined
       })
@@ -40,13 +41,25 @@ export class ProducerIdSource {
     this.#shared = undefined
   }
 
-  /** A new ID for one lane. */
-  async fresh(): Promise<ProducerId> {
+  /** A new ID for a lane that cannot use `former` anymore. A transactional ID has one epoch for all its lanes. */
+  replace(former: ProducerId): Promise<ProducerId> {
+    if (this.#transactionalId === undefined) return this.#request()
+    if (former === this.#latest) this.#shared = this.#latest = undefined
+    return this.shared()
+  }
+
+  /** Whether another lane has raised the epoch of this transactional ID. */
+  isSuperseded(id: ProducerId | undefined): boolean {
+    return this.#transactionalId !== undefined && id !== this.#latest
+  }
+
+  async #request(): Promise<ProducerId> {
     const fields = withoutUndefined({ transactionalId: this.#transactionalId })
     const response = await this.#connection.call('initProducer', fields)
-    return {
+    this.#latest = {
       producerId: uintOf(response, 'producerId'),
       producerEpoch: u32Of(response, 'producerEpoch'),
     }
+    return this.#latest
   }
 }

@@ -4,7 +4,7 @@
 // for one every second, without waiting, in case no member is idle.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
-import { type Frame, supportedCodecs } from '../../wire/index.ts'
+import { type Frame, type LogloomError, supportedCodecs } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -106,6 +106,13 @@ export class Fetcher {
     this.#woken.notify()
   }
 
+  /** Releases the locks that have survived, after the pending acknowledgments and before the next fetch. */
+  onDivergence({ details }: LogloomError): void {
+    this.#options.records.needsRelease = true
+    if (details['event'] === 'replaced') this.#topics.markLate()
+    this.wake()
+  }
+
   /** Resolves to a `leaveShareGroup` request for the records that this member does not hold. */
   async releaseRequest(): Promise<Frame> {
     const { acks, memberId, records, settings } = this.#options
@@ -165,6 +172,7 @@ export class Fetcher {
     const recordLockDurationMs = this.#slowLockMs ?? settings.recordLockDurationMs
     const { clock, requestTimeoutMs: timeoutMs } = connection
     const link = await connection.waitForLink({ signal })
+    if (link.divergence && records.needsRelease) return
     // A late release would end the next delivery of its record, which would cost an attempt.
     if (acks.hasLateOutcome(clock.nowMs(), clock.nowMs())) await acks.flush()
     const sentMs = clock.nowMs()

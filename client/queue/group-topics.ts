@@ -39,6 +39,11 @@ export class GroupTopics {
     this.#lastPollMs = Number.NEGATIVE_INFINITY
   }
 
+  /** Call this on another log, whose records are all new to the queue. */
+  markLate(): void {
+    for (const name of this.names) this.#late.add(name)
+  }
+
   /** Handles the broker's list of topics that the group is not subscribed to. */
   unread(names: unknown): void {
     if (!Array.isArray(names)) return

@@ -49,6 +49,7 @@ export class QueueMember {
   readonly #fetcher: Fetcher
   #fetching: Promise<void> = Promise.resolve()
   #unsubscribe: (() => void) | undefined
+  #stopListening: (() => void) | undefined
   #cancelRenewal: (() => void) | undefined
   #cancelCheck: (() => void) | undefined
   #hasLeft = false
@@ -115,6 +116,12 @@ export class QueueMember {
       this.dispatcher.changed.notify()
       this.#fetcher.wake()
     })
+    this.#stopListening = this.#options.connection.onLink(link => {
+      if (link?.divergence === undefined) return
+      // Their offsets may belong to other records now.
+      for (const held of this.records) this.records.lose(held)
+      this.#fetcher.onDivergence(link.divergence)
+    })
     this.#fetching = this.#fetcher.run().catch(this.fail)
     this.#scheduleRenewal()
   }
@@ -166,6 +173,7 @@ export class QueueMember {
     this.#cancelRenewal?.()
     this.#cancelCheck?.()
     this.#unsubscribe?.()
+    this.#stopListening?.()
     for (const held of records) records.lose(held, error)
     for (const held of dispatcher.running) dispatcher.detach(held)
     this.#options.lane.close(error)

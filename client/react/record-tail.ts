@@ -78,8 +78,10 @@ export class RecordTail<V> {
 
   /** Closes the reader before it can resume, which would download all that it has missed. */
   async #watchDisconnects(statuses: AsyncIterable<ClientStatus>): Promise<void> {
-    for await (const { type } of statuses) {
-      if (type !== 'recovering') continue
+    for await (const status of statuses) {
+      if (status.type !== 'recovering') continue
+      // The window may show records that are gone.
+      if (status.error.code === 'HISTORY_CHANGED') this.#context.restart()
       this.#mayBeBehind = true
       void this.#liveReader?.close()
     }

@@ -24,6 +24,8 @@ export interface SourceContext<S> {
   readonly signal: AbortSignal
   /** Schedules a render. Only the latest `build` is called, possibly later. It MUST NOT return mutable data. */
   readonly publish: (build: () => S) => void
+  /** Starts the source again from its initial state. */
+  readonly restart: () => void
 }
 
 /** Describes the data of a hook. Creating one has no side effects. */
@@ -73,9 +75,12 @@ export class Subscription<S extends LoadState> {
       this.#pending = build
       if (this.#cancelTimer === undefined) this.#flush()
     }
+    const restart = (): void => {
+      if (!signal.aborted) this.start(connecting)
+    }
     try {
       const client = await connecting
-      if (!signal.aborted) await this.#source.run({ client, signal, publish })
+      if (!signal.aborted) await this.#source.run({ client, signal, publish, restart })
     } catch (error) {
       if (signal.aborted) return
       const last = this.#pending?.() ?? this.snapshot

@@ -40,6 +40,13 @@ interface QueuedDelivery extends Delivery {
   isDetached: boolean
 }
 
+/** A start position from before a divergence (protocol.md 1.8). */
+export interface ResumedFrom {
+  readonly offset: number
+  readonly timeline: unknown
+  readonly strict: boolean
+}
+
 export interface FeedOptions extends TopicPartition {
   /** The start position (protocol.md 6.1). */
   readonly from: unknown
@@ -61,6 +68,8 @@ export interface FeedOptions extends TopicPartition {
   readonly asOf?: number | undefined
   /** Called with the topic's new partition count before any record written after the change. */
   readonly onPartitions?: (count: number) => void
+  /** Called if the records `[offset, next)` before a {@link ResumedFrom} are gone, and it starts at `offset`. */
+  readonly onRewind?: (offset: number, next: number) => void
   /** Called on a transient error that the feed will retry. */
   readonly onRetry: (error: LogloomError) => void
   /** Called after each delivery, when the start is resolved, and on failure. */
@@ -128,8 +137,9 @@ export class PartitionFeed implements SetMember {
     this.#window = new ReceiveWindow(options.window, connection.clock)
     options.set?.add(this)
     this.#stopListening = connection.onLink(link => {
-      if (link) this.#subscribe(link)
-      else this.#fail(connection.closedBy as LogloomError)
+      // After a divergence, its owner replaces it.
+      if (link && !link.divergence) this.#subscribe(link)
+      else this.#fail(link?.divergence ?? (connection.closedBy as LogloomError))
     })
     if (connection.closedBy) this.#fail(connection.closedBy)
     else if (connection.link) this.#subscribe(connection.link)
@@ -407,6 +417,8 @@ export class PartitionFeed implements SetMember {
     }
     this.#attempt = 0
     this.#onDenial = this.#link?.tokenRefresh?.denialHandler()
+    const { offset: next = 0 } = this.#from as Partial<ResumedFrom>
+    if (next > offset) this.#options.onRewind?.(offset, next)
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
     this.firstEnd ??= Math.min(end, until)
@@ -435,6 +447,10 @@ export class PartitionFeed implements SetMember {
     checkGaps(this.#queuedGaps + gaps, this.#queuedBatches + batches, this.label)
     const items = frame['items'] as readonly Frame[]
     const next = frame['next'] as number
+    // A push that many connections share has no `seen`.
+    const { channel } = this.#link as Link
+    const lsn = items.at(-1)?.['lsn'] as number
+    if (lsn >= channel.seen) channel.seen = lsn + 1
     const compacted = frame['compacted'] === true
     this.isBehind = next < end
     if (this.#queue.length === 0) this.queuedSinceMs = this.#connection.clock.nowMs()

@@ -144,8 +144,8 @@ export interface ReadRetry extends TopicPartition {
 export type Start =
   | { readonly from: unknown; readonly positions?: undefined; readonly topicIds?: undefined }
   | {
-      readonly positions: ReadonlyMap<string, number>
-      readonly topicIds: ReadonlyMap<string, number>
+      readonly positions: ReadonlyMap<string, unknown>
+      readonly topicIds?: ReadonlyMap<string, number>
     }
 
 export interface ReadSettings {

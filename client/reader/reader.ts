@@ -27,7 +27,7 @@ import type { Decoder } from './decoder.ts'
 import { type Decoded, decodeBytesMax, decodeDelivery } from './delivery-decoder.ts'
 import { reportMissingTopic, warnAfterMs } from './missing-topic.ts'
 import { type Delivery, PartitionFeed } from './partition-feed.ts'
-import { type ReadSettings, startOfPartition } from './read-options.ts'
+import { type ReadSettings, type Start, startOfPartition } from './read-options.ts'
 import { ReadPositions } from './read-positions.ts'
 import {
   DeliveredBatch,
@@ -66,6 +66,10 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   readonly #whole = new Map<string, WholeTopic>()
   /** Topics that do not exist yet, with the broker's error. */
   readonly #missing = new Map<string, LogloomError>()
+  /** Where new feeds start. After a divergence, that is where the old ones stopped. */
+  #from: Start
+  /** The divergence that has ended the feeds. */
+  #divergence: LogloomError | undefined
   #failure: LogloomError | undefined
   /** Thrown in place of the next batch, once all earlier records have been delivered. */
   #deferredError: { readonly error: unknown } | undefined
@@ -76,7 +80,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   #feeds: readonly PartitionFeed[] = []
   /** The index of each feed in `#feeds` and `#positions`. */
   #indexes: ReadonlyMap<PartitionFeed, number> = new Map()
-  /** Undefined until every feed knows its start offset. Before that, a resume token would be incomplete. */
+  /** True until every feed knows its start offset. Before that, a resume token would be incomplete. */
+  #unresolved = true
   #positions: ReadPositions | undefined
   /** Feeds that may have queued deliveries, longest-waiting first. Idle feeds are never visited. */
   readonly #ready = new Set<PartitionFeed>()
@@ -106,6 +111,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#connection = connection
     this.#metadata = metadata
     this.#settings = settings
+    this.#from = settings.start
     this.#left = settings.limit ?? Number.POSITIVE_INFINITY
     this.#decoders = decoders
     this.#signal = o.signal
@@ -243,15 +249,40 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   async #start(): Promise<void> {
     this.#throwIfEnded()
     onAbort(this.#signal, this.#onAbort)
-    const { topics, partition, start } = this.#settings
-    const partitions = await Promise.all(topics.map(topic => this.#partitionsOf(topic, partition)))
+    const { topics, partition } = this.#settings
+    const present = topics.filter(topic => !this.#missing.has(topic))
+    const partitions = await Promise.all(present.map(topic => this.#partitionsOf(topic, partition)))
     if (this.#closed) return
     const feeds = partitions.flat()
     this.#setFeeds(
       feeds.map(({ topic, partition }) =>
-        this.#feed(topic, partition, startOfPartition(start, topic, partition), feeds.length),
+        this.#feed(topic, partition, startOfPartition(this.#from, topic, partition), feeds.length),
       ),
     )
+  }
+
+  /** Starts over, because topics and partitions may differ. The broker finds each cursor's place in its history. */
+  #restart(): Promise<void> {
+    const positions = new Map(this.#from.positions)
+    const strict = this.#settings.onLost === 'error'
+    for (const feed of this.#feeds) {
+      const { topic, partition, cursor: offset } = feed
+      const { timeline } = this.#divergence?.details ?? {}
+      positions.set(
+        `${topic}-${partition}`,
+        offset === undefined
+          ? startOfPartition(this.#from, topic, partition)
+          : { offset, timeline, strict },
+      )
+      feed.close()
+    }
+    this.#from = { positions }
+    this.#feeds = []
+    this.#failed.clear()
+    this.#whole.clear()
+    this.#unresolved = true
+    this.#divergence = this.#starting = undefined
+    return this.#started()
   }
 
   #setFeeds(feeds: readonly PartitionFeed[]): void {
@@ -261,7 +292,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** `feeds` is their number, this one included. */
   #feed(topic: string, partition: number, from: unknown, feeds: number): PartitionFeed {
-    const { asOf, filter, onTrimmed, onRetry, start, until, untilEnd } = this.#settings
+    const { asOf, filter, onTrimmed, onGap, onRetry, until, untilEnd } = this.#settings
     return new PartitionFeed(this.#connection, {
       topic,
       partition,
@@ -269,7 +300,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       until,
       untilEnd,
       isSliced: true,
-      topicId: start.topicIds?.get(topic),
+      topicId: this.#from.topicIds?.get(topic),
       window: this.#window(feeds),
       set: feeds > 1 || filter ? this.#set : undefined,
       limit: () => this.#limit({ topic, partition }),
@@ -278,7 +309,15 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       onChange: feed => {
         if (feed.queued > 0 || feed.isSuspended) this.#ready.add(feed)
         if (feed.error !== undefined) this.#failed.add(feed)
+        if (feed.error === this.#connection.divergence) this.#divergence ??= feed.error
         this.#changed.notify()
+      },
+      onRewind: (offset, next) => {
+        try {
+          onGap({ topic, partition, type: 'lost', offset, next })
+        } catch (error) {
+          this.#fail(error)
+        }
       },
       onRetry: error => onRetry({ topic, partition, error }),
       onPartitions: count => this.#onPartitionCount(topic, count),
@@ -322,7 +361,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** A caller that specifies an offset expects the topic to exist. */
   #mayWaitFor(topic: string): boolean {
     const { untilEnd, start } = this.#settings
-    if (untilEnd) return false
+    if (untilEnd || this.#from !== start) return !untilEnd
     if (!start.positions) return typeof start.from !== 'number'
     return ![...start.positions.keys()].some(key => key.startsWith(`${topic}-`))
   }
@@ -394,7 +433,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   async #loadEpochs(topic: WholeTopic): Promise<void> {
     const { reportedCount, name } = topic
     const epochs = await this.#epochsOf(name, false)
-    if (this.#closed || reportedCount <= topic.loadedCount) return
+    if (this.#closed || this.#whole.get(name) !== topic || reportedCount <= topic.loadedCount)
+      return
     topic.epochs = epochs
     topic.loadedCount = Math.max(reportedCount, epochs.at(-1)?.partitions ?? 0)
     topic.reportedCount = Math.max(topic.reportedCount, topic.loadedCount)
@@ -409,19 +449,22 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Starts reading partitions `[from, to)` from the beginning. They were added after this reader started. */
   #add(topic: string, from: number, to: number, hasStarted: boolean): void {
     if (to <= from) return
-    const { start } = this.#settings
     const feeds = this.#feeds.length + to - from
     const window = this.#window(feeds)
     for (const feed of this.#feeds) feed.resize(window)
     const starts = Array.from(
       { length: to - from },
-      (_, i) => start.positions?.get(`${topic}-${from + i}`) ?? 0,
+      (_, i) => this.#from.positions?.get(`${topic}-${from + i}`) ?? 0,
     )
     // Resume tokens require a topic's partitions to be adjacent.
     const at = this.#feeds.findLastIndex(feed => feed.topic === topic) + 1
     const added = starts.map((next, i) => this.#feed(topic, from + i, next, feeds))
     this.#setFeeds([...this.#feeds.slice(0, at), ...added, ...this.#feeds.slice(at)])
-    if (!hasStarted) return
+    // Only the broker knows where a position from before a divergence is.
+    if (!hasStarted || !starts.every(next => typeof next === 'number')) {
+      this.#unresolved = true
+      return
+    }
     const nexts = this.#positions?.list().map(({ next }) => next) ?? []
     nexts.splice(at, 0, ...starts)
     this.#positions = new ReadPositions(this.#feeds, nexts)
@@ -452,11 +495,12 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** True once every feed knows its start offset. */
   #allStarted(): boolean {
-    if (this.#positions !== undefined || this.#feeds.length === 0) return true
+    if (!this.#unresolved || this.#feeds.length === 0) return true
     // Responses arrive in the order of the feeds, so a search from the end stops at once.
     if (this.#feeds.findLast(feed => !isStarted(feed)) !== undefined) return false
     const cursors = this.#feeds.map(feed => feed.cursor as number)
     this.#positions = new ReadPositions(this.#feeds, cursors)
+    this.#unresolved = false
     for (const name of this.#whole.keys()) this.#advanceEpoch(name)
     return true
   }
@@ -490,6 +534,10 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         if (this.#closeReason !== undefined) throw this.#closeReason
         if (this.#closed) return undefined
         if (this.#left > 0 && this.#deferredError !== undefined) throw this.#deferredError.error
+        if (this.#divergence) {
+          await this.#restart()
+          continue
+        }
         const feed = this.#left > 0 && this.#allStarted() ? this.#readyFeed() : undefined
         if (feed) {
           // Gaps beyond the last record that `limit` allows belong to the next read.

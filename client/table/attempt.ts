@@ -9,6 +9,7 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import type { CommitRequest, Write } from '../commit/commit-request.ts'
+import { findOutdatedError } from '../connection/divergence.ts'
 import type { Requirement, TableClient, TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'
 import { toBytes } from './row.ts'
@@ -22,12 +23,14 @@ export class Attempt {
   readonly #views = new Map<string, TableView>()
   /** The keys of the records for topics that have no view, at least so far. */
   readonly #sent = new Map<string, (string | Uint8Array)[]>()
+  readonly #divergence: LogloomError | undefined
   #pendingReads = 0
   #hasEnded = false
 
   constructor(client: TableClient, signal: AbortSignal | undefined) {
     this.client = client
     this.#signal = signal
+    this.#divergence = client.connection.divergence
   }
 
   get hasRead(): boolean {
@@ -91,10 +94,12 @@ export class Attempt {
   /**
    * Ends the attempt after its function has returned.
    * @returns the table fields of its commit; undefined if it involves no table
-   * @throws INVALID_REQUEST if a read is still pending
+   * @throws INVALID_REQUEST if a read is still pending; CONFLICT if the log has lost what it may have read
    */
   end(): CommitRequest | undefined {
     this.#hasEnded = true
+    const outdated = this.#findOutdatedError()
+    if (outdated !== undefined) throw outdated
     if (this.#pendingReads === 0) return this.#request(true)
     throw invalidRequest('the transaction function returned while a table read was still pending', {
       hint: 'nothing was written; await every tx.get and tx.list inside the function',
@@ -115,9 +120,18 @@ export class Attempt {
   /** Whether a commit or validation failed only because rows that the attempt has read have changed. */
   canRetry(error: unknown): boolean {
     if (!(error instanceof LogloomError) || error.code !== 'CONFLICT') return false
-    const { table, check = 0 } = error.details
+    const { table, check = 0, event } = error.details
+    // The revision of a requirement is from the lost history in each attempt.
+    if (event !== undefined)
+      return [...this.#views.values()].every(view => view.requirements.length === 0)
     const view = this.#views.get(String(table))
     return view !== undefined && view.hasRead && Number(check) >= view.requirements.length
+  }
+
+  #findOutdatedError(): LogloomError | undefined {
+    const { divergence } = this.client.connection
+    if (divergence === undefined || divergence === this.#divergence) return undefined
+    return findOutdatedError(this.#request(false) ?? {}, divergence)
   }
 
   #request(withWrites: boolean): CommitRequest | undefined {

@@ -19,6 +19,8 @@ export type RawChange = Row<Uint8Array | null, Uint8Array>
 export interface Push {
   /** The changes from here on start from no rows. */
   readonly reset?: boolean
+  /** From the client itself: the next snapshot may have other values at the same revisions. */
+  readonly isOtherHistory?: true
   /** Present with `reset`. */
   readonly topicId?: number
   readonly changes?: readonly RawChange[]
@@ -59,10 +61,17 @@ export async function* streamChanges(
     let after: string | undefined
     let snapshotBytes = 0
     let isInSnapshot = false
+    let { divergence } = connection
     for (let attempt = 0; ; attempt++) {
       try {
         const link = await connection.waitForLink({ signal: stop.signal, timeoutMs: timerMsMax })
         stop.signal.throwIfAborted()
+        if (divergence !== connection.divergence) {
+          after = undefined
+          divergence = connection.divergence
+          yield [{ isOtherHistory: true, bytes: 0 }]
+          continue
+        }
         const fields = { ...request, after, ...('snapshotBytes' in request && { snapshotBytes }) }
         subscription = new Subscription(link, fields, connection.requestTimeoutMs)
         for (;;) {

@@ -97,7 +97,12 @@ export class Lease {
     this.ttlMs = grant.ttlMs
     this.#connection = connection
     this.#renewedAt = grant.sentAt
-    this.#onEnded = onEnded
+    // The lease may have survived a loss without the rows that it protects.
+    const stopListening = connection.onLink(link => {
+      if (link?.divergence)
+        this.#giveUp(`was given up: ${link.divergence.message}`, link.divergence)
+    })
+    this.#onEnded = () => (stopListening(), onEnded())
     this.#schedule()
   }
 

@@ -37,7 +37,8 @@ export interface TableState<V, K = string> {
   readonly changes: readonly RowChange<V, K>[]
   /**
    * True for the first state, and when the watch had to start over because compaction had removed changes that it had
-   * not received, or because of `conflate`. `changes` then has only the net difference.
+   * not received, or because of `conflate`. `changes` then has only the net difference. After the log has lost what the
+   * client saw, it has a put for each row.
    */
   readonly isSnapshot: boolean
 }
@@ -98,6 +99,7 @@ class Replica<V, K> {
   readonly #context: TableContext<V, K>
   readonly #maxRows: number
   readonly #rows = new RowMap<K, Row<V, K>>()
+  #isOtherHistory = false
   #staged: RawChange[] = []
   /** The rows of a snapshot that is being received, by key ID. */
   #snapshot: Map<string, RawRow> | undefined
@@ -137,7 +139,8 @@ class Replica<V, K> {
     throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual: rows }, { hint })
   }
 
-  #stage({ reset, topicId, changes }: Push): void {
+  #stage({ reset, topicId, changes, isOtherHistory }: Push): void {
+    if (isOtherHistory) this.#isOtherHistory = true
     if (reset) {
       this.#staged = []
       this.#snapshot = new Map()
@@ -157,7 +160,9 @@ class Replica<V, K> {
       changes.push({ type: 'delete', key })
     }
     for (const [id, row] of snapshot)
-      if (this.#rows.byId(id)?.revision !== row.revision) this.#commit(row, changes)
+      if (this.#isOtherHistory || this.#rows.byId(id)?.revision !== row.revision)
+        this.#commit(row, changes)
+    this.#isOtherHistory = false
   }
 
   #commit(change: RawChange, changes: RowChange<V, K>[]): void {

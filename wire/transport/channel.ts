@@ -57,6 +57,9 @@ export class RequestChannel {
   frameBytesMax: number | undefined
   /** The same for `largeFrameOps`, if it is higher. */
   writeFrameBytesMax: number | undefined
+  /** The broker's latest timeline token, and the log position that its frames have reflected (protocol.md 1.8). */
+  timeline = ''
+  seen = 0
   readonly #socket: FrameSocket
   readonly #onPush: (frame: Frame, messageBytes: number) => void
   readonly #onThrottle: (throttleMs: number, isMuted: boolean) => void
@@ -196,6 +199,12 @@ export class RequestChannel {
     } catch (error) {
       this.#socket.close(invalidFrameCloseCode, (error as Error).message)
       return
+    }
+    if (typeof frame.seen === 'number') {
+      if (typeof frame.timeline === 'string') this.timeline = frame.timeline
+      this.seen = frame.seen
+      // Some responses are returned to the application as they are.
+      delete frame.seen
     }
     if (typeof frame.throttleMs === 'number' && frame.throttleMs > 0)
       this.#onThrottle(frame.throttleMs, typeof frame.id === 'number')

@@ -141,6 +141,7 @@ function headOf(opened: Frame): ArchiveHead {
     time: uint(opened, 'time'),
     takenAt: Date.now(),
     clusterId: str(opened, 'clusterId'),
+    ...(opened['logId'] !== undefined && { logId: uint(opened, 'logId') }),
     version: str(opened, 'version'),
     nextProducerId: uint(opened, 'nextProducerId'),
   }

@@ -22,6 +22,7 @@ import {
 import { type ChunkType, chunkBytesMax, corrupt } from '../../snapshot/format.ts'
 import { parseItems } from '../../snapshot/items.ts'
 import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
+import { withRestoreSource } from '../../state/restore/restore-source.ts'
 import { RequestWindow } from '../base/request-window.ts'
 import { formatList } from '../base/table.ts'
 import {
@@ -209,7 +210,9 @@ function restoreId(
 ): string {
   const applications = includesApplications(archive, o) ? ['applications'] : []
   const text = JSON.stringify([archive.sha256, [...selected], ...applications])
-  return createHash('sha256').update(text).digest('hex').slice(0, 32)
+  const id = createHash('sha256').update(text).digest('hex').slice(0, 32)
+  const { logId, position } = archive.head
+  return logId === undefined ? id : withRestoreSource(id, { logId, position })
 }
 
 function listed({ topics }: CheckedArchive, index: number, topic: string): RestoredTopic {

@@ -1,21 +1,44 @@
 // The position of an event stream: the next offset of each partition, encoded as an SSE event id.
 //
-//   id: 0:12,1:5                          the id of each event
-//   id: 0:12,1:5,created:1767225600000    after each group of events, without data
+//   id: 0:12,1:5                                         the id of each event
+//   id: 0:12,1:5,created:1767225600000,timeline:TOKEN    after each group of events, without data
 //
 // Browsers send the last id as Last-Event-ID, possibly to another broker. The creation time distinguishes the topic
-// from a recreated one with the same name. It is left out of the event ids that applications see.
+// from a recreated one with the same name, and the timeline from a restored one. Both are left out of the event ids
+// that applications see.
 
+import type { StateView } from '../../core/api.ts'
+import { formatTimelineToken, parseTimelineToken } from '../../state/history/timeline-token.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
+
+/** The stream continues at `next` instead of `offset`, because the topic was recreated or restored. */
+export interface ResumeGap {
+  readonly partition: number
+  readonly gap: 'deleted' | 'rewound'
+  readonly offset: number
+  readonly next: number
+}
+
+type Broker = Pick<StateView, 'findResumePoint' | 'history'>
+
+/** The token is sent with each group of events, so it reaches back only over the restart of a small cluster. */
+const tokenDepth = 4
 
 export class StreamPosition {
   /** By partition. */
   readonly offsets: Map<number, number>
+  private readonly broker: Broker
   private readonly topic: TopicState
   private readonly isWholeTopic: boolean
 
   /** `isWholeTopic`: the stream reads all partitions, including those that are added later. */
-  constructor(topic: TopicState, offsets: Map<number, number>, isWholeTopic: boolean) {
+  constructor(
+    broker: Broker,
+    topic: TopicState,
+    offsets: Map<number, number>,
+    isWholeTopic: boolean,
+  ) {
+    this.broker = broker
     this.topic = topic
     this.offsets = offsets
     this.isWholeTopic = isWholeTopic
@@ -36,14 +59,14 @@ export class StreamPosition {
 
   /** An id-only message: it dispatches no event, but a browser that reconnects resumes from it. */
   get checkpoint(): string {
-    return `id: ${this.id},created:${this.topic.createdAt}\n\n`
+    const token = formatTimelineToken(this.broker.history, tokenDepth)
+    return `id: ${this.id},created:${this.topic.createdAt}${token ? `,timeline:${token}` : ''}\n\n`
   }
 
   /**
    * Resumes at a Last-Event-ID. Partitions missing from it were added later. The topic state MUST be up to date.
-   * @returns the offsets in the id if they belong to a deleted topic; the new topic is then read from the beginning
    */
-  resume(id: string): ReadonlyMap<number, number> | undefined {
+  resume(id: string): readonly ResumeGap[] {
     const resumed = new Map<number, number>()
     let isRecreated = false
     for (const [, name, digits] of id.matchAll(/(?:^|,)\s*(\d+|created):(\d{1,16})(?=,|$)/g)) {
@@ -51,12 +74,27 @@ export class StreamPosition {
       else if (this.isWholeTopic || this.offsets.has(Number(name)))
         resumed.set(Number(name), Number(digits))
     }
+    const gaps: ResumeGap[] = []
+    const token = parseTimelineToken(/,timeline:([\w.]+)/.exec(id)?.[1] ?? '')
+    for (const [partition, offset] of resumed) {
+      if (token === undefined || isRecreated) break
+      const state = this.topic.partitions[partition]
+      const next = state ? this.broker.findResumePoint(token, this.topic, state, offset).offset : 0
+      if (next !== offset) gaps.push({ partition, gap: 'rewound', offset, next })
+      resumed.set(partition, next)
+    }
     // Even without a creation time, an offset past the end reveals a recreated topic.
     for (const [partition, next] of resumed)
       isRecreated ||= next > (this.topic.partitions[partition]?.next ?? 0)
     for (const partition of this.offsets.keys())
       this.offsets.set(partition, isRecreated ? 0 : (resumed.get(partition) ?? 0))
-    return isRecreated ? resumed : undefined
+    if (!isRecreated) return gaps
+    return [...resumed].map(([partition, offset]) => ({
+      partition,
+      gap: 'deleted',
+      offset,
+      next: 0,
+    }))
   }
 
   /** Includes partitions that were added to the topic, from their beginning. */

@@ -50,11 +50,9 @@ export async function streamRecords(http: HttpRequest, name: string): Promise<vo
   const asJson = wantsJson(query['as'])
   const { topic, position } = await startPosition(http, name, query, filter)
   const id = message.headers['last-event-id']
-  const deleted = id === undefined ? undefined : position.resume(String(id))
+  const moves = id === undefined ? [] : position.resume(String(id))
   const stream = new EventStream(http, topic, position, asJson, filter)
-  const gaps = [...(deleted ?? [])].map(([partition, offset]) =>
-    stream.gapEvent(partition, { gap: 'deleted', offset, next: 0 }),
-  )
+  const gaps = moves.map(gap => stream.gapEvent(gap.partition, gap))
   http.startEvents(`${gaps.join('')}${position.checkpoint}`)
   try {
     if (message.method !== 'HEAD') await stream.run()
@@ -271,7 +269,10 @@ async function startPosition(
         await findLastMatches(http, { topic: name, partition, filter }, at.last),
       )
   }
-  return { topic, position: new StreamPosition(topic, starts, requested === undefined) }
+  return {
+    topic,
+    position: new StreamPosition(http.context.broker, topic, starts, requested === undefined),
+  }
 }
 
 function checkCount(topic: string, partitions: number): void {

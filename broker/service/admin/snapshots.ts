@@ -81,6 +81,7 @@ export const openSnapshot: OpHandler<'openSnapshot'> = async (
       holdMs: Math.min(ms, maxMs),
       until: decision.result?.until,
       clusterId: settings.clusterId,
+      ...(broker.history.hasBegun && { logId: broker.history.logId }),
       version,
     }
   } catch (error) {

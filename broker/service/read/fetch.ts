@@ -158,6 +158,8 @@ export async function startOffset(
   fresh: CatchUp = () => context.broker.fresh(),
 ): Promise<number> {
   const state = context.topics.partition(topic, partition)
+  // Clients read a new partition from 0, but after a loss it starts beyond the jump.
+  if (spec === 0 && state.trimmedAt <= 0 && past === undefined) return state.start
   // An existing offset or a point-in-time read needs no catch-up.
   const isKnown = past !== undefined || (typeof spec === 'number' && spec <= state.next)
   if (spec !== 'beginning' && !isKnown) await fresh()

@@ -91,7 +91,7 @@ function isCompactedBeyond(topics: TopicRegistry, state: PartitionState, end: nu
 }
 
 /** The first offset whose batch took effect at or after `position`; the current start if no earlier records remain. */
-function endAt(topics: TopicRegistry, state: PartitionState, position: number): number {
+export function endAt(topics: TopicRegistry, state: PartitionState, position: number): number {
   let low = state.start
   let high = state.next
   while (low < high) {

@@ -1,0 +1,43 @@
+// The start position `{ offset, timeline }` of a subscription: an offset from another history (protocol.md 1.8).
+
+import { LogloomError } from '../../wire/errors.ts'
+import { map, optBool, uint } from '../../wire/frames/fields.ts'
+import type { Frame } from '../../wire/frames/frame.ts'
+import type { StateView } from '../core/api.ts'
+import type { TimelineToken } from '../state/history/timeline-token.ts'
+import type { PartitionState, TopicState } from '../state/topics/topics.ts'
+import { timelineField } from './history-tracker.ts'
+
+export interface ResumedStart {
+  readonly offset: number
+  readonly token: TimelineToken
+  /** The reader must fail instead of going back. */
+  readonly isStrict: boolean
+}
+
+/** Undefined if `from` is another start position. @throws INVALID_REQUEST */
+export function parseResumedStart(frame: Frame): ResumedStart | undefined {
+  if ((frame.from as Frame | null | undefined)?.timeline === undefined) return undefined
+  const from = map(frame, 'from')
+  const isStrict = optBool(from, 'strict') === true
+  return { offset: uint(from, 'offset'), token: timelineField(from), isStrict }
+}
+
+/** The offset in this log. @throws HISTORY_CHANGED */
+export function resolveResumedStart(
+  broker: Pick<StateView, 'findDivergence' | 'findResumePoint'>,
+  { offset, token, isStrict }: ResumedStart,
+  topic: TopicState,
+  state: PartitionState,
+): number {
+  const point = broker.findResumePoint(token, topic, state, offset)
+  if (point.isExact || !isStrict) return point.offset
+  const { partition } = state
+  const cause = broker.findDivergence(token, Number.POSITIVE_INFINITY)
+  throw new LogloomError(
+    'HISTORY_CHANGED',
+    `cannot resume ${topic.name}[${partition}] at offset ${offset}: ${cause?.message ?? 'it is beyond the end'}`,
+    { ...cause?.details, topic: topic.name, partition, start: point.offset },
+    { hint: `discard what was read from offset ${point.offset} on, and read again from there` },
+  )
+}
