@@ -132,7 +132,7 @@ const storage = {
   ),
   assumeLoss: flag(
     false,
-    'make offsets jump when a synchronous mirror is promoted, or at the first start on a copy',
+    'the restored copy or the promoted mirror lacks acknowledged writes, so make offsets jump',
   ),
   offsetJump: count(
     2 ** 32,

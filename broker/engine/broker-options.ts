@@ -61,7 +61,7 @@ export interface BrokerSettings {
   readonly durableSpec?: string
   /** How far each partition's offsets jump after a loss. */
   readonly offsetJump: number
-  /** Whether offsets also jump at the first start on a copy. */
+  /** Whether this start treats the log as a restored copy that lacks acknowledged writes. */
   readonly assumeLoss: boolean
   /** Whether other brokers append to the same log. Enables tail following, heartbeats and state hash checks. */
   readonly shared: boolean

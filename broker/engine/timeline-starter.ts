@@ -92,7 +92,8 @@ export class TimelineStarter {
     if (promotion !== undefined && sessions.term < promotion.position) return 'promotion'
     const isNew = (id: string | undefined): boolean => id !== undefined && !history.hasCopy(id)
     const isBucketCopy = isNew(copyId) && copyId !== promotion?.mirrorId
-    if (!isBucketCopy && !isNew(directoryCopyId)) return undefined
+    // The operator may know of a restore that has left no trace, such as the rollback of a disk.
+    if (!isBucketCopy && !isNew(directoryCopyId) && !this.settings.assumeLoss) return undefined
     // A broker that is running has either kept the log going while this node was copied, or has recovered it.
     return (await checkpoints?.progress?.()) === undefined ? 'copy' : undefined
   }
@@ -115,9 +116,18 @@ export class TimelineStarter {
     const { cause, assumesLoss = false } = this.recovery ?? {}
     if (cause === 'copy' && !assumesLoss) {
       logger?.warn(
-        { hint: 'to skip those offsets, restore it again, and start with --assume-loss' },
+        { hint: 'to skip those offsets, restart with --assume-loss before clients write' },
         'this is the first start on a copy of the log: open transactions are aborted, and if the original ' +
           'has acknowledged later records, their offsets are used again',
+      )
+    }
+    if (assumesLoss) {
+      const hint = 'remove --assume-loss now, or the next start repeats this'
+      logger?.warn({ hint }, 'assuming a loss: offsets jump, and open transactions are aborted')
+    } else if (this.settings.assumeLoss && cause === undefined) {
+      logger?.warn(
+        {},
+        'assumeLoss has no effect, because the log is new or another broker is running',
       )
     }
     if (offsetJump >= lostOffsets || (cause !== 'loss' && !assumesLoss)) return

@@ -6,6 +6,7 @@
 
 import { abortable, linkSignals } from '../../wire/async/abortable.ts'
 import { invalidRequest } from '../../wire/errors.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import { streamTopic } from '../../wire/streams.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -113,7 +114,14 @@ export class Pipe {
     const succeed = (_: number, { state, reason }: Frame): void => {
       if (state !== 'failed' || write.close === undefined) return settle()
       const message = `stream ${this.#target.name} has already failed${typeof reason === 'string' ? `: ${reason}` : ''}`
-      fail(new LogloomError('STREAM_CLOSED', message, { topic: streamTopic(this.#target.name) }))
+      fail(
+        new LogloomError(
+          'STREAM_CLOSED',
+          message,
+          { topic: streamTopic(this.#target.name) },
+          { hint: featureHints.STREAM_CLOSED },
+        ),
+      )
     }
     this.#writes.push({ target: this.#target, ...write, succeed, fail })
     this.#pendingBytes += bytes

@@ -7,6 +7,9 @@ import { hints as clientHints, featureHints } from './client-hints.ts'
 export const hints = {
   ...clientHints,
   ...featureHints,
+  UNKNOWN_TOPIC:
+    'check the name with `logloom topic list`; `logloom topic create` or the first record creates a topic',
+  LOG_LOST: 'the data in this range is corrupt or missing; see `logloom log verify`',
   OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
   SQL_ERROR: 'correct the statement; see docs/reference/sql.md',
   SQL_UNAVAILABLE:

@@ -6,15 +6,11 @@ export const hints = {
   BAD_FRAME:
     'send one msgpack map per binary message, within the limits of docs/reference/protocol.md 1.1',
   UNKNOWN_OP: 'see docs/reference/protocol.md for the operations of this version',
-  UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   INVALID_REQUEST: 'correct the field named in the message',
   NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
   INVALID_TOPIC_NAME: 'use 1 to 249 of the characters a-z A-Z 0-9 . _ - and not "." or ".."',
-  UNKNOWN_TOPIC:
-    'check the name with `logloom topic list`; `logloom topic create` or the first record creates a topic',
   UNKNOWN_PARTITION: 'partitions are numbered from 0; see `logloom topic describe`',
   OFFSET_TRIMMED: 'those records were deleted; read from `start`',
-  STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
   BATCH_CORRUPT: 'encode the batch again; its header, length or CRC is wrong',
   MESSAGE_TOO_LARGE: 'send smaller batches, or raise the limit named in the message',
   UNSUPPORTED_CODEC: 'use a codec listed in the hello response',
@@ -23,7 +19,6 @@ export const hints = {
   TIMEOUT: 'the deadline passed without a response; the outcome is unknown',
   LOG_UNAVAILABLE:
     'too few nodes are reachable, or the storage backend is not responding; retry, and see `logloom health`',
-  LOG_LOST: 'the data in this range is corrupt or missing; see `logloom log verify`',
   INTERNAL: 'this is a bug: please report it with the broker log',
   CONNECTION_CLOSED: 'the connection closed before the response arrived; the outcome is unknown',
   AUTHENTICATION_REQUIRED:
@@ -32,8 +27,10 @@ export const hints = {
   FORBIDDEN_ORIGIN: 'add the origin to allowedOrigins',
 } as const
 
-/** The hints of tables, jobs and groups. They are separate, so that a page which uses none does not bundle them. */
+/** The hints of features that most pages do not use. They are separate, so that those pages do not bundle them. */
 export const featureHints = {
+  STREAM_CLOSED: 'a closed stream accepts no more values: stop writing, or create another stream',
+  UNSUPPORTED_VERSION: 'upgrade the brokers named in `nodes`, then try again',
   CONFLICT: 'read the row again, and retry if the write still applies',
   LEASE_EXPIRED: 'the lease has ended, and its rows and locks with it: acquire a new one',
   UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',

@@ -4,7 +4,7 @@
 // response, the broker's error, TIMEOUT (from one shared sweep timer), the signal's reason, or CONNECTION_CLOSED. The
 // channel never retries and does not interpret operations.
 
-import { InFlightMap } from '../async/in-flight-map.ts'
+import { RequestMap } from '#platform'
 import { onAbort } from '../async/on-abort.ts'
 import { joinBytes } from '../bytes/join-bytes.ts'
 import { LogloomError, type WireError } from '../errors.ts'
@@ -63,7 +63,7 @@ export class RequestChannel {
   readonly #socket: FrameSocket
   readonly #onPush: (frame: Frame, messageBytes: number) => void
   readonly #onThrottle: (throttleMs: number, isMuted: boolean) => void
-  readonly #pending = new InFlightMap<PendingRequest>()
+  readonly #pending = new RequestMap<PendingRequest>()
   #markClosed: (code: number, reason: string) => void = () => {}
   #nextId = 1
   #receivedBytes = 0
@@ -112,7 +112,8 @@ export class RequestChannel {
 
   /** The id of the oldest pending request, or else the next one. */
   get oldestId(): number {
-    return this.#pending.keys()[0] ?? this.#nextId
+    const [oldest = this.#nextId] = this.#pending.keys()
+    return oldest
   }
 
   /** The total size of the pending requests that are larger than `aboveBytes`. */

@@ -178,3 +178,6 @@ async function pipe(stream: ByteStream, bytes: Uint8Array, bytesMax: number): Pr
 }
 
 export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text)
+
+/** Pending requests by ascending id. A page has too few for `InFlightMap` to be worth its size. */
+export const RequestMap: new <T>() => Map<number, T> = Map

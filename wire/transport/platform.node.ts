@@ -159,3 +159,5 @@ const { setImmediate: realSetImmediate } = timers
 export function nextRealLoopIteration(): Promise<void> {
   return new Promise(resolve => realSetImmediate(resolve))
 }
+
+export { InFlightMap as RequestMap } from '../async/in-flight-map.ts'
