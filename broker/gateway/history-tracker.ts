@@ -25,6 +25,11 @@ export function timelineField(frame: Frame): TimelineToken {
   throw invalidRequest(message, { field: 'timeline' })
 }
 
+/** Undefined if the field is absent or empty. @throws INVALID_REQUEST */
+export function optTimelineField(frame: Frame): TimelineToken | undefined {
+  return (frame.timeline ?? '') === '' ? undefined : timelineField(frame)
+}
+
 export class HistoryTracker {
   private readonly broker: Broker
   /** From the hello; undefined on a client's first connection. */
@@ -38,7 +43,7 @@ export class HistoryTracker {
   constructor(broker: Broker, hello: Frame) {
     this.broker = broker
     this.text = str(hello, 'timeline')
-    this.token = this.text === '' ? undefined : timelineField(hello)
+    this.token = optTimelineField(hello)
     this.seen = optUint(hello, 'seen') ?? 0
   }
 

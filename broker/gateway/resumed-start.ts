@@ -3,8 +3,9 @@
 import { LogloomError } from '../../wire/errors.ts'
 import { map, optBool, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { StateView } from '../core/api.ts'
-import type { TimelineToken } from '../state/history/timeline-token.ts'
+import type { BrokerCore, StateView } from '../core/api.ts'
+import type { CatchUp } from '../service/topic-directory.ts'
+import { findFork, type TimelineToken } from '../state/history/timeline-token.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import { timelineField } from './history-tracker.ts'
 
@@ -21,6 +22,22 @@ export function parseResumedStart(frame: Frame): ResumedStart | undefined {
   const from = map(frame, 'from')
   const isStrict = optBool(from, 'strict') === true
   return { offset: uint(from, 'offset'), token: timelineField(from), isStrict }
+}
+
+/** Checks the offset of a resume token. Its client detects another topic by the id. @throws HISTORY_CHANGED */
+export async function checkStoredOffset(
+  broker: Pick<BrokerCore, 'applied' | 'findDivergence' | 'findResumePoint' | 'fresh' | 'history'>,
+  { offset, token }: Omit<ResumedStart, 'isStrict'>,
+  topic: TopicState,
+  state: PartitionState,
+  fresh: CatchUp = () => broker.fresh(),
+): Promise<void> {
+  if (token.logId !== broker.history.logId || offset <= state.start) return
+  if (token.start >= broker.applied || offset > state.next) await fresh()
+  const { absentFrom } = findFork(broker.history, token)
+  const isNewerTopic = (topic.epochs[0]?.lsn ?? 0) >= absentFrom
+  if (isNewerTopic || absentFrom === Number.POSITIVE_INFINITY) return
+  resolveResumedStart(broker, { offset, token, isStrict: true }, topic, state)
 }
 
 /** The offset in this log. @throws HISTORY_CHANGED */

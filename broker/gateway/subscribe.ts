@@ -20,14 +20,21 @@ import { toClientError } from '../service/request-pipeline.ts'
 import type { FormatOptions, ReadRequest } from '../service/requests.ts'
 import type { CatchUp } from '../service/topic-directory.ts'
 import { type ManagedTopicHooks, managerOf } from '../service/topic-hooks.ts'
+import type { TimelineToken } from '../state/history/timeline-token.ts'
 import { beginningOf } from '../state/topics/managed-topics.ts'
 import { lastStableOffset, type TopicState } from '../state/topics/topics.ts'
 import { runSearch } from './filtered-stream.ts'
+import { optTimelineField } from './history-tracker.ts'
 import { filterOf, formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
 import { read } from './parse/records.ts'
 import type { StreamStart } from './partition-stream.ts'
 import type { PushScheduler, PushSource } from './push-scheduler.ts'
-import { parseResumedStart, type ResumedStart, resolveResumedStart } from './resumed-start.ts'
+import {
+  checkStoredOffset,
+  parseResumedStart,
+  type ResumedStart,
+  resolveResumedStart,
+} from './resumed-start.ts'
 import { type Receiver, Subscription } from './subscription.ts'
 import { type Member, SubscriptionSet } from './subscription-set.ts'
 
@@ -38,6 +45,7 @@ type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs' | 'isClosing' | '
 
 interface SubscribeRequest extends ReadRequest {
   readonly resumed: ResumedStart | undefined
+  readonly timeline: TimelineToken | undefined
   readonly credit: number
   readonly until: number | undefined
   readonly sliced: boolean | undefined
@@ -51,6 +59,8 @@ interface WantedPartition {
   readonly from: OffsetSpec
   /** It replaces `from`. */
   readonly resumed: ResumedStart | undefined
+  /** The timeline in which an earlier connection has reached the offset `from`. */
+  readonly timeline: TimelineToken | undefined
   /** The exclusive end offset, unless the partition ends earlier. */
   readonly until: number | undefined
   readonly filter?: RecordFilter | undefined
@@ -78,6 +88,7 @@ export function parseSubscribe(frame: Frame): SubscribeRequest {
   const resumed = parseResumedStart(frame)
   return {
     resumed,
+    timeline: optTimelineField(frame),
     credit: uint(frame, 'credit'),
     until,
     topicId,
@@ -129,6 +140,7 @@ export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
       partition,
       from,
       resumed,
+      timeline: optTimelineField(row),
       until,
       filter,
       sliced: optBool(row, 'sliced'),
@@ -259,7 +271,7 @@ async function resolveManagedStart(
 async function startIn(
   context: ServiceContext,
   topic: TopicState,
-  { partition, from, resumed, until: limit, filter, sliced }: WantedPartition,
+  { partition, from, resumed, timeline, until: limit, filter, sliced }: WantedPartition,
   asOf: number | undefined,
   format: ReadFormat,
   fresh?: CatchUp,
@@ -268,6 +280,9 @@ async function startIn(
   const divergence =
     resumed && asOf !== undefined && context.broker.findDivergence(resumed.token, asOf)
   if (divergence) throw divergence
+  if (timeline !== undefined && typeof from === 'number') {
+    await checkStoredOffset(context.broker, { offset: from, token: timeline }, topic, state, fresh)
+  }
   const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
   let next = resumed
     ? resolveResumedStart(context.broker, resumed, topic, state)

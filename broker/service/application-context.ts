@@ -25,6 +25,9 @@ type StateMember =
   | 'entriesFrom'
   | 'lagRecords'
   | 'onAppend'
+  | 'history'
+  | 'findDivergence'
+  | 'findResumePoint'
 
 export type ApplicationBroker = Pick<BrokerCore, LogMember | TimeMember | TopicMember | StateMember>
 

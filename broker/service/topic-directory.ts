@@ -62,6 +62,34 @@ export class TopicDirectory {
     return topic.partitions[partition] ?? this.partitionAfterCatchUp(topic, partition, fresh)
   }
 
+  /**
+   * Like {@link findPartition}, for a batch whose client has assumed a partition count. A recovery can lower the count.
+   * @throws STALE_PARTITIONS instead of UNKNOWN_PARTITION in that case, so that the client partitions again
+   */
+  findMappedPartition(
+    topic: TopicState,
+    partition: number,
+    assumed = 0,
+  ): PartitionState | Promise<PartitionState> {
+    const state = topic.partitions[partition]
+    if (state !== undefined || partition >= assumed)
+      return state ?? this.findPartition(topic, partition)
+    return this.fresh().then(() => {
+      const found = topic.partitions[partition]
+      if (found !== undefined) return found
+      const {
+        name,
+        partitions: { length: partitions },
+      } = topic
+      const message = `${name} has ${partitions} partitions, but the request assumed ${assumed}`
+      throw new LogloomError('STALE_PARTITIONS', message, {
+        topic: name,
+        partitions,
+        actual: assumed,
+      })
+    })
+  }
+
   private readonly fresh: CatchUp = () => this.broker.fresh()
 
   private async partitionAfterCatchUp(

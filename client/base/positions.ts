@@ -3,6 +3,8 @@
 // A resume token holds the next offset of every partition that a reader covers, in base 36. A last group has the known
 // topic IDs by the index of their topic: `lr1~orders:0=2s,1=a;audit:0=7;~id:0=1f`. To SDKs before 0.10.0, that group is
 // a topic which they do not read. Some of them wrote the ID after its topic instead: `lr1~orders:0=2s,1=a:1f`.
+//
+// A reader adds its timeline to the last group, under an index that no topic has, which older SDKs therefore ignore.
 
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import type {
@@ -25,6 +27,7 @@ export interface Position extends TopicPartition {
 }
 
 const prefix = 'lr1~'
+export const timelineKey = ',zzzz='
 const idGroup = ';~id:'
 
 /** True if the string looks like a resume token. */

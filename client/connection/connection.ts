@@ -120,6 +120,11 @@ export class Connection {
     return this.#link?.draining === false ? this.#link : undefined
   }
 
+  /** The timeline of all that it has received since the last divergence; empty if the broker has none. */
+  get timeline(): string {
+    return this.#lastChannel?.timeline ?? ''
+  }
+
   /** The remaining time for which the broker has stopped reading from this connection to enforce a quota, or 0. */
   get throttledMs(): number {
     return this.wasThrottled ? Math.max(0, this.#throttledUntilMs - this.clock.nowMs()) : 0

@@ -22,11 +22,28 @@ export class MetadataCache {
   readonly #retained = new Map<string, number>()
   /** The other topics that may have an entry, oldest first. */
   readonly #unretained = new Set<string>()
+  /** The topics that it knew before a divergence. The log may have lost them. */
+  readonly #outdated = new Set<string>()
 
   /** `create` replaces the broker's auto-creation of missing topics. */
   constructor(connection: Connection, create?: (topic: string) => Promise<void>) {
     this.#connection = connection
     this.#create = create
+    connection.onLink(link => {
+      if (!link?.divergence) return
+      for (const topic of this.#counts.keys()) this.#outdated.add(topic)
+      this.#counts.clear()
+    })
+  }
+
+  /** Creates a topic again if the log has lost it. @returns whether the write that got this error can be resent */
+  async recreate(error: LogloomError): Promise<boolean> {
+    const topic = String(error.details['topic'])
+    if (!this.#outdated.has(topic) || error.details['decided']) return false
+    this.#counts.delete(topic)
+    // If it cannot be created, the write fails with its own error.
+    const loaded = this.loadOrCreate(topic, { timeoutMs: this.#connection.requestTimeoutMs })
+    return loaded.then(() => true, isTransient)
   }
 
   get usesAutoCreation(): boolean {
@@ -141,6 +158,7 @@ export class MetadataCache {
     for (const oldest of this.#unretained) {
       if (this.#unretained.size <= unretainedTopicsMax) return
       this.#unretained.delete(oldest)
+      this.#outdated.delete(oldest)
       this.#counts.delete(oldest)
       this.#bytesMax.delete(oldest)
     }

@@ -76,6 +76,8 @@ export class GroupMember {
   readonly #stopListening: () => void
   readonly #stop = new AbortController()
   #id = randomId()
+  /** Why the previous ID was given up. */
+  #replacedBy: LogloomError | undefined
   #stopPushes: () => void = () => {}
   #sequence = 0
   readonly #committing = new SerialQueue()
@@ -182,8 +184,9 @@ export class GroupMember {
     const stale = offsets.find(({ memberId = this.#id }) => memberId !== this.#id)
     if (stale !== undefined) {
       const { topic, partition, generation: actual } = stale
-      const message = `${topic}[${partition}] was read before this consumer rejoined its group`
-      const options = { cause: this.#connection.divergence, hint: featureHints.STALE_GENERATION }
+      const cause = this.#replacedBy
+      const message = `${topic}[${partition}] was read before this consumer rejoined its group: ${cause?.message}`
+      const options = { cause, hint: featureHints.STALE_GENERATION }
       throw new LogloomError('STALE_GENERATION', message, { topic, partition, actual }, options)
     }
     const memberId = this.#id
@@ -291,8 +294,7 @@ export class GroupMember {
       this.#fail(error)
       return
     }
-    this.#id = randomId()
-    this.#sequence = 0
+    this.#takeNewId(error)
     void this.#join(link)
   }
 
@@ -306,8 +308,13 @@ export class GroupMember {
       memberId: this.#id,
     })
     this.#events.onLost(divergence)
+    this.#takeNewId(divergence)
+  }
+
+  #takeNewId(cause: LogloomError): void {
     this.#id = randomId()
     this.#sequence = 0
+    this.#replacedBy = cause
   }
 
   #fail(error: LogloomError): void {

@@ -7,6 +7,7 @@ import { type Frame, type LogloomError, onAbort } from '../../wire/index.ts'
 import type { Connection } from '../connection/connection.ts'
 import { findOutdatedError } from '../connection/divergence.ts'
 import type { Link } from '../connection/link.ts'
+import type { MetadataCache } from '../connection/metadata-cache.ts'
 import { Lane, type LaneItem, type Stamp } from './lane.ts'
 import type { ProducerIdSource } from './producer-id.ts'
 
@@ -26,9 +27,14 @@ export class CommandLane {
   readonly #stopListening: () => void
 
   /** Without `ids`, commands carry no producer ID and are not idempotent. */
-  constructor(connection: Connection, ids: ProducerIdSource | undefined, name: string) {
+  constructor(
+    connection: Connection,
+    ids: ProducerIdSource | undefined,
+    name: string,
+    metadata?: MetadataCache,
+  ) {
     this.#connection = connection
-    this.#lane = new Lane(connection, ids, name)
+    this.#lane = new Lane(connection, ids, name, metadata)
     this.#stopListening = connection.onLink(link => {
       if (link) this.#lane.pump()
       else this.close(connection.closedBy as LogloomError)

@@ -11,9 +11,10 @@
 
 import { classifyFailure, retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
-import { asLogloomError, isTransient, notSentError } from '../base/failures.ts'
+import { asLogloomError, isMissingTopic, isTransient, notSentError } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Link } from '../connection/link.ts'
+import type { MetadataCache } from '../connection/metadata-cache.ts'
 import { isDenial } from '../connection/token-refresh.ts'
 import type { ProducerId, ProducerIdSource } from './producer-id.ts'
 
@@ -67,6 +68,7 @@ export class Lane {
   onProgress: () => void = () => {}
   readonly #connection: Connection
   readonly #ids: ProducerIdSource | undefined
+  readonly #metadata: MetadataCache | undefined
   readonly #name: string
   #queue: Entry[] = []
   #window: Entry[] = []
@@ -95,7 +97,13 @@ export class Lane {
   #pendingFailures: (() => void)[] = []
 
   /** Without `ids`, requests are not idempotent and retries may duplicate them. `name` is used in error messages. */
-  constructor(connection: Connection, ids: ProducerIdSource | undefined, name: string) {
+  constructor(
+    connection: Connection,
+    ids: ProducerIdSource | undefined,
+    name: string,
+    metadata?: MetadataCache,
+  ) {
+    this.#metadata = metadata
     this.#connection = connection
     this.#ids = ids
     this.#name = name
@@ -295,10 +303,12 @@ export class Lane {
       async (error: unknown) => {
         // The entry stays in flight meanwhile, so that it is resent before the later ones.
         const hasNewToken = onDenial !== undefined && isDenial(error) && (await onDenial())
+        const isRecreated =
+          this.#divergence && isMissingTopic(error) && (await this.#metadata?.recreate(error))
         if (entry.attempt !== attempt || entry.settled) return
         entry.inFlight = false
-        if (hasNewToken) {
-          entry.wasDenied = true
+        if (hasNewToken || isRecreated) {
+          entry.wasDenied ||= hasNewToken
           this.#recovering = true
         } else this.#onError(entry, asLogloomError(error))
         this.#advance()

@@ -443,6 +443,7 @@ export class Producer {
       this.#connection,
       idempotent ? this.#ids : undefined,
       'publish',
+      this.#metadata,
     )
     this.#merger ??= new PublishMerger(this.#commands, this.#connection)
     const entries = list.map(entry => {

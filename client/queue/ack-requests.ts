@@ -48,7 +48,7 @@ export interface PendingAck {
 export interface AckTarget {
   readonly lane: CommandLane
   readonly group: string
-  readonly memberId: string
+  readonly memberId: () => string
   readonly timeoutMs: number
   /** True if a delay beyond the broker's limit should stop further deliveries, instead of being rejected. */
   readonly backpressure: boolean
@@ -84,7 +84,7 @@ async function sendRequest(target: AckTarget, pending: readonly PendingAck[]): P
   if (pending.length === 0) return
   const { backpressure, lane, group, memberId, timeoutMs, tracing } = target
   const acks = pending.map(({ ack }) => ack)
-  const ack = { group, memberId, records: rangesOf(acks) }
+  const ack = { group, memberId: memberId(), records: rangesOf(acks) }
   const jobs = acks[0]?.action && acks.map(({ action }) => action)
   const fields = jobs ? { jobs, ack } : { ...ack, backpressure }
   const run = (): Promise<Frame> =>

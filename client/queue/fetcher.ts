@@ -34,7 +34,7 @@ const windowRecordsMin = 100
 export interface FetcherOptions {
   readonly connection: Connection
   readonly settings: QueueSettings
-  readonly memberId: string
+  readonly memberId: () => string
   readonly acks: AckBatcher
   readonly records: HeldRecords
   readonly dispatcher: Dispatcher
@@ -106,7 +106,7 @@ export class Fetcher {
     this.#woken.notify()
   }
 
-  /** Releases the locks that have survived, after the pending acknowledgments and before the next fetch. */
+  /** The release makes the next fetch wait for the pending acknowledgments, which could otherwise settle its records. */
   onDivergence({ details }: LogloomError): void {
     this.#options.records.needsRelease = true
     if (details['event'] === 'replaced') this.#topics.markLate()
@@ -121,7 +121,7 @@ export class Fetcher {
     await acks.flush()
     return {
       group: settings.group,
-      memberId,
+      memberId: memberId(),
       except: ranges.map(({ type: _type, ...range }) => range),
     }
   }
@@ -181,7 +181,7 @@ export class Fetcher {
     const polling = this.#pollingFields(sentMs)
     const fields = {
       group,
-      memberId,
+      memberId: memberId(),
       topics: this.#topics.names,
       maxRecords,
       maxBytes,

@@ -43,7 +43,7 @@ export class QueueMember {
   readonly settler: Settler
   readonly reporter: FailureReporter
   readonly #options: QueueMemberOptions
-  readonly #memberId: string = randomId()
+  #memberId: string = randomId()
   readonly #stop = new AbortController()
   readonly #isolation: Isolation
   readonly #fetcher: Fetcher
@@ -58,7 +58,7 @@ export class QueueMember {
     this.#options = options
     const { connection, lane, settings } = options
     const { clock, tracing } = connection
-    const [memberId, signal] = [this.#memberId, this.#stop.signal]
+    const [memberId, signal] = [(): string => this.#memberId, this.#stop.signal]
     const acks = new AckBatcher({
       clock,
       lane,
@@ -118,7 +118,11 @@ export class QueueMember {
     })
     this.#stopListening = this.#options.connection.onLink(link => {
       if (link?.divergence === undefined) return
-      // Their offsets may belong to other records now.
+      // The offsets that it holds may belong to other records now, so their acknowledgments must be refused.
+      // Nothing waits for the response. If this fails, the locks expire.
+      const { group } = this.#options.settings
+      link.channel.send({ op: 'leaveShareGroup', id: 0, group, memberId: this.#memberId })
+      this.#memberId = randomId()
       for (const held of this.records) this.records.lose(held)
       this.#fetcher.onDivergence(link.divergence)
     })

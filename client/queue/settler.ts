@@ -6,6 +6,7 @@
 import { type Backoff, backoffMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { invalidRequest } from '../../wire/errors.ts'
+import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { asLogloomError, isMissingTopic, isTransient } from '../base/failures.ts'
@@ -23,7 +24,7 @@ import { type QueueSettings, recordLockDurationMsMax, releaseDelayMsMax } from '
 export interface SettlerOptions {
   readonly clock: ClientClock
   readonly settings: QueueSettings
-  readonly memberId: string
+  readonly memberId: () => string
   readonly backoff: Backoff
   readonly concurrency: number | undefined
   readonly acks: AckBatcher
@@ -87,6 +88,8 @@ export class Settler {
       throw new LogloomError(
         'UNSUPPORTED_VERSION',
         'retryLater needs feature level 25: upgrade all brokers to 0.12.0',
+        {},
+        { hint: featureHints.UNSUPPORTED_VERSION },
       )
     }
     held.deferMs = ms
@@ -254,7 +257,11 @@ export class Settler {
     const { memberId, records, settings } = this.#options
     const acks = settled.map(held => ackOf(held, type))
     try {
-      const sent = await send({ group: settings.group, memberId, records: rangesOf(acks) })
+      const sent = await send({
+        group: settings.group,
+        memberId: memberId(),
+        records: rangesOf(acks),
+      })
       for (const held of settled) records.remove(held)
       return sent
     } catch (error) {

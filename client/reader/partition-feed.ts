@@ -58,6 +58,8 @@ export interface FeedOptions extends TopicPartition {
   readonly isSliced?: boolean
   /** The ID of the topic that `from` refers to, if it is known. */
   readonly topicId?: number | undefined
+  /** The timeline that `from` refers to, if it is from a resume token. */
+  readonly timeline?: string | undefined
   /** Bounds on the bytes queued and in flight, unless it uses the window of its set. */
   readonly window: WindowBounds
   readonly set?: SubscriptionSet | undefined
@@ -365,7 +367,7 @@ export class PartitionFeed implements SetMember {
     this.#setSuspended(false)
     this.#link = link
     this.#onDenial = link.tokenRefresh?.denialHandler()
-    const { topic, partition, asOf, set, untilEnd } = this.#options
+    const { topic, partition, asOf, set, timeline, untilEnd } = this.#options
     // An older broker would ignore the filter, and send all records.
     if (set?.filter && !link.features.has('filter')) {
       this.#failUnsupported('filter records', 'upgrade it')
@@ -373,6 +375,7 @@ export class PartitionFeed implements SetMember {
     }
     const until = (untilEnd ? this.firstEnd : undefined) ?? this.#options.until
     const fields: Frame = { topic, partition, from: this.#from }
+    if (timeline && this.cursor === undefined) fields['timeline'] = timeline
     if (this.#isConverted) fields['stored'] = false
     if (until !== undefined) fields['until'] = until
     if (this.#options.isSliced) fields['sliced'] = true

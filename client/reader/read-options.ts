@@ -3,7 +3,12 @@
 import { invalidRequest, type LogloomError } from '../../wire/errors.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
-import { isResumeToken, parseResumeToken, type TopicPartition } from '../base/positions.ts'
+import {
+  isResumeToken,
+  parseResumeToken,
+  type TopicPartition,
+  timelineKey,
+} from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import { nonNegativeInteger, numberOption } from '../base/validate-number.ts'
 import { type DecodeOptions, decodeOptionNames } from './decoder.ts'
@@ -142,10 +147,16 @@ export interface ReadRetry extends TopicPartition {
 
 /** A start position (protocol.md 6.1), or the positions from a resume token. */
 export type Start =
-  | { readonly from: unknown; readonly positions?: undefined; readonly topicIds?: undefined }
+  | {
+      readonly from: unknown
+      readonly positions?: undefined
+      readonly topicIds?: undefined
+      readonly timeline?: undefined
+    }
   | {
       readonly positions: ReadonlyMap<string, unknown>
       readonly topicIds?: ReadonlyMap<string, number>
+      readonly timeline?: string
     }
 
 export interface ReadSettings {
@@ -221,7 +232,7 @@ function startOf(given: ReadFrom): Start {
     positions.set(`${topic}-${partition}`, next)
     if (topicId !== undefined) topicIds.set(topic, topicId)
   }
-  return { positions, topicIds }
+  return { positions, topicIds, timeline: from.split(timelineKey).slice(1).join('.') }
 }
 
 /** Where to start in a partition. One that is not in the token was added later, so it is read from the beginning. */

@@ -3,7 +3,12 @@
 // A record's resume token is formatted lazily. With `as: 'bytes'`, keys, values and header values are views into the
 // received buffer, so copy any that you retain.
 
-import { formatResumeToken, type Offset, type TopicPartition } from '../base/positions.ts'
+import {
+  formatResumeToken,
+  type Offset,
+  type TopicPartition,
+  timelineKey,
+} from '../base/positions.ts'
 import { headerText } from './decoder.ts'
 import type { ReadPositions } from './read-positions.ts'
 
@@ -12,6 +17,8 @@ export interface PositionSnapshot {
   readonly positions: ReadPositions
   /** Index of the batch's partition in `positions`. */
   readonly at: number
+  /** The timeline that the positions are part of. */
+  readonly timeline?: string
 }
 
 export interface RecordSource extends TopicPartition {
@@ -24,8 +31,11 @@ export interface RecordSource extends TopicPartition {
 export let boundedTimestamp: (record: ReadRecord<unknown, unknown>) => number
 
 /** A token that resumes at `next` in the batch's own partition. */
-function resumeTokenAt({ positions, at }: PositionSnapshot, next: number): string {
-  return formatResumeToken(positions.with(at, next).list())
+function resumeTokenAt({ positions, at, timeline }: PositionSnapshot, next: number): string {
+  return [
+    formatResumeToken(positions.with(at, next).list()),
+    ...(timeline ? timeline.split('.', 3) : []),
+  ].join(timelineKey)
 }
 
 /** A record delivered by a {@link Reader}. `K` and `V` depend on the topic's codec and on `as` and `keyAs`. */

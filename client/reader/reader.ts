@@ -301,6 +301,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       untilEnd,
       isSliced: true,
       topicId: this.#from.topicIds?.get(topic),
+      timeline: this.#from.timeline,
       window: this.#window(feeds),
       set: feeds > 1 || filter ? this.#set : undefined,
       limit: () => this.#limit({ topic, partition }),
@@ -648,7 +649,11 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** All feeds MUST have started. */
   #snapshot(feed: PartitionFeed): PositionSnapshot {
-    return { positions: this.#positions as ReadPositions, at: this.#indexes.get(feed) as number }
+    return {
+      positions: this.#positions as ReadPositions,
+      at: this.#indexes.get(feed) as number,
+      timeline: this.#connection.timeline,
+    }
   }
 }
 

@@ -126,7 +126,11 @@ class BatchWrite {
   }
 
   private findPartition(topic: TopicState, policy?: WritePolicy): Prepared {
-    const partition = this.context.topics.findPartition(topic, this.request.partition)
+    const partition = this.context.topics.findMappedPartition(
+      topic,
+      this.request.partition,
+      this.request.partitions,
+    )
     return partition instanceof Promise
       ? partition.then(found => this.checkBatch(topic, found))
       : this.checkBatch(topic, partition, policy)

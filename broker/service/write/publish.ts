@@ -280,7 +280,7 @@ async function prepareBatches(
   for (const { topic: name, partition: number, partitions: partitionCount, batch } of requested) {
     await yieldIfNeeded()
     const topic = await context.topics.find(name)
-    const { partition } = await context.topics.findPartition(topic, number)
+    const { partition } = await context.topics.findMappedPartition(topic, number, partitionCount)
     if (partitionCount !== undefined)
       maps.set(`${topic.id}/${partitionCount}`, [
         topic.id,

@@ -34,7 +34,7 @@ export async function streamRows(
   const operation = { api: 'fetch', rule: mayWatch, handle } as const
   await http.run({ op, operation, parse: () => request, bytes: 0 })
   const topic = tableNamed(context, table)
-  const from = offsetAt(topic, String(message.headers['last-event-id']))
+  const from = offsetAt(context.broker, topic, String(message.headers['last-event-id']))
   const stream = new RowStream(http, asJson)
   try {
     const watcher = stream.scheduler.add(

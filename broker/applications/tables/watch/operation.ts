@@ -64,7 +64,7 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
       // The client may have seen more on another broker than this one has applied.
       await context.broker.fresh()
       const topic = tableNamed(context, table)
-      const from = after === undefined ? undefined : offsetAt(topic, after)
+      const from = after === undefined ? undefined : offsetAt(context.broker, topic, after)
       if (from instanceof Error) throw from
       const { id } = session.pushes.add(
         sub =>

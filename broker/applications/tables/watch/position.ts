@@ -1,29 +1,57 @@
-// The position of a watch: `TOPIC_ID-CREATED_AT-OFFSET`, opaque to clients. The creation time tells tables apart that
-// have the same id in different logs.
+// The position of a watch: `TOPIC_ID-CREATED_AT-OFFSET-TIMELINE`, opaque to clients. The creation time tells tables
+// apart that have the same id in different logs, and the timeline those of a log and its restored copy.
 
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
-import type { TopicState } from '../../../application-api.ts'
+import {
+  type ApplicationContext,
+  formatTimelineToken,
+  parseTimelineToken,
+  type TopicState,
+} from '../../../application-api.ts'
 
-export function positionOf({ id, createdAt }: TopicState, offset: number): string {
-  return `${id}-${createdAt}-${offset}`
+type Broker = Pick<ApplicationContext['broker'], 'findDivergence' | 'findResumePoint' | 'history'>
+
+export function positionOf(
+  { history }: Broker,
+  { id, createdAt }: TopicState,
+  offset: number,
+): string {
+  const token = formatTimelineToken(history, 0)
+  return `${id}-${createdAt}-${offset}${token === undefined ? '' : `-${token}`}`
 }
 
 /** The broker must have caught up with the log. @returns the offset, or the reason why a watch cannot resume there */
-export function offsetAt(topic: TopicState, position: string): number | LogloomError {
-  const { name, partitions } = topic
-  const digits = /^\d+-\d+-(\d{1,16})$/.exec(position)?.[1]
+export function offsetAt(
+  broker: Broker,
+  topic: TopicState,
+  position: string,
+): number | LogloomError {
+  const { id, createdAt, name, partitions } = topic
+  const [, table, digits, timeline = ''] =
+    /^(\d+-\d+)-(\d{1,16})(?:-([\w.]+))?$/.exec(position) ?? []
   const [actual, end] = [Number(digits), partitions[0]?.next ?? 0]
   const hint = 'start a new watch'
   if (digits === undefined)
     return invalidRequest('watch: field after is not a position', { field: 'after', hint })
-  if (position !== positionOf(topic, actual))
+  if (table !== `${id}-${createdAt}`)
     return new LogloomError(
       'UNKNOWN_TOPIC',
       `table ${name} was deleted and recreated`,
       { topic: name },
       { hint },
     )
-  if (actual <= end) return actual
+  if (actual <= end) {
+    const [token, state] = [parseTimelineToken(timeline), partitions[0]]
+    if (!token || !state || broker.findResumePoint(token, topic, state, actual).isExact)
+      return actual
+    const cause = broker.findDivergence(token, Number.POSITIVE_INFINITY)
+    return new LogloomError(
+      'HISTORY_CHANGED',
+      `cannot resume the watch of ${name}: ${cause?.message}`,
+      cause?.details,
+      { hint },
+    )
+  }
   const message = `the watch has seen table ${name} up to offset ${actual}, but it now ends at ${end}`
   return new LogloomError('OFFSET_OUT_OF_RANGE', message, { end, actual }, { hint })
 }

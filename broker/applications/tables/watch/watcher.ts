@@ -303,7 +303,9 @@ export class Watcher implements PushSource, ChangeListener {
     const { topic } = this.options
     if (isComplete) this.reported = this.next
     this.owesPosition = !isComplete
-    const position = isComplete ? positionOf(topic, this.next) : undefined
+    const position = isComplete
+      ? positionOf(this.watchers.context.broker, topic, this.next)
+      : undefined
     return this.push({ reset, changes, position })
   }
 
