@@ -151,7 +151,8 @@ export class Lane {
     this.#divergence = this.#lastError = divergence
     for (const entry of this.#window) entry.inDoubt &&= entry.sentAfter < Number(position)
     const isOtherLog = event === 'snapshot' || event === 'replaced'
-    if (!isOtherLog || !this.#window.some(entry => entry.inDoubt)) return
+    const mayDuplicate = isOtherLog && this.#window.some(entry => entry.inDoubt)
+    if (!mayDuplicate && !this.#ids?.isSuperseded(this.#id)) return
     this.#resetProducerId()
     this.#flushFailures()
   }

@@ -5,6 +5,7 @@
 
 import { allocate } from '#platform'
 import { type Frame, LogloomError, wireLimits } from '../../wire/index.ts'
+import { zeroCopyField } from '../../wire/transport/channel.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import type { Link } from '../connection/link.ts'
 import { rowsOf, uintAt, wireErrorOf } from '../connection/validate-response.ts'
@@ -107,7 +108,7 @@ export class ProduceSender {
     return this.#request(link, 'produce', frame, 'batch')
   }
 
-  async #request(link: Link, op: string, frame: Frame, zeroCopyField: string): Promise<Frame> {
+  async #request(link: Link, op: string, frame: Frame, batchField: string): Promise<Frame> {
     const { acks, clock, requestTimeoutMs: timeoutMs, onCompleted } = this.#options
     const { channel } = link
     frame['acks'] = acks
@@ -123,7 +124,7 @@ export class ProduceSender {
     let latencyMs: number | undefined
     this.inFlight++
     try {
-      const response = await channel.request(op, frame, { timeoutMs, zeroCopyField })
+      const response = await channel.request(op, frame, { timeoutMs, packChunks: zeroCopyField(batchField) })
       latencyMs = clock.nowMs() - sentMs
       return response
     } finally {

@@ -17,6 +17,7 @@ export class ProducerIdSource {
   readonly #connection: Connection
   readonly #transactionalId: string | undefined
   #shared: Promise<ProducerId> | undefined
+  #divergence: Connection['divergence']
   #latest: ProducerId | undefined
 
   constructor(connection: Connection, transactionalId?: string) {
@@ -26,6 +27,7 @@ export class ProducerIdSource {
 
   /** The ID shared by all of a producer's healthy lanes. @throws if the connection is permanently closed */
   shared(): Promise<ProducerId> {
+    this.#dropIfReusable()
     if (!this.#shared) {
       const shared = this.#request()
       shared.catch(() => {
@@ -48,14 +50,24 @@ export class ProducerIdSource {
     return this.shared()
   }
 
-  /** Whether another lane has raised the epoch of this transactional ID. */
+  /** Whether this transactional ID has moved on from that epoch. */
   isSuperseded(id: ProducerId | undefined): boolean {
-    return this.#transactionalId !== undefined && id !== this.#latest
+    this.#dropIfReusable()
+    return this.#transactionalId !== undefined && id !== undefined && id !== this.#latest
+  }
+
+  /** A broker that does not know of its loss has fenced nothing, so it can issue this epoch again. */
+  #dropIfReusable(): void {
+    const { divergence } = this.#connection
+    const event = divergence === this.#divergence ? undefined : divergence?.details['event']
+    this.#divergence = divergence
+    if (this.#latest && (event === 'unknown' || event === 'promotion')) this.#shared = this.#latest = undefined
   }
 
   async #request(): Promise<ProducerId> {
     const fields = withoutUndefined({ transactionalId: this.#transactionalId })
     const response = await this.#connection.call('initProducer', fields)
+    this.#divergence = this.#connection.divergence
     this.#latest = {
       producerId: uintOf(response, 'producerId'),
       producerEpoch: u32Of(response, 'producerEpoch'),

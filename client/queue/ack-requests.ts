@@ -123,10 +123,11 @@ function markRejected(
 }
 
 /** Whether the error means that the member no longer holds the record. */
-export function isLost(error: unknown, { topic }: PartitionOffset): boolean {
+export function isLost(error: unknown, { topic, partition }: PartitionOffset): boolean {
   const { code, details } = asLogloomError(error)
   // Apply names a deleted topic by its id.
   if (code === 'UNKNOWN_TOPIC') return details['topic'] === topic || details['decided'] === true
+  if (code === 'UNKNOWN_PARTITION') return details['topic'] === topic && details['actual'] === partition
   return code === 'INVALID_RECORD_STATE' || code === 'UNKNOWN_GROUP'
 }
 

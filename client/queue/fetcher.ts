@@ -73,6 +73,7 @@ export class Fetcher {
     const { clock, backoff } = connection
     let isOpen = true
     for (let failures = 0; !signal.aborted; ) {
+      const { divergence } = connection
       try {
         if (!isOpen) this.#topics.reset()
         isOpen = true
@@ -89,7 +90,8 @@ export class Fetcher {
         const failure = asLogloomError(error)
         // The group was deleted. Recreate it immediately, but back off if that keeps happening.
         if (failure.code === 'UNKNOWN_GROUP') isOpen = false
-        else if (!isTransient(failure)) throw failure
+        // A request from before a divergence may name partitions that are gone.
+        else if (!isTransient(failure) && divergence === connection.divergence) throw failure
         // The response may have been lost after its records were locked.
         records.needsRelease = true
         if (isOpen || failures > 0)

@@ -17,8 +17,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal
   /** How long to wait for the response. After a TIMEOUT, the outcome is unknown. */
   readonly timeoutMs?: number
-  /** Names a binary field to send without copying, if the socket supports it. Do not modify it until the response. */
-  readonly zeroCopyField?: string
+  /** Replaces the encoding if the socket can send chunks: see {@link zeroCopyField}. */
+  readonly packChunks?: (frame: Frame) => Chunks
 }
 
 export interface RequestChannelOptions {
@@ -138,7 +138,7 @@ export class RequestChannel {
    * MESSAGE_TOO_LARGE, or the signal's reason
    */
   request(op: string, fields: Frame = {}, options: RequestOptions = {}): Promise<Frame> {
-    const { signal, timeoutMs, zeroCopyField } = options
+    const { signal, timeoutMs, packChunks } = options
     return new Promise((resolve, reject) => {
       if (this.#closeError !== undefined || signal?.aborted) {
         reject(this.#closeError ?? (signal?.reason as Error))
@@ -146,7 +146,8 @@ export class RequestChannel {
       }
       const id = this.#nextId++
       // Pack first, because this throws if a frame cannot carry the fields.
-      const chunks = this.#pack(Object.assign({}, fields, { op, id }), zeroCopyField)
+      const frame = Object.assign({}, fields, { op, id })
+      const chunks: Chunks = packChunks && this.#socket.sendChunks ? packChunks(frame) : [packFrame(frame)]
       const bytesMax =
         (largeFrameOps.has(op) ? this.writeFrameBytesMax : undefined) ?? this.frameBytesMax
       if (bytesMax !== undefined) checkRequestLimits(op, chunks, bytesMax)
@@ -159,15 +160,6 @@ export class RequestChannel {
       if (chunks.length === 1) this.#socket.send(chunks[0])
       else this.#socket.sendChunks?.(chunks)
     })
-  }
-
-  #pack(frame: Frame, zeroCopyField: string | undefined): Chunks {
-    if (zeroCopyField === undefined || this.#socket.sendChunks === undefined)
-      return [packFrame(frame)]
-    const bytes = frame[zeroCopyField]
-    return bytes instanceof Uint8Array && bytes.length >= zeroCopyBytesMin
-      ? packFrameZeroCopy(frame, zeroCopyField, bytes)
-      : [packFrame(frame)]
   }
 
   /** Sends a one-way frame. */
@@ -304,6 +296,16 @@ export class RequestChannel {
     this.#stopSweeping()
     for (const pending of this.#pending.values()) pending.reject(this.#closeError)
     this.#pending.clear()
+  }
+}
+
+/** A `packChunks` that sends a large binary field without copying it. Do not modify it until the response. */
+export function zeroCopyField(field: string): (frame: Frame) => Chunks {
+  return frame => {
+    const bytes = frame[field]
+    return bytes instanceof Uint8Array && bytes.length >= zeroCopyBytesMin
+      ? packFrameZeroCopy(frame, field, bytes)
+      : [packFrame(frame)]
   }
 }
 

@@ -1,5 +1,6 @@
 // When a Node client skips masking, and what the server then receives.
 
+import { zeroCopyField } from '../../../../wire/transport/channel.ts'
 import type { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { type Frame, unpackFrame } from '../../../../wire/index.ts'
@@ -70,7 +71,7 @@ describe('a request with a zero-copy field', () => {
       const batch = new Uint8Array(length).map((_, i) => i * 7)
       await Promise.all([
         channel.request('first'),
-        channel.request('produce', { topic: 't', batch, acks: 1 }, { zeroCopyField: 'batch' }),
+        channel.request('produce', { topic: 't', batch, acks: 1 }, { packChunks: zeroCopyField('batch') }),
         channel.request('last'),
       ])
       expect(got.map(({ op }) => op)).toEqual(['first', 'produce', 'last'])
@@ -93,7 +94,7 @@ describe('a request with a zero-copy field', () => {
     channel.frameBytesMax = 10_000
     const fields = { batch: new Uint8Array(10_000) }
     await expect(
-      channel.request('produce', fields, { zeroCopyField: 'batch' }),
+      channel.request('produce', fields, { packChunks: zeroCopyField('batch') }),
     ).rejects.toMatchObject({
       code: 'MESSAGE_TOO_LARGE',
       details: { limit: 10_000 },

@@ -40,7 +40,7 @@ export class Application {
     return process
       .connect()
       .then(client => main(client, process))
-      .catch(error => world.fail(error))
+      .catch(error => world.fail(new Error(`${String(main)} failed`, { cause: error })))
   }
 
   async #produce(client: Client, process: ClientProcess, name: string): Promise<void> {
