@@ -124,7 +124,10 @@ export class ProduceSender {
     let latencyMs: number | undefined
     this.inFlight++
     try {
-      const response = await channel.request(op, frame, { timeoutMs, packChunks: zeroCopyField(batchField) })
+      const response = await channel.request(op, frame, {
+        timeoutMs,
+        packChunks: zeroCopyField(batchField),
+      })
       latencyMs = clock.nowMs() - sentMs
       return response
     } finally {

@@ -61,7 +61,8 @@ export class ProducerIdSource {
     const { divergence } = this.#connection
     const event = divergence === this.#divergence ? undefined : divergence?.details['event']
     this.#divergence = divergence
-    if (this.#latest && (event === 'unknown' || event === 'promotion')) this.#shared = this.#latest = undefined
+    if (this.#latest && (event === 'unknown' || event === 'promotion'))
+      this.#shared = this.#latest = undefined
   }
 
   async #request(): Promise<ProducerId> {

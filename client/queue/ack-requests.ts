@@ -127,7 +127,8 @@ export function isLost(error: unknown, { topic, partition }: PartitionOffset): b
   const { code, details } = asLogloomError(error)
   // Apply names a deleted topic by its id.
   if (code === 'UNKNOWN_TOPIC') return details['topic'] === topic || details['decided'] === true
-  if (code === 'UNKNOWN_PARTITION') return details['topic'] === topic && details['actual'] === partition
+  if (code === 'UNKNOWN_PARTITION')
+    return details['topic'] === topic && details['actual'] === partition
   return code === 'INVALID_RECORD_STATE' || code === 'UNKNOWN_GROUP'
 }
 

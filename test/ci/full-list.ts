@@ -35,7 +35,9 @@ function sqlQueries(...seeds: readonly number[]): Stage {
 
 const fixedParts: TestList = {
   mutations: { programs: [['simulation/mutations/run'], ['simulation/coverage']] },
-  sdk: { files: longFiles({ 'simulation/sdk': 'consumer/model jobs/model network/model' }) },
+  sdk: {
+    files: longFiles({ 'simulation/sdk': 'consumer/model history/model jobs/model network/model' }),
+  },
   aging: {
     programs: [['simulation/aging/run']],
     files: longFiles({ simulation: 'limits', 'simulation/aging': 'planted-leaks' }),

@@ -54,8 +54,8 @@ export const runList: TestList = {
   upgrade: {
     workers: 1,
     files: longFiles({
-      'compatibility/upgrade': `grouped-blocks resume-tokens rolling-upgrade stored-buckets stored-layouts
-        stored-loglets stored-mirrors stored-recovery`,
+      'compatibility/upgrade': `grouped-blocks recovered-logs resume-tokens rolling-upgrade stored-buckets
+        stored-layouts stored-loglets stored-mirrors stored-recovery`,
     }),
   },
   guard: { guard: lastRelease },

@@ -147,7 +147,8 @@ export class RequestChannel {
       const id = this.#nextId++
       // Pack first, because this throws if a frame cannot carry the fields.
       const frame = Object.assign({}, fields, { op, id })
-      const chunks: Chunks = packChunks && this.#socket.sendChunks ? packChunks(frame) : [packFrame(frame)]
+      const chunks: Chunks =
+        packChunks && this.#socket.sendChunks ? packChunks(frame) : [packFrame(frame)]
       const bytesMax =
         (largeFrameOps.has(op) ? this.writeFrameBytesMax : undefined) ?? this.frameBytesMax
       if (bytesMax !== undefined) checkRequestLimits(op, chunks, bytesMax)

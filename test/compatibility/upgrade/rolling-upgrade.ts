@@ -32,6 +32,7 @@ import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
 import { streams, streamWriters } from './stream-gates.ts'
 import { confirmedTime } from './time-gates.ts'
+import { timelinesGate } from './timeline-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
@@ -48,13 +49,14 @@ export async function checkRollingUpgrade(
     | '0.11.1'
     | '0.12.0'
     | '0.13.0'
+    | '0.14.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        ...(version === lastRelease && { nodeArgs: topologyArgs }),
+        ...(version === '0.14.0' && { nodeArgs: topologyArgs }),
         zookeeper: ['0.2.0', '0.6.0', '0.7.0', '0.8.1'].includes(version) ? 'upgraded' : true,
       })
       const client = await thisClient.connect(cluster.urls)
@@ -79,12 +81,11 @@ export async function checkRollingUpgrade(
           '0.11.1': [jobControls],
           '0.12.0': [filteredReads, streamWriters],
           '0.13.0': [],
+          '0.14.0': [placementGate(data), mirrors, imports],
           [lastRelease]: [
             ungated(zookeeperSessions(cluster)),
             ungated(confirmedTime),
-            placementGate(data),
-            mirrors,
-            imports,
+            timelinesGate(),
           ],
         }[version]
         await upgrade(before, cluster, client, clients, gates)

@@ -74,10 +74,15 @@ const from091: readonly AcceptedDifference[] = [
   {
     reason:
       'Not in 0.9.1, so no program reads them. Its `Settings` takes its keys from `settingsTable`, here the new one.',
-    checks: ['fromStorage', 'label', 'promote', 'rack', 'removeMirror'].map(name => [
-      'exports: logloom Settings',
-      `${name} is not assignable`,
-    ]),
+    checks: [
+      'assumeLoss',
+      'fromStorage',
+      'label',
+      'offsetJump',
+      'promote',
+      'rack',
+      'removeMirror',
+    ].map(name => ['exports: logloom Settings', `${name} is not assignable`]),
   },
 ]
 

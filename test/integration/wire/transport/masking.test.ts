@@ -1,11 +1,10 @@
 // When a Node client skips masking, and what the server then receives.
 
-import { zeroCopyField } from '../../../../wire/transport/channel.ts'
 import type { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { type Frame, unpackFrame } from '../../../../wire/index.ts'
 import { binaryFrameHeader } from '../../../../wire/transport/binary-frame.ts'
-import { RequestChannel } from '../../../../wire/transport/channel.ts'
+import { RequestChannel, zeroCopyField } from '../../../../wire/transport/channel.ts'
 import { canSkipMasking } from '../../../../wire/transport/masking.ts'
 import { openSocket } from '../../../../wire/transport/socket.node.ts'
 import { openLoopback } from '../../../support/wire/transport/loopback.ts'
@@ -71,7 +70,11 @@ describe('a request with a zero-copy field', () => {
       const batch = new Uint8Array(length).map((_, i) => i * 7)
       await Promise.all([
         channel.request('first'),
-        channel.request('produce', { topic: 't', batch, acks: 1 }, { packChunks: zeroCopyField('batch') }),
+        channel.request(
+          'produce',
+          { topic: 't', batch, acks: 1 },
+          { packChunks: zeroCopyField('batch') },
+        ),
         channel.request('last'),
       ])
       expect(got.map(({ op }) => op)).toEqual(['first', 'produce', 'last'])

@@ -8,8 +8,8 @@ import type { Simulation } from '../simulation.ts'
 
 export class Application {
   isWriting = true
-  /** Each acknowledged value of the topic `in`, with the time of its acknowledgment. */
-  readonly acked = new Map<string, number>()
+  /** Each acknowledged value of the topic `in`, with the `serverId` of its broker. */
+  readonly acked = new Map<string, string>()
   /** The values that each reader has delivered. */
   readonly reads: string[][] = []
   /** The rows of the table `chain`, as its watch has them. */
@@ -52,7 +52,9 @@ export class Application {
     const send = async (value: string): Promise<void> => {
       try {
         await producer.send('in', { key: value, value })
-        this.acked.set(value, process.now())
+        const status = client.currentStatus
+        check(status.type === 'open', `${value} was acknowledged without a connection`)
+        this.acked.set(value, status.serverId)
       } catch (error) {
         if (!hasCode(error, ['OUTCOME_UNKNOWN'])) throw error
         check(process.warnings.length > 0, `the outcome of ${value} is unknown, without a warning`)

@@ -116,7 +116,12 @@ export class PartitionReader {
     if (gap !== 'compacted' && gap !== 'trimmed') {
       const hint =
         'exclude them with a condition on _partition and _offset, or see `logloom log verify`'
-      return new LogloomError('LOG_LOST', `${records} are lost or corrupt, or were skipped in a recovery`, details, { hint })
+      return new LogloomError(
+        'LOG_LOST',
+        `${records} are lost or corrupt, or were skipped in a recovery`,
+        details,
+        { hint },
+      )
     }
     const [message, hint] =
       gap === 'compacted'
