@@ -613,7 +613,10 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     // Once the connection is closed, queued records would wait forever for other partitions.
     const isOver = this.#connection.closedBy !== undefined
     for (const feed of this.#failed)
-      if ((isOver || feed.queued === 0) && !(this.#settings.untilEnd && isDone(feed)))
+      if (
+        (isOver || feed.queued === 0 || !isStarted(feed)) &&
+        !(this.#settings.untilEnd && isDone(feed))
+      )
         throw feed.error
   }
 

@@ -8,8 +8,8 @@ import type { Simulation } from '../simulation.ts'
 
 export class Application {
   isWriting = true
-  /** Each acknowledged value of the topic `in`, with the `serverId` of its broker. */
-  readonly acked = new Map<string, string>()
+  /** Each acknowledged value of the topic `in`, with the broker's time. A client may report it much later. */
+  readonly acked = new Map<string, number>()
   /** The values that each reader has delivered. */
   readonly reads: string[][] = []
   /** The rows of the table `chain`, as its watch has them. */
@@ -51,10 +51,8 @@ export class Application {
     })
     const send = async (value: string): Promise<void> => {
       try {
-        await producer.send('in', { key: value, value })
-        const status = client.currentStatus
-        check(status.type === 'open', `${value} was acknowledged without a connection`)
-        this.acked.set(value, status.serverId)
+        const { timestamp } = await producer.send('in', { key: value, value })
+        this.acked.set(value, timestamp)
       } catch (error) {
         if (!hasCode(error, ['OUTCOME_UNKNOWN'])) throw error
         check(process.warnings.length > 0, `the outcome of ${value} is unknown, without a warning`)

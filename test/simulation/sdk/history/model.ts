@@ -18,9 +18,7 @@ export function runHistoryModel(seed: number): Promise<void> {
     const operator = await simulation.spawn().connect()
     const application = new Application(simulation)
     const clients = simulation.processes.slice(1)
-    const servers: string[] = []
-    /** The brokers that ran before the last loss. A stalled client gets their acknowledgments late. */
-    let lostServers: readonly string[] = []
+    let lostAt = 0
     for (let left = 1 + rng.int(4); ; left--) {
       await operator.admin().createTable('chain', { ifNotExists: true })
       await simulation.sleep(500 + rng.int(4000))
@@ -32,9 +30,8 @@ export function runHistoryModel(seed: number): Promise<void> {
           process.stall(rng.int(8000))
       }
       const event = rng.pick(broker.hasLoss ? (['restart', 'power cut', 'wipe'] as const) : events)
-      servers.push(broker.node?.context.serverId ?? '')
+      if (event !== 'restart') lostAt = simulation.driver.wall()
       await recover(simulation, event)
-      if (event !== 'restart') lostServers = [...servers]
     }
     await simulation.sleep(10_000)
     application.isWriting = false
@@ -46,10 +43,9 @@ export function runHistoryModel(seed: number): Promise<void> {
       await simulation.sleep(5000)
       if (Math.min(await count('consumed'), await count('worked')) >= (await count('in'))) break
     }
-    await verify(operator, application, lostServers)
+    await verify(operator, application, lostAt)
     const warnings = clients.flatMap(process => process.warnings)
-    if (lostServers.length === 0)
-      expect(warnings.filter(text => text.includes('HISTORY'))).toEqual([])
+    if (lostAt === 0) expect(warnings.filter(text => text.includes('HISTORY'))).toEqual([])
   })
 }
 
@@ -73,17 +69,11 @@ async function recover({ broker, driver, rng }: Simulation, event: Event): Promi
   })
 }
 
-async function verify(
-  client: Client,
-  application: Application,
-  lostServers: readonly string[],
-): Promise<void> {
+async function verify(client: Client, application: Application, lostAt: number): Promise<void> {
   const stored = await readValues(client, 'in')
   const isStored = new Set(stored)
   expect(stored.length, 'distinct records').toBe(isStored.size)
-  const acked = [...application.acked].flatMap(([value, server]) =>
-    lostServers.includes(server) ? [] : value,
-  )
+  const acked = [...application.acked].flatMap(([value, at]) => (at > lostAt ? value : []))
   expect(new Set(acked.map(value => value[0])).size, 'producers that have continued').toBe(3)
   expect(
     acked.filter(value => !isStored.has(value)),
@@ -95,7 +85,7 @@ async function verify(
       stored.filter(value => !isRead.has(value)),
       'skipped records',
     ).toEqual([])
-    if (lostServers.length === 0) expect(values.length, 'delivered records').toBe(stored.length)
+    if (lostAt === 0) expect(values.length, 'delivered records').toBe(stored.length)
   }
   for (const topic of ['consumed', 'worked']) {
     expect((await readValues(client, topic)).sort(), topic).toEqual(stored.toSorted())
