@@ -66,7 +66,7 @@ export class Broker extends StateView implements BrokerCore {
     this.lifecycle.setWithdrawal(reason)
   }
 
-  endSessions(hasStopped: (node: string) => boolean): Promise<void> {
+  endSessions(hasStopped: (node: string, session: number) => boolean): Promise<void> {
     return this.lifecycle.endSessions(hasStopped)
   }
 
@@ -171,6 +171,10 @@ export class Broker extends StateView implements BrokerCore {
     const { lagBytes } = this.engine.uploader
     const { uploadedBytes } = this.engine.options.log.checkpoints
     return lagBytes === undefined ? undefined : { lagBytes, uploadedBytes }
+  }
+
+  get visiblePosition(): number {
+    return this.engine.mirroring.visiblePosition
   }
 
   get isBlockedByMirror(): boolean {

@@ -16,7 +16,12 @@ import {
 } from './checkpoint-record.ts'
 import { type Lsn, lsn } from './contract.ts'
 import { type Notice, parseNotice } from './metastore/notice.ts'
-import { isMirrorConfig, type MirrorConfig, type Promotion } from './mirror-record.ts'
+import {
+  isMirrorConfig,
+  type MirrorConfig,
+  type MirrorNotice,
+  type Promotion,
+} from './mirror-record.ts'
 import type { NodeTopology } from './native/topology.ts'
 
 export interface Segment {
@@ -96,6 +101,7 @@ export interface Chain {
   readonly topology?: readonly NodeTopology[]
   /** Present while this log has a mirror. */
   readonly mirror?: MirrorConfig
+  readonly mirrorNotices?: readonly MirrorNotice[]
   /** Present while this log is a mirror (mirror/mirror-chain.ts). */
   readonly mirrorOf?: MirrorSource
   readonly promotion?: Promotion
@@ -104,12 +110,14 @@ export interface Chain {
 export interface MirrorSource {
   /** Equals `Chain.mirror.id` in the primary. */
   readonly id: string
-  /** The primary applies only what the mirror has, unless that changed while the mirror was unreachable. */
+  /** The primary applies only what the mirror has, unless an operator has forced it on (mirror/primary-chain.ts). */
   readonly isSynchronous?: true
   /** Present while the mirror is incomplete: it needs a checkpoint at or after this position. */
   readonly seedingFrom?: Lsn
   /** With `seedingFrom`: the last complete copy, if there was one. Its last segment is empty. */
   readonly previous?: Required<Pick<Chain, 'segments' | 'checkpoints'>>
+  /** Its log has begun a timeline, so a promotion can choose how far offsets jump. */
+  readonly hasTimelines?: true
   /** A promotion has begun. */
   readonly isFenced?: true
   /** Set by a promotion that falls back to `previous`: the primary's log was at least this long. */

@@ -22,12 +22,18 @@ export interface MirrorConfig {
   readonly failure?: 'promoted' | 'diverged'
 }
 
+/** In the primary's chain, until the mirror has recorded that acks no longer wait for it (mirror/primary-chain.ts). */
+export interface MirrorNotice extends Pick<MirrorConfig, 'id' | 'spec'> {
+  /** The chain's version before the notice was added, which identifies the notice. */
+  readonly version: number
+}
+
 /** In the chain of a log that was a mirror. */
 export interface Promotion {
   readonly mirrorId: string
   /** The mirror's tail. The primary's later entries are lost. */
   readonly position: Lsn
-  /** See `MirrorSource.isSynchronous`. */
+  /** Whether it had all acknowledged writes. Then no gap follows `position`, unless release 0.15.0 promoted it. */
   readonly wasSynchronous: boolean
 }
 

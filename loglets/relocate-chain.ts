@@ -21,7 +21,7 @@ export function relocateChain(chain: Chain, storage: string): Chain {
   const relocate = <T extends { readonly spec: string }>(item: T): T =>
     isInside(item) ? { ...item, spec: formatSpec(withLeaf(parseSpec(item.spec))) } : item
   // The mirror belongs to the original.
-  const { mirror: _, ...own } = chain
+  const { mirror: _mirror, mirrorNotices: _notices, ...own } = chain
   const { segments, checkpoints, notes, mirrorOf } = chain
   const previous = mirrorOf?.previous && {
     segments: mirrorOf.previous.segments.map(relocate),

@@ -99,10 +99,10 @@ export class Lifecycle {
   }
 
   /** Ends the sessions of brokers that are known to have stopped, without waiting for their timeout. */
-  async endSessions(hasStopped: (node: string) => boolean): Promise<void> {
+  async endSessions(hasStopped: (node: string, session: number) => boolean): Promise<void> {
     const { engine } = this
     for (const { id, next, node } of engine.peers())
-      if (hasStopped(node)) await engine.proposer.propose({ type: 'expire', session: id, next })
+      if (hasStopped(node, id)) await engine.proposer.propose({ type: 'expire', session: id, next })
   }
 
   /**
@@ -145,7 +145,12 @@ export class Lifecycle {
   /** @throws NODE_FENCED if the mirror was promoted while this broker was down */
   private async checkMirror(): Promise<void> {
     const { engine } = this
-    if (engine.options.log.chain.mirror === undefined) return
+    const { mirror, mirrorNotices, promotion } = engine.options.log.chain
+    // The old primary's brokers are fenced, and would otherwise stay coordinators until their sessions time out.
+    if (promotion !== undefined && !engine.options.readOnly) {
+      await this.endSessions((_, session) => session < promotion.position)
+    }
+    if (mirror === undefined && mirrorNotices === undefined) return
     await engine.mirroring.awaitContact()
     if (engine.failure !== undefined) throw engine.failure
   }

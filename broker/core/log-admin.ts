@@ -1,6 +1,7 @@
 // The operator's commands on the log.
 
 import type { SpecProperties } from '../../loglets/durability.ts'
+import { unnotifiedMirrors } from '../../loglets/mirror/primary-chain.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
 import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
 import { changeMirror, type MirrorChange } from '../engine/mirror/mirror-admin.ts'
@@ -28,7 +29,12 @@ export class LogAdmin {
       engine.applier.tail,
       segment => engine.maintenance.tiering?.isTiered(segment) === true,
     )
-    return mirror === undefined ? description : { ...description, mirror }
+    const unnotified = unnotifiedMirrors(engine.options.log.chain)
+    return {
+      ...description,
+      ...(mirror && { mirror }),
+      ...(unnotified.length > 0 && { unnotifiedMirrors: unnotified }),
+    }
   }
 
   /** Undefined if the log has no mirror. */
@@ -41,9 +47,10 @@ export class LogAdmin {
     const { levels, mirrorContext, options } = this.engine
     const checkSpec = async (spec: string): Promise<void> => options.prove?.(spec)
     const { kafkaClusterId } = options.mirror ?? {}
+    const { signal } = this.engine.stopping
     return this.ifWritable(async () => {
       levels.require('a mirror', disasterRecoveryLevel)
-      await changeMirror({ ...mirrorContext, checkSpec, kafkaClusterId }, change)
+      await changeMirror({ ...mirrorContext, checkSpec, kafkaClusterId, signal }, change)
     })
   }
 

@@ -36,6 +36,7 @@ export interface LogDescription {
   /** The checkpoints on a storage backend, oldest first; absent if there are none. */
   readonly checkpoints?: readonly CheckpointDescription[]
   readonly mirror?: Unbranded<MirrorStatus>
+  readonly unnotifiedMirrors?: readonly string[]
 }
 
 export interface CheckpointDescription

@@ -24,6 +24,7 @@ type StateMember =
   | 'read'
   | 'entriesFrom'
   | 'lagRecords'
+  | 'visiblePosition'
   | 'onAppend'
   | 'history'
   | 'findDivergence'

@@ -77,7 +77,7 @@ async function checkSource(
       { hint: 'upgrade logloom' },
     )
   rejectCopy(name, decodeChain(value))
-  await checkPromotion(from, settings.promote)
+  await checkPromotion(from, settings)
   await promoteIfMirror(from, backends, settings, logger)
   await checkStore({
     readChain: async () => decodeChain((await from.read()).value ?? value),

@@ -114,7 +114,7 @@ async function prepareCache(
       settings.peers.length > 0 ? 'peers' : 'logDirs',
       `to move a log, use its --data; for a new log, remove ${flags}`,
     )
-  await checkPromotion(metaStore, settings.promote)
+  await checkPromotion(metaStore, settings)
   await detachCopy(metaStore, logger, chain => {
     const registry = backendRegistry(backends.createLogletProviders(undefined))
     const readChain = async (): Promise<Chain> => completeCopyOf(chain)

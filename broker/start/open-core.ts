@@ -52,6 +52,7 @@ import { continueLocally, finishLeaving } from './continue-locally.ts'
 import { createLogObserver } from './log-observer.ts'
 import { type OpenLog, openLog } from './open-log.ts'
 import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
+import { rejectLateAssumeLoss } from './promote.ts'
 import { openReadOnlyBroker, openReadOnlyLog } from './read-only-log.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import { applyStorageOptions } from './storage-options.ts'
@@ -162,6 +163,7 @@ export async function openCore(
   const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
   if (directory !== undefined && readOnly === undefined)
     await establishOwnership(log, directory, usage, logger)
+  rejectLateAssumeLoss(log.chain, settings)
   await removeMirror(log, settings.removeMirror, logger)
   const isLeaving = cluster === undefined && !settings.readOnly && log.chain.location !== undefined
   if (isLeaving) await continueLocally(log, settings.loglet, logger)

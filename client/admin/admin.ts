@@ -343,6 +343,7 @@ export class Admin {
 
   /**
    * Stops copying to the mirror. Acks no longer wait for it, so this ends an outage with `acks: 'both'`.
+   * {@link describeLog} then lists it in `unnotifiedMirrors`.
    * @throws INVALID_REQUEST if the log has no mirror
    */
   pauseMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
@@ -352,6 +353,20 @@ export class Admin {
   /** Continues copying to a paused mirror. @throws INVALID_REQUEST if the log has no mirror */
   resumeMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
     return this.#list('changeMirror', 'mirror', { action: 'resume' }, options)
+  }
+
+  /**
+   * Prepares a promotion that loses nothing: resumes the mirror with `acks: 'both'`. Promote it once
+   * {@link describeLog} shows it as `synchronous`, or cancel with {@link mirrorLog} and `acks: 'primary'`.
+   * @throws INVALID_REQUEST if the log has no mirror
+   */
+  handOverToMirror(options: AdminOptions = {}): Promise<MirrorStatus | undefined> {
+    return this.#list('changeMirror', 'mirror', { action: 'handover' }, options)
+  }
+
+  /** Stops trying to reach the removed mirrors in `unnotifiedMirrors`, for buckets that no longer exist. */
+  async forgetMirrors(options: AdminOptions = {}): Promise<void> {
+    await this.#query('changeMirror', { action: 'forget' }, options)
   }
 
   /** Removes the mirror, if there is one. Its objects stay in the bucket. */

@@ -54,7 +54,13 @@ export async function forkLog(options: ForkOptions): Promise<Fork> {
 
 /** The part of `source` that precedes `own`, followed by `own`. */
 function forkChain(chain: Chain, own: Segment): Chain {
-  const { notes: _notes, mirror: _mirror, checkpoints = [], ...source } = chain
+  const {
+    notes: _notes,
+    mirror: _mirror,
+    mirrorNotices: _notices,
+    checkpoints = [],
+    ...source
+  } = chain
   const shared = source.segments
     .filter(({ index, start }) => index < own.index && start <= own.start)
     .map(segment => (segment.index === own.index - 1 ? endAt(segment, own.start) : segment))

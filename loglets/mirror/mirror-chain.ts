@@ -93,24 +93,41 @@ export function completeCopyOf(chain: Chain): Chain {
   return { ...chain, ...previous, mirrorOf, abandoned: [...(chain.abandoned ?? []), ...dropped] }
 }
 
+/** Why the mirror may lack writes that its primary has acknowledged; undefined if it has them all. */
+export function findLossRisk({
+  mirrorOf,
+  copyId,
+}: Chain): 'asynchronous' | 'seeding' | 'copy' | undefined {
+  if (mirrorOf?.isSynchronous !== true) return 'asynchronous'
+  if ((mirrorOf.seedingFrom ?? mirrorOf.reached) !== undefined) return 'seeding'
+  // The primary's acks waited for the original, which may have grown since it was copied.
+  return copyId === mirrorOf.id ? undefined : 'copy'
+}
+
 /**
- * Ends the mirror at `tail`, and continues after each position that the primary may have used. Offsets jump even with
- * `acks: 'both'`, because an operator may have paused the mirror while it was unreachable.
+ * Ends the mirror at `tail`. The log continues there if nothing is lost, and otherwise after each position that the
+ * primary may have used.
  */
 export function promoteChain(chain: Chain, tail: Lsn, plan: SegmentPlan): Chain {
   const { mirrorOf, ...rest } = chain
   if (mirrorOf === undefined) throw new ChainConflictError('the mirror was already promoted')
-  const { id, isSynchronous = false, reached = tail } = mirrorOf
-  // The primary's own offsets have jumped once for each `lostSpan` that it skipped.
-  const spans = 1 + Math.round(Math.max(0, reached - tail) / lostSpan)
-  const discarded = { from: tail, to: lsn(tail + spans * lostSpan), isPromotion: true as const }
+  const { id, reached = tail } = mirrorOf
+  const wasSynchronous = findLossRisk(chain) === undefined
   const last = lastSegment(chain)
   const ended: Chain = {
     ...rest,
-    segments: [...chain.segments.slice(0, -1), { ...last, discarded }],
     checkpoints: (chain.checkpoints ?? []).filter(({ applied }) => applied <= tail),
     abandoned: chain.abandoned ?? [],
-    promotion: { mirrorId: id, position: tail, wasSynchronous: isSynchronous },
+    promotion: { mirrorId: id, position: tail, wasSynchronous },
   }
-  return extend(ended, last.index, discarded.to, plan)
+  if (wasSynchronous) {
+    // It continues the only history that clients have seen, so it is not a copy.
+    const { copyId: _, ...original } = ended
+    return extend(original, last.index, tail, plan)
+  }
+  // The primary's own offsets have jumped once for each `lostSpan` that it skipped.
+  const spans = 1 + Math.round(Math.max(0, reached - tail) / lostSpan)
+  const discarded = { from: tail, to: lsn(tail + spans * lostSpan), isPromotion: true as const }
+  const segments = [...chain.segments.slice(0, -1), { ...last, discarded }]
+  return extend({ ...ended, segments }, last.index, discarded.to, plan)
 }

@@ -99,7 +99,11 @@ export class MirrorLog {
   }
 
   /** Creates an empty mirror that begins at `start`, in a metastore without a value. */
-  async create(start: Lsn, identity: Pick<Chain, 'kafkaClusterId'>): Promise<void> {
+  async create(
+    start: Lsn,
+    identity: Pick<Chain, 'kafkaClusterId'>,
+    hasTimelines: boolean,
+  ): Promise<void> {
     const { id, spec } = this.options
     const first = firstChain(await this.createSegment(0))
     const chain = validate({
@@ -110,7 +114,7 @@ export class MirrorLog {
       location: locationOf(spec),
       // After a promotion, its history may differ from what the primary has published.
       copyId: id,
-      mirrorOf: { id, seedingFrom: start },
+      mirrorOf: { id, seedingFrom: start, ...(hasTimelines && { hasTimelines }) },
     })
     await this.view.begin(chain)
   }
@@ -189,9 +193,30 @@ export class MirrorLog {
     )
   }
 
-  async setSynchronous(isSynchronous: MirrorSource['isSynchronous']): Promise<void> {
-    const isSet = ({ mirrorOf }: Chain): boolean => mirrorOf?.isSynchronous === isSynchronous
-    await this.view.change(chain => withSource(chain, { isSynchronous }), isSet)
+  /**
+   * Writes the chain even if the mark is unchanged, and only over the version from before `isCurrent`, which MUST read
+   * the primary's latest chain. An outdated decision therefore cannot overwrite a newer one.
+   * @returns false if the decision is outdated, or the mirror's chain has changed
+   */
+  async setSynchronous(
+    isSynchronous: MirrorSource['isSynchronous'],
+    isCurrent: () => Promise<boolean>,
+  ): Promise<boolean> {
+    const { version } = this.chain
+    if (!(await isCurrent())) return false
+    const { installed } = await this.view.change(
+      chain => (chain.version === version ? withSource(chain, { isSynchronous }) : chain),
+      () => false,
+    )
+    return installed
+  }
+
+  /** Its complete copy MUST have the entry that began a timeline. */
+  async recordTimelines(): Promise<void> {
+    await this.view.change(
+      chain => withSource(chain, { hasTimelines: true }),
+      ({ mirrorOf }) => mirrorOf?.hasTimelines === true,
+    )
   }
 
   /** The mirror MUST have the entries that made the prefix dead, and both checkpoints MUST follow it. */

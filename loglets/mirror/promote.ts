@@ -2,7 +2,7 @@
 //
 //   1 mark the chain        the primary can no longer change it
 //   2 seal the segment      the primary can no longer append, so the tail is final
-//   3 extend the chain      after a gap that covers each position that the primary may have used
+//   3 extend the chain      at that tail, or after a gap if the primary may have acknowledged more
 
 import { type Chain, lastSegment, validate } from '../chain.ts'
 import { LogletLostError, lsn } from '../contract.ts'
@@ -17,6 +17,8 @@ export interface PromoteOptions extends Omit<ChainViewOptions, 'onEvent' | 'owne
   readonly spec: string
   /** A loss of the mirror's objects that an operator has accepted. */
   readonly acceptedLoss?: Loss | undefined
+  /** Promotes even a synchronous mirror with a gap. */
+  readonly assumeLoss?: boolean
 }
 
 export interface PromotionResult {
@@ -33,21 +35,24 @@ export async function promoteMirror(options: PromoteOptions): Promise<PromotionR
   try {
     if ((await view.refresh()).mirrorOf === undefined)
       return { chain: view.chain, lastEntry: undefined }
-    await fence(view)
+    await fence(view, options.assumeLoss === true || options.acceptedLoss?.discarded !== undefined)
     if (options.acceptedLoss !== undefined) await acceptLoss(view, lifecycle, options.acceptedLoss)
-    while (view.chain.mirrorOf !== undefined) await extendPastGap(view, lifecycle, options.spec)
+    while (view.chain.mirrorOf !== undefined) await extendChain(view, lifecycle, options.spec)
     return { chain: view.chain, lastEntry: await readLastEntry(view) }
   } finally {
     await view.close()
   }
 }
 
-async function fence(view: ChainView): Promise<void> {
+/** It also records `isLoss`, for an attempt that resumes without the operator's flags. */
+async function fence(view: ChainView, isLoss: boolean): Promise<void> {
   const mark = (chain: Chain): Chain => {
     completeCopyOf(chain)
-    return withSource(chain, { isFenced: true })
+    return withSource(chain, { isFenced: true, ...(isLoss && { isSynchronous: undefined }) })
   }
-  await view.change(mark, ({ mirrorOf }) => mirrorOf === undefined || mirrorOf.isFenced === true)
+  const isMarked = ({ mirrorOf }: Chain): boolean =>
+    mirrorOf === undefined || (mirrorOf.isFenced === true && !(isLoss && mirrorOf.isSynchronous))
+  await view.change(mark, isMarked)
   if (view.chain.mirrorOf?.seedingFrom === undefined) return
   // The primary writes to this segment, and learns of the promotion from its seal.
   await view.last.loglet?.seal()
@@ -57,7 +62,7 @@ async function fence(view: ChainView): Promise<void> {
   )
 }
 
-async function extendPastGap(
+async function extendChain(
   view: ChainView,
   lifecycle: LogletLifecycle,
   spec: string,

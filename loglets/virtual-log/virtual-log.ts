@@ -31,6 +31,7 @@ import {
   type SliceResult,
 } from '../contract.ts'
 import type { MetaStore } from '../metastore/metastore.ts'
+import { configureMirror } from '../mirror/primary-chain.ts'
 import type { MirrorConfig } from '../mirror-record.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
@@ -389,12 +390,15 @@ export class VirtualLog {
   async changeMirror(
     step: (mirror: MirrorConfig | undefined, chain: Chain) => MirrorConfig | undefined,
   ): Promise<void> {
-    await this.annotate(chain => {
-      const { mirror: current, ...rest } = chain
-      const mirror = step(current, chain)
-      if (mirror === current) return chain
-      return { ...rest, ...(mirror && { mirror }), version: chain.version + 1 }
+    await this.annotateAndPush(chain => {
+      const mirror = step(chain.mirror, chain)
+      return mirror === chain.mirror ? chain : configureMirror(chain, mirror)
     })
+  }
+
+  /** Like {@link annotate}, and the other processes are sent the new chain. */
+  async annotateAndPush(step: (chain: Chain) => Chain): Promise<void> {
+    await this.annotate(step)
     this.view.options.onEvent({ type: 'checkpoints' })
   }
 

@@ -74,6 +74,11 @@ export interface LogDescription {
   }[]
   /** Absent if the log has no mirror. */
   readonly mirror?: MirrorStatus
+  /**
+   * The addresses of synchronous mirrors that were unreachable when acks stopped waiting for them. While a mirror is
+   * listed, it must be promoted with `--assume-loss`.
+   */
+  readonly unnotifiedMirrors?: readonly string[]
   /** Set, with the reason, if the broker cannot reach the other nodes and is reporting its last known state. */
   readonly stale?: string
 }

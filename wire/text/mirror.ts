@@ -1,7 +1,23 @@
-// The texts about a mirror that the CLI and the console share.
+// The texts about a mirror that the broker, the CLI and the console share.
 
 import type { MirrorStatus } from '../responses/log.ts'
 import { formatBytes } from './units.ts'
+
+/** The actions of `changeMirror` that take no arguments. */
+export const mirrorActions = ['pause', 'resume', 'handover', 'remove', 'forget'] as const
+export type MirrorAction = (typeof mirrorActions)[number]
+
+export function isMirrorAction(text: string): text is MirrorAction {
+  return mirrorActions.some(action => action === text)
+}
+
+/** The warning for an address in `LogDescription.unnotifiedMirrors`. */
+export function unnotifiedWarning(spec: string): string {
+  return (
+    `promote the mirror ${spec} only with \`--promote --assume-loss\`: ` +
+    'acks no longer wait for it, and the brokers are still trying to record that in its bucket'
+  )
+}
 
 /** Such as `0.8 s, 1.5 MiB`. */
 export function formatMirrorLag({ lagMs, lagBytes }: MirrorStatus): string {

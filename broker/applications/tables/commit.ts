@@ -78,7 +78,7 @@ async function testOnly(context: ApplicationContext, request: TableCommitRequest
   const conditions = conditionsFor(request, topics)
   if (conditions !== undefined) throwIfRejected(await new UnexpiredRows(broker).test(conditions))
   return {
-    lsn: broker.applied - 1,
+    lsn: broker.visiblePosition - 1,
     timestamp: broker.now,
     offsets: [],
     revisions: topics.map(() => null),

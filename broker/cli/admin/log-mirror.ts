@@ -1,11 +1,12 @@
-// `logloom log mirror`: starts, shows, pauses, resumes and removes the copy of the log in a bucket.
+// `logloom log mirror`: starts, shows, pauses, resumes, hands over to and removes the copy of the log in a bucket.
 //
 // The brokers keep all state, so an interrupted command changes nothing and can be run again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import type { Admin, MirrorStatus } from '../../../client/index.ts'
+import type { Admin, LogDescription, MirrorStatus } from '../../../client/index.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
+import { isMirrorAction, unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { exitCodes } from '../base/exit-codes.ts'
@@ -23,8 +24,7 @@ interface MirrorOptions extends GlobalOptions {
   readonly wait: boolean
 }
 
-export const mirrorActions: readonly string[] = ['pause', 'resume', 'remove']
-
+const targets = 'an s3:// URL, pause, resume or remove, or handover or forget'
 const pollMs = 200
 
 export function addMirrorCommand(log: Command): void {
@@ -35,8 +35,9 @@ export function addMirrorCommand(log: Command): void {
     'mirror s3://backups/orders --acks both',
     'mirror',
     'mirror pause',
+    'mirror handover',
   )
-    .argument('[spec|action]', 'an s3:// URL, or pause, resume or remove', parseTarget)
+    .argument('[spec|action]', targets, parseTarget)
     .addOption(
       new Option(
         '--acks <sides>',
@@ -46,15 +47,15 @@ export function addMirrorCommand(log: Command): void {
     .option('--no-wait', 'do not wait until the mirror has caught up')
     .action((target: string | undefined, _, command: Command) => {
       const o = command.optsWithGlobals<MirrorOptions>()
-      if (o.acks !== undefined && (target === undefined || mirrorActions.includes(target)))
+      if (o.acks !== undefined && (target === undefined || isMirrorAction(target)))
         command.error("error: --acks needs the mirror's s3:// URL")
       return withBroker(o.url, client => run(client.admin(), target, o)).catch(explainOldBroker)
     })
 }
 
 function parseTarget(text: string): string {
-  if (text.includes('://') || mirrorActions.includes(text)) return text
-  throw new InvalidArgumentError('It must be an s3:// URL, pause, resume or remove.')
+  if (text.includes('://') || isMirrorAction(text)) return text
+  throw new InvalidArgumentError(`It must be ${targets}.`)
 }
 
 function explainOldBroker(cause: unknown): never {
@@ -67,9 +68,12 @@ async function run(admin: Admin, target: string | undefined, o: MirrorOptions): 
   if (target === undefined) return show(admin, o)
   if (target === 'pause') return pause(admin, o)
   if (target === 'remove') return remove(admin, o)
+  if (target === 'handover') return handOver(admin, o)
+  if (target === 'forget') return admin.forgetMirrors().then(() => show(admin, o))
   const started = await (target === 'resume'
     ? admin.resumeMirror()
     : admin.mirrorLog(target, { acks: o.acks }))
+  if (o.acks === 'primary') warnIfUnnotified(await admin.describeLog(), o)
   const mirror = o.wait ? await awaitCatchUp(admin, started, o) : checkRunning(started)
   if (!o.wait && mirror.problem !== undefined) warn(mirror.problem, o.format)
   await report(mirror, o)
@@ -79,6 +83,7 @@ async function show(admin: Admin, o: GlobalOptions): Promise<void> {
   const log = await admin.describeLog()
   const { mirror = null } = log
   warnIfStale(log, o)
+  warnIfUnnotified(log, o)
   await writeResult(o.format, { mirror }, mirror ? formatMirror(mirror) : noMirror)
 }
 
@@ -88,15 +93,33 @@ async function pause(admin: Admin, o: GlobalOptions): Promise<void> {
   const mirror = await admin.pauseMirror()
   if (mirror?.acks === 'both')
     warn('acks no longer wait for the mirror, until it is resumed and has caught up', o.format)
+  warnIfUnnotified(await admin.describeLog(), o)
   await report(mirror, o)
 }
 
 async function remove(admin: Admin, o: GlobalOptions): Promise<void> {
   const { mirror } = await admin.describeLog()
   await admin.removeMirror()
+  warnIfUnnotified(await admin.describeLog(), o)
   const text =
     mirror && `removed the mirror ${printableLine(mirror.spec)}; its objects stay in the bucket\n`
   await writeResult(o.format, { mirror: null }, text ?? noMirror)
+}
+
+async function handOver(admin: Admin, o: MirrorOptions): Promise<void> {
+  const started = await admin.handOverToMirror()
+  const mirror = o.wait ? await awaitCatchUp(admin, started, o) : checkRunning(started)
+  if (mirror.acks !== 'both') throw failure('another command canceled the handover', 'run it again')
+  const spec = `'${printableLine(mirror.spec)}'`
+  const wait = mirror.state === 'synchronous' ? '' : 'wait until it is synchronous, '
+  const steps =
+    `to finish, ${wait}stop the brokers, and run: logloom start --storage ${spec} --promote\n` +
+    `to cancel, run: logloom log mirror ${spec} --acks primary\n`
+  await writeResult(o.format, { mirror }, summarizeMirror(mirror) + steps)
+}
+
+function warnIfUnnotified({ unnotifiedMirrors = [] }: LogDescription, o: GlobalOptions): void {
+  for (const spec of unnotifiedMirrors) warn(unnotifiedWarning(spec), o.format)
 }
 
 function report(mirror: MirrorStatus | undefined, { format }: GlobalOptions): Promise<void> {
@@ -146,8 +169,6 @@ function hasCaughtUp({ acks, state, lagMs }: MirrorStatus, waitedMs: number): bo
 
 /** @throws INVALID_REQUEST if waiting would not help */
 function checkRunning(mirror: MirrorStatus | undefined): MirrorStatus {
-  const failure = (message: string, hint: string): LogloomError =>
-    new LogloomError('INVALID_REQUEST', message, {}, { hint })
   if (mirror === undefined)
     throw failure('another command removed the mirror', 'start it again if you need it')
   if (mirror.state === 'paused')
@@ -158,4 +179,8 @@ function checkRunning(mirror: MirrorStatus | undefined): MirrorStatus {
       'promote the mirror, or run `logloom log mirror remove` and start another',
     )
   return mirror
+}
+
+function failure(message: string, hint: string): LogloomError {
+  return new LogloomError('INVALID_REQUEST', message, {}, { hint })
 }

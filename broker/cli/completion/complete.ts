@@ -5,7 +5,7 @@
 
 import type { Argument, Command, Option } from 'commander'
 import type { Client } from '../../../client/index.ts'
-import { mirrorActions } from '../admin/log-mirror.ts'
+import { mirrorActions } from '../../../wire/text/mirror.ts'
 import { applyProfile, type IdentityOptions, identityOf } from '../base/identity.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeText } from '../base/output.ts'

@@ -1,6 +1,7 @@
 // The Log view: the segment chain, the mirror, a form to switch loglets, and the effect of switches on the load.
 
 import type { LogDescription, LogSegment } from '../../../client/index.ts'
+import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { card, fill, h, heading, refill } from '../dom.ts'
 import { count } from '../format.ts'
@@ -42,7 +43,10 @@ export const logView: View = context => {
     else showError(errors, error)
     if (log === undefined) return
     refill(chain, ...chainOf(log))
-    refill(mirror, log.mirror && mirrorCard(log.mirror))
+    const warnings = (log.unnotifiedMirrors ?? []).map(spec =>
+      h('p', { class: 'bad' }, unnotifiedWarning(spec)),
+    )
+    refill(mirror, log.mirror && mirrorCard(log.mirror), ...warnings)
     const color = colorsOf(log)
     segments.show(log.segments.map(s => ({ ...s, color: color(s.spec) })).reverse())
   }, signal)

@@ -4,12 +4,19 @@ import { decodeChain, lastSegment, logletsOf } from '../../../loglets/chain.ts'
 import { type Content, contentOf } from '../../../loglets/metastore/handover.ts'
 import { compareWithLog } from '../../../loglets/mirror/compare.ts'
 import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
+import {
+  awaitsNotice,
+  forceAsynchronous,
+  forgetRemovedMirrors,
+} from '../../../loglets/mirror/primary-chain.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { isCopied } from '../../../loglets/relocate-chain.ts'
 import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
-import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import type { MirrorAction } from '../../../wire/text/mirror.ts'
 import { canLoseEntries, type MirrorContext, mirrorLogOptions } from './mirror-context.ts'
+import { warnIfUnnotified } from './mirror-notifier.ts'
+import { promotedError } from './mirror-status.ts'
 
 export type MirrorChange =
   | {
@@ -18,36 +25,56 @@ export type MirrorChange =
       /** Default: unchanged, or `primary` for a new mirror. */
       readonly acks?: MirrorConfig['acks'] | undefined
     }
-  | { readonly action: 'pause' | 'resume' | 'remove' }
+  | { readonly action: MirrorAction }
 
 export interface MirrorAdminOptions extends MirrorContext {
   /** Checks that all brokers can use the spec. */
   readonly checkSpec: (spec: string) => Promise<void>
   readonly kafkaClusterId: string | undefined
+  readonly signal: AbortSignal
 }
 
-/** How long a removal tries to tell the mirror. */
+/** How long a command waits for the mirror to record the end of the synchronous mode. */
 const notifyTimeoutMs = 3000
 
-/** Idempotent. @throws INVALID_SPEC, INVALID_REQUEST, LOG_UNAVAILABLE */
+/** Idempotent. @throws INVALID_SPEC, INVALID_REQUEST, LOG_UNAVAILABLE, NODE_FENCED */
 export async function changeMirror(
   options: MirrorAdminOptions,
   change: MirrorChange,
 ): Promise<void> {
-  if (change.action === 'start') return start(options, change)
   const { log } = options
-  const { mirror } = await log.refresh()
-  if (change.action === 'remove') return mirror && remove(options, mirror)
-  await log.changeMirror(latest => {
-    if (latest === undefined)
-      throw invalid(
-        'the log has no mirror',
-        'start one with `logloom log mirror s3://BUCKET/PREFIX`',
-      )
-    const { isPaused: _, ...running } = latest
-    const { enforcedAfter: _index, ...asynchronous } = running
-    return change.action === 'pause' ? { ...asynchronous, isPaused: true } : running
-  })
+  if (change.action === 'forget') return log.annotateAndPush(forgetRemovedMirrors)
+  if (change.action === 'remove') return remove(options)
+  if (change.action === 'start') await start(options, change)
+  else await log.changeMirror(latest => changeMode(latest, change.action))
+  await releaseAcks(options)
+}
+
+function changeMode(config: MirrorConfig | undefined, action: MirrorAction): MirrorConfig {
+  if (config === undefined) {
+    throw invalid('the log has no mirror', 'start one with `logloom log mirror s3://BUCKET/PREFIX`')
+  }
+  if (action === 'pause') return { ...config, isPaused: true }
+  const { isPaused: _, ...running } = config
+  if (action === 'resume') return running
+  if (config.failure === undefined) return { ...running, acks: 'both' }
+  throw invalid(
+    `the mirror ${config.spec} has entries that this log lacks`,
+    'run `logloom log mirror remove`, and start another',
+  )
+}
+
+/** Completes a command that has ended the synchronous mode, by force if the mirror cannot be notified in time. */
+async function releaseAcks(options: MirrorAdminOptions): Promise<void> {
+  const { log, progress, signal } = options
+  await progress.waitUpTo(notifyTimeoutMs, () => !awaitsNotice(log.chain), signal)
+  if (awaitsNotice(log.chain)) {
+    if (signal.aborted) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
+    await log.annotateAndPush(forceAsynchronous)
+    warnIfUnnotified(options)
+  }
+  const { mirror } = log.chain
+  if (mirror?.failure === 'promoted') throw promotedError(mirror)
 }
 
 /** @throws INVALID_SPEC if the log cannot use the spec while it has its mirror */
@@ -77,13 +104,11 @@ async function start(
   const id = await attach(options, fresh, await contentOf(metaStore), current)
   await log.changeMirror(latest => {
     checkLog(options, spec, latest)
-    const chosen = acks ?? latest?.acks ?? 'primary'
-    const { enforcedAfter } = latest?.id === id && chosen === 'both' ? latest : {}
-    const { isRestored } = latest?.id === id ? latest : {}
+    const { enforcedAfter, isRestored } = latest?.id === id ? latest : {}
     return {
       id,
       spec,
-      acks: chosen,
+      acks: acks ?? latest?.acks ?? 'primary',
       ...(enforcedAfter !== undefined && { enforcedAfter }),
       ...(isRestored && { isRestored }),
     }
@@ -124,7 +149,7 @@ async function attach(
   { chain: value, version }: Content,
   current: MirrorConfig | undefined,
 ): Promise<string> {
-  const { log, kafkaClusterId } = options
+  const { log, kafkaClusterId, machine } = options
   const { spec } = fresh
   const occupied = invalid(
     `${spec} holds another log; nothing was changed`,
@@ -133,7 +158,9 @@ async function attach(
   if (version === 0) {
     if ((await findLogAt(log.registry, spec)) !== undefined) throw occupied
     const identity = kafkaClusterId === undefined ? {} : { kafkaClusterId }
-    await withMirror(options, fresh, mirror => mirror.create(log.trimPoint, identity))
+    await withMirror(options, fresh, mirror =>
+      mirror.create(log.trimPoint, identity, machine.history.hasBegun),
+    )
     return fresh.id
   }
   const chain = value && decodeChain(value)
@@ -155,23 +182,17 @@ async function attach(
 }
 
 /** The mirror stays in its bucket, and can still be promoted. */
-async function remove(options: MirrorAdminOptions, config: MirrorConfig): Promise<void> {
-  const { clock, log, logger } = options
-  await log.changeMirror(latest => (latest?.id === config.id ? undefined : latest))
-  if (config.acks !== 'both' || config.failure !== undefined) return
-  const notified = withMirror(options, config, async mirror => {
-    log.requireOwnership(config.spec)
-    await mirror.refresh()
-    await mirror.setSynchronous(undefined)
-  })
-  await withTimeout(clock, notifyTimeoutMs, notified, () => {
-    throw new Error(`no response within ${notifyTimeoutMs} ms`)
-  }).catch(({ message }: Error) =>
-    logger?.warn(
-      { error: message },
-      'the removed mirror does not know that acks no longer wait for it',
-    ),
-  )
+async function remove(options: MirrorAdminOptions): Promise<void> {
+  const { log } = options
+  const id = (await log.refresh()).mirror?.id
+  while (id !== undefined && log.chain.mirror?.id === id) {
+    await log.changeMirror(latest => {
+      if (latest?.id !== id) return latest
+      // A synchronous mirror is paused first, so that acks wait until it is notified.
+      return latest.enforcedAfter === undefined ? undefined : changeMode(latest, 'pause')
+    })
+    await releaseAcks(options)
+  }
 }
 
 async function withMirror<T>(

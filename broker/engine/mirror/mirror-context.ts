@@ -22,6 +22,7 @@ export interface MirrorContext
   readonly knownTail: () => number
   /** Reconfigures the log if it is unavailable. */
   readonly checkTail: () => Promise<number>
+  readonly openMetaStore: (spec: string) => MetaStore
   /** The same metastore for the same mirror. */
   readonly metaStoreOf: (mirror: Pick<MirrorConfig, 'id' | 'spec'>) => MetaStore
 }
@@ -31,14 +32,17 @@ export function createMirrorContext(
   parts: Pick<MirrorContext, 'settings' | 'machine' | 'checkpointer' | 'knownTail' | 'checkTail'>,
 ): MirrorContext {
   let last: { readonly key: string; readonly metaStore: MetaStore } | undefined
+  const openMetaStore = (spec: string): MetaStore => {
+    if (options.mirror !== undefined) return options.mirror.openMetaStore(spec)
+    throw new LogloomError('INVALID_REQUEST', 'this broker was opened without access to mirrors')
+  }
   const metaStoreOf: MirrorContext['metaStoreOf'] = ({ id, spec }) => {
-    if (options.mirror === undefined)
-      throw new LogloomError('INVALID_REQUEST', 'this broker was opened without access to mirrors')
     const key = `${id} ${spec}`
-    if (last?.key !== key) last = { key, metaStore: options.mirror.openMetaStore(spec) }
+    if (last?.key !== key) last = { key, metaStore: openMetaStore(spec) }
     return last.metaStore
   }
-  return { ...options, ...parts, progress: new MirrorProgress(options.clock), metaStoreOf }
+  const progress = new MirrorProgress(options.clock)
+  return { ...options, ...parts, progress, openMetaStore, metaStoreOf }
 }
 
 /** The `flush` option of a bucket's address. */
@@ -54,10 +58,11 @@ export function flushMsOf(spec: string): number | undefined {
 export function mirrorLogOptions(
   { log, clock, random, metaStoreOf }: MirrorContext,
   mirror: Pick<MirrorConfig, 'id' | 'spec'>,
+  metaStore: MetaStore = metaStoreOf(mirror),
 ): MirrorLogOptions {
   const spec = mirror.spec.replace(flushPattern, (_, before, _ms, after) => (after ? before : ''))
   const { registry } = log
-  return { id: mirror.id, spec, metaStore: metaStoreOf(mirror), registry, clock, random }
+  return { id: mirror.id, spec, metaStore, registry, clock, random }
 }
 
 /** Whether a crash can lose acknowledged entries of the spec. The mirror would then have entries that the log lacks. */

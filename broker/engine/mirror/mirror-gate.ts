@@ -9,6 +9,7 @@ import { LogThrottle } from '../../host/log-throttle.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import { idleStampMs } from '../time/clock-guard.ts'
 import type { MirrorContext } from './mirror-context.ts'
+import { hasAllAcked } from './mirror-status.ts'
 
 /** Bounds the entries that the first write after an idle period has to wait for. */
 const unshippedHeartbeatsMax = new Knob('mirror.heartbeats', 10_000)
@@ -20,6 +21,8 @@ export class MirrorGate {
   private readonly logThrottle: LogThrottle
   /** The time of the last entry that the mirror needs. */
   private neededStamp = 0
+  /** The position after the last applied entry that is not a heartbeat. */
+  private releasedBelow = 0
   private waitingSince: number | undefined
   private isClosed = false
 
@@ -35,6 +38,18 @@ export class MirrorGate {
     return this.waitingSince === undefined ? 0 : this.context.clock.now() - this.waitingSince
   }
 
+  /**
+   * The applied position for clients. It excludes the heartbeats and fillers that a synchronous mirror lacks, because
+   * a promotion gives their positions to other entries.
+   */
+  get visiblePosition(): number {
+    const { log, machine, progress } = this.context
+    if (log.chain.mirror === undefined || !hasAllAcked(log.chain, progress.report))
+      return machine.applied
+    // The report of a new shipper may be older than that of the last one.
+    return Math.min(machine.applied, Math.max(this.releasedBelow, progress.report?.tail ?? 0))
+  }
+
   /** Undefined if the entry may be applied now. */
   hold(lsn: number, entry: ParsedEntry): Promise<void> | undefined {
     const { clock, progress } = this.context
@@ -48,7 +63,11 @@ export class MirrorGate {
       this.neededStamp = stamp
       progress.need(lsn + 1)
     }
-    if (isHeartbeat || this.mayApply(lsn)) return undefined
+    if (isHeartbeat) return undefined
+    if (this.mayApply(lsn)) {
+      this.releasedBelow = lsn + 1
+      return undefined
+    }
     this.waitingSince = clock.now()
     return progress
       .until(() => this.mayApply(lsn), this.signal)

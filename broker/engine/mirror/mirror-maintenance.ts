@@ -6,6 +6,7 @@ import { trimLimitOf } from '../../../loglets/checkpoint-record.ts'
 import { type Lsn, lsn } from '../../../loglets/contract.ts'
 import { leafSpecOf } from '../../../loglets/durability.ts'
 import type { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
+import { maySynchronize } from '../../../loglets/mirror/primary-chain.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { isPermanent } from '../../../loglets/virtual-log/chain-view.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
@@ -68,6 +69,8 @@ export class MirrorMaintenance {
     const oldest = Math.max(seedingFrom ?? 0, mirror.checkpoints.kept.at(-1)?.applied ?? 0)
     if (machine.applied < oldest || machine.level < disasterRecoveryLevel) return
     if (seedingFrom !== undefined) return this.finishSeeding(seedingFrom)
+    if (mirror.tail > (machine.history.timelines[0]?.start ?? Infinity))
+      await mirror.recordTimelines()
     await this.enforceAcks()
     // Heartbeats do not count.
     const applied = Math.min(machine.applied, progress.needed)
@@ -92,10 +95,11 @@ export class MirrorMaintenance {
   private async enforceAcks(): Promise<void> {
     const { config, log, mirror, progress } = this.options
     const { enforcedAfter, id } = config
+    if (!maySynchronize(log.chain, id)) return
     if (enforcedAfter === undefined) {
-      if (config.acks !== 'both' || progress.lagMs > enforceLagMsMax) return
+      if (progress.lagMs > enforceLagMsMax) return
       return log.changeMirror((latest, chain) =>
-        latest?.id === id && latest.acks === 'both' && !latest.isPaused
+        latest !== undefined && maySynchronize(chain, id)
           ? { enforcedAfter: lastSegment(chain).index, ...latest }
           : latest,
       )
@@ -103,7 +107,11 @@ export class MirrorMaintenance {
     const { index, spec } = lastSegment(log.chain)
     if (index === enforcedAfter) await log.reconfigure(index, spec, 'acks wait for the mirror')
     progress.need(synchronousFrom(log.chain) ?? 0)
-    if (hasAllAcked(log.chain, progress.report)) await mirror.setSynchronous(true)
+    if (mirror.chain.mirrorOf.isSynchronous || !hasAllAcked(log.chain, progress.report)) return
+    await mirror.setSynchronous(true, async () => {
+      const latest = await log.refresh()
+      return maySynchronize(latest, id) && hasAllAcked(latest, progress.report)
+    })
   }
 
   /** Follows the primary's trims, for which it stores checkpoints at the rate of the retention checks. */

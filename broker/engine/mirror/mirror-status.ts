@@ -1,10 +1,12 @@
 // Describes the mirror for operators: its state and lag, and the findings for `health`.
 
 import { type Chain, segmentByIndex, startOf } from '../../../loglets/chain.ts'
+import { maySynchronize, unnotifiedMirrors } from '../../../loglets/mirror/primary-chain.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { MirrorStatus } from '../../../wire/responses/log.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
+import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { degraded, type Finding, noted, unavailable } from '../../host/health.ts'
 import type { MirrorContext } from './mirror-context.ts'
@@ -87,6 +89,17 @@ export function mirrorFindings(
   return findings
 }
 
+/** A mirror that was removed does not degrade the log. */
+export function noticeFindings(chain: Chain): readonly Finding[] {
+  return unnotifiedMirrors(chain).map(spec =>
+    spec === chain.mirror?.spec
+      ? degraded(unnotifiedWarning(spec))
+      : noted(
+          `${unnotifiedWarning(spec)}; if it no longer exists, run \`logloom log mirror forget\``,
+        ),
+  )
+}
+
 /** The error with which a primary stops once its mirror was promoted. */
 export function promotedError({ id, spec }: MirrorConfig): LogloomError {
   return new LogloomError(
@@ -103,12 +116,13 @@ export function promotedError({ id, spec }: MirrorConfig): LogloomError {
 
 function stateOf(
   chain: Chain,
-  { failure, isPaused }: MirrorConfig,
+  { id, failure, isPaused }: MirrorConfig,
   report: ShipperReport | undefined,
 ): MirrorStatus['state'] {
   if (failure !== undefined) return 'diverged'
   if (isPaused) return 'paused'
   if (report === undefined) return 'connecting'
   if (report.isSeeding) return 'seeding'
-  return report.isSynchronous && hasAllAcked(chain, report) ? 'synchronous' : 'asynchronous'
+  const isMarked = report.isSynchronous && maySynchronize(chain, id)
+  return isMarked && hasAllAcked(chain, report) ? 'synchronous' : 'asynchronous'
 }

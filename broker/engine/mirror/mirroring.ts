@@ -15,8 +15,15 @@ import type { MirrorOptions } from '../broker-options.ts'
 import { notOwner } from '../not-owner.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import { MirrorGate } from './mirror-gate.ts'
+import { MirrorNotifier, warnIfUnnotified } from './mirror-notifier.ts'
 import { MirrorPeers, type PeerStatus } from './mirror-peers.ts'
-import { blockedMs, describeMirror, mirrorFindings, promotedError } from './mirror-status.ts'
+import {
+  blockedMs,
+  describeMirror,
+  mirrorFindings,
+  noticeFindings,
+  promotedError,
+} from './mirror-status.ts'
 import { MirrorDivergedError, Shipper, watchForPromotion } from './shipper.ts'
 
 export interface MirroringOptions {
@@ -37,6 +44,7 @@ export class Mirroring {
   private readonly options: MirroringOptions
   private readonly peers: MirrorPeers
   private readonly gate: MirrorGate
+  private readonly notifier: MirrorNotifier
   private readonly stopping = new AbortController()
   private readonly logThrottle: LogThrottle
   /** Aborted when the mirror's configuration changes. */
@@ -53,6 +61,7 @@ export class Mirroring {
     this.context = context
     this.options = options
     this.gate = new MirrorGate(context, this.stopping.signal)
+    this.notifier = new MirrorNotifier(context, this.stopping.signal)
     this.peers = new MirrorPeers(context, options.cluster, () => this.status())
     this.logThrottle = new LogThrottle(context.clock)
   }
@@ -60,6 +69,11 @@ export class Mirroring {
   /** Whether apply has been waiting for the mirror long enough for {@link findings} to report it. */
   get isBlocking(): boolean {
     return this.gate.waitMs >= blockedMs
+  }
+
+  /** See {@link MirrorGate.visiblePosition}. */
+  get visiblePosition(): number {
+    return this.gate.visiblePosition
   }
 
   /** @throws NODE_FENCED if the chain records a promotion */
@@ -76,21 +90,25 @@ export class Mirroring {
   }
 
   /** Call it before serving clients, so that a primary whose mirror was promoted serves none. */
-  awaitContact(): Promise<void> {
-    const { progress } = this.context
+  async awaitContact(): Promise<void> {
+    const { log, progress } = this.context
     const isKnown = (): boolean =>
-      progress.report !== undefined || this.config === undefined || this.isChecked
-    return progress.waitUpTo(waitMsMax, isKnown, this.stopping.signal)
+      log.chain.mirrorNotices === undefined &&
+      (progress.report !== undefined || this.config === undefined || this.isChecked)
+    await progress.waitUpTo(waitMsMax, isKnown, this.stopping.signal)
+    warnIfUnnotified(this.context)
   }
 
   onChainChanged(): void {
     const { log, machine, progress } = this.context
     const { mirror } = log.chain
-    if (JSON.stringify(mirror) === JSON.stringify(this.config)) return
-    if (mirror?.id !== this.config?.id) progress.reset(machine.applied)
-    this.config = mirror
-    this.current.abort()
-    if (mirror?.failure === 'promoted') this.options.onFatal(promotedError(mirror))
+    if (JSON.stringify(mirror) !== JSON.stringify(this.config)) {
+      if (mirror?.id !== this.config?.id) progress.reset(machine.applied)
+      this.config = mirror
+      this.current.abort()
+      if (mirror?.failure === 'promoted') this.options.onFatal(promotedError(mirror))
+    }
+    this.notifier.onChainChanged()
     progress.notify()
   }
 
@@ -114,13 +132,18 @@ export class Mirroring {
   }
 
   findings(): readonly Finding[] {
-    return mirrorFindings(describeMirror(this.context), this.gate.waitMs)
+    const { context, gate } = this
+    return [
+      ...mirrorFindings(describeMirror(context), gate.waitMs),
+      ...noticeFindings(context.log.chain),
+    ]
   }
 
   async stop(): Promise<void> {
     this.stopping.abort()
     this.current.abort()
     await this.running
+    await this.notifier.close()
   }
 
   private get isActive(): boolean {

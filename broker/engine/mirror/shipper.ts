@@ -2,7 +2,7 @@
 //
 // It needs no session and no apply, which may both be waiting for it.
 
-import { isPromotionGap, lastSegment, segmentAt } from '../../../loglets/chain.ts'
+import { type Chain, isPromotionGap, lastSegment, segmentAt } from '../../../loglets/chain.ts'
 import { LogletLostError, LogletUnavailableError, lsn } from '../../../loglets/contract.ts'
 import { Knob } from '../../../loglets/knob.ts'
 import { compareWithLog } from '../../../loglets/mirror/compare.ts'
@@ -112,12 +112,22 @@ export class Shipper {
     }
     await mirror.open()
     await this.compare()
-    if (config.enforcedAfter === undefined) await mirror.setSynchronous(undefined)
+    await this.clearOutdatedMark()
     const last = await mirror.read(lsn(mirror.tail - 1))
     this.signal.throwIfAborted()
     this.stamp = last?.kind === 'entry' ? stampOf(last.bytes) : 0
     this.isVerified = true
     this.publish()
+  }
+
+  /** No notice exists if release 0.15.0 ended the synchronous mode, or if the operator has dropped it. */
+  private async clearOutdatedMark(): Promise<void> {
+    const { context, mirror } = this
+    const isOutdated = ({ mirror: config }: Chain): boolean =>
+      config?.enforcedAfter === undefined && mirror.chain.mirrorOf.isSynchronous === true
+    while (isOutdated(context.log.chain)) {
+      await mirror.setSynchronous(undefined, async () => isOutdated(await context.log.refresh()))
+    }
   }
 
   /** @throws {MirrorDivergedError} */

@@ -2,14 +2,16 @@
 
 import { optStr, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { isMirrorAction, mirrorActions } from '../../../wire/text/mirror.ts'
 import type { Requests } from '../../service/requests.ts'
 import { invalid } from './fields.ts'
 
 export function mirrorChangeOf(frame: Frame): Requests['changeMirror'] {
   const action = str(frame, 'action')
   if (action === 'start') return { action, spec: str(frame, 'spec'), acks: acksOf(frame) }
-  if (action !== 'pause' && action !== 'resume' && action !== 'remove')
-    throw invalid(frame, 'field action must be "start", "pause", "resume" or "remove"', 'action')
+  if (!isMirrorAction(action)) {
+    throw invalid(frame, `field action must be one of start, ${mirrorActions.join(', ')}`, 'action')
+  }
   // Otherwise a caller could believe that `resume` has changed the acks.
   for (const field of ['spec', 'acks']) {
     if (optStr(frame, field) !== undefined)

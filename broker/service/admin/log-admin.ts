@@ -46,7 +46,7 @@ export const describeLog: OpHandler<'describeLog'> = async context => {
 
 /** A read barrier that gives up if it may be waiting for the mirror. @throws LOG_UNAVAILABLE */
 function catchUp({ broker }: ServiceContext): Promise<void> {
-  if (broker.describeMirror()?.acks !== 'both') return broker.fresh()
+  if (broker.describeMirror()?.acks !== 'both' && !broker.isBlockedByMirror) return broker.fresh()
   return withTimeout(broker.clock, mirrorWaitMsMax, broker.fresh(), () => {
     const message = `the broker has not caught up within ${mirrorWaitMsMax} ms, and may be waiting for the mirror`
     throw new LogloomError('LOG_UNAVAILABLE', message)
@@ -56,7 +56,7 @@ function catchUp({ broker }: ServiceContext): Promise<void> {
 /** A log position that covers everything acknowledged before the request. */
 export const snapshot: OpHandler<'snapshot'> = async ({ broker }) => {
   await broker.fresh()
-  return { position: broker.applied }
+  return { position: broker.visiblePosition }
 }
 
 export const switchLog: OpHandler<'switchLog'> = async (

@@ -10,8 +10,8 @@ export async function asOfPosition(
 ): Promise<number | undefined> {
   if (position === undefined || position <= broker.applied) return position
   await broker.fresh()
-  const { applied: end } = broker
-  if (position <= end) return position
+  const { applied, visiblePosition: end } = broker
+  if (position <= applied) return position
   throw new LogloomError(
     'OFFSET_OUT_OF_RANGE',
     `position ${position} is beyond the end of the log, ${end}`,

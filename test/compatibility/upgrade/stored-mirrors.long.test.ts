@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { openDataDirectory } from '../../../broker/host/data-directory.ts'
+import { crc32 } from '../../../wire/bytes/crc32.ts'
 import { readAll, send, storageBrokers } from '../../support/broker/cluster/storage-brokers.ts'
 import { untilMirrored } from '../../support/broker/start/mirrored.ts'
 import { entriesOf } from './backend-dump.ts'
@@ -32,7 +33,26 @@ describe.each(formats)('the mirror of %s', format => {
     return { contents, s3, root, spec, start, promote }
   }
 
-  it('is promoted with all its contents', async () => {
+  it('is promoted without a gap at the address that its primary wrote to', async () => {
+    const { contents, s3, promote } = await load()
+    // The mock has another port each time.
+    const stored = s3.objects.get('log/metastore')?.toString('latin1') ?? ''
+    const moved = stored.replaceAll(/127\.0\.0\.1:\d+/g, new URL(s3.endpoint).host)
+    const bytes = Buffer.from(moved, 'latin1')
+    bytes.writeUInt32BE(crc32(bytes.subarray(4)))
+    s3.objects.set('log/metastore', bytes)
+    expect(await contentsOf((await promote()).url)).toEqual(contents)
+  })
+
+  if (format === 'format-17') {
+    it('rejects another offsetJump before it changes anything', async () => {
+      const { s3, start } = await load()
+      await expect(start({ promote: true, offsetJump: 1000 })).rejects.toThrow('can only jump by')
+      expect(s3.requests.filter(({ method }) => method !== 'GET')).toEqual([])
+    })
+  }
+
+  it('is promoted at another address with all its contents', async () => {
     const { contents, promote } = await load()
     const promoted = await promote()
     const { dumped, queues, ...found } = await contentsOf(promoted.url)

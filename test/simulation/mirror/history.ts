@@ -23,6 +23,7 @@ export class History {
   private isSynchronous = false
   /** A promotion must keep the log below this position. */
   private safeBelow = 0
+  private readonly positions = new Map<Site, number>()
   private readonly records = new Map<string, Seen & { isLost: boolean }>()
   /** Where each replaced site's log was cut, and whether it had to be complete. */
   private readonly cuts = new Map<Site, { position: number; wasSynchronous: boolean }>()
@@ -61,14 +62,29 @@ export class History {
     this.safeBelow = 0
   }
 
+  /** A client was given this position, as by `snapshot`. */
+  seePosition(site: Site, position: number): void {
+    this.positions.set(site, Math.max(position, this.positions.get(site) ?? 0))
+  }
+
   /** @returns how many records are lost */
-  promote(site: Site, position: number): number {
+  promote(site: Site, position: number, hasGap: boolean, mayHaveGap: boolean): number {
+    check(
+      !(hasGap && this.isSynchronous) || mayHaveGap,
+      'a synchronous mirror was promoted with a gap',
+    )
+    const seen = this.positions.get(site) ?? 0
+    check(
+      hasGap || seen <= position,
+      `a client saw position ${seen}, but the log continues at ${position}`,
+    )
     check(
       position >= this.safeBelow,
       `the promotion at ${position} loses what was safe below ${this.safeBelow}`,
     )
-    this.cuts.set(site, { position, wasSynchronous: this.isSynchronous })
+    this.cuts.set(site, { position, wasSynchronous: this.isSynchronous || !hasGap })
     const lost = [...this.records.values()].filter(({ lsn, isLost }) => !isLost && lsn >= position)
+    check(hasGap || lost.length === 0, `${lost[0]?.value} is lost without a gap`)
     for (const record of lost) record.isLost = true
     this.forgetMirror()
     return lost.length

@@ -31,6 +31,8 @@ export class MirrorOperator {
   bucket: SimBucket
   /** Whether the log may have been trimmed past the mirror on purpose. */
   mayReseed = isLowered('mirror.heldBytes')
+  /** Whether the brokers last said that the mirror must be promoted with `assumeLoss`. */
+  assumeLoss = false
   private readonly options: MirrorOperatorOptions
   private acks: 'primary' | 'both' = 'primary'
   /** The chain's version after the last command; infinite during one. */
@@ -60,6 +62,7 @@ export class MirrorOperator {
       'pause in an outage': () => Promise.all([this.outage(), this.pause()]),
       pause: () => this.pause(),
       acks: () => this.startMirror(),
+      handover: () => this.handOver(),
       switch: () => this.switchLog(),
       trim: () => this.trimPastMirror(),
       destroy: () => this.destroyMirror(),
@@ -67,6 +70,43 @@ export class MirrorOperator {
     const [name, task] = this.options.world.rng.pick(Object.entries(tasks))
     this.options.reached(`task: ${name}`)
     await task()
+  }
+
+  /** The last step before a promotion, which leaves the mirror in any mode. */
+  async finish(): Promise<void> {
+    const { clients, driver, reached, world } = this.options
+    const ending = world.rng.pick(['none', 'none', 'handover', 'idle', 'pause', 'forced'] as const)
+    if (ending === 'none') return
+    await this.handOver()
+    if (ending === 'idle') {
+      clients.isActive = false
+      await driver.sleep(1000)
+      this.seePositions()
+    } else if (ending !== 'handover') {
+      const outage = ending === 'forced' && this.bucket.outage(driver, 5000)
+      await Promise.all([outage, this.change({ action: 'pause' })])
+    }
+    reached(`ending: ${ending}`)
+  }
+
+  /** A pause must not release the writes of a primary whose mirror was promoted. */
+  async pauseFencedPrimary(): Promise<void> {
+    const codes = [...commandErrors, 'NODE_FENCED']
+    await this.options.site.use('pause', codes, broker => broker.changeMirror({ action: 'pause' }))
+  }
+
+  private seePositions(): void {
+    const { history, site } = this.options
+    for (const broker of site.brokers) history.seePosition(site, broker.visiblePosition)
+  }
+
+  private async handOver(): Promise<void> {
+    this.acks = 'both'
+    await this.change({ action: 'handover' })
+    while (!this.statuses().some(({ state }) => state === 'synchronous'))
+      await this.options.driver.sleep(100)
+    this.options.history.setSynchronous(true)
+    this.assumeLoss = false
   }
 
   /** Without faults, the mirror catches up, is trimmed, gets no requests while the log is idle, and holds no trim. */
@@ -114,6 +154,7 @@ export class MirrorOperator {
     this.version = await site.retry(change.action, commandErrors, async broker => {
       await broker.changeMirror(change)
       this.id = broker.describeMirror()?.id ?? this.id
+      this.assumeLoss = this.isUnnotified(broker)
       return broker.describeLog().version
     })
   }
@@ -126,21 +167,32 @@ export class MirrorOperator {
     }
   }
 
+  private isUnnotified(broker: Broker): boolean {
+    return broker.describeLog().unnotifiedMirrors?.includes(this.bucket.spec) === true
+  }
+
+  /** The brokers that know of the last command. */
+  private currentBrokers(): readonly Broker[] {
+    return this.options.site.brokers.filter(
+      broker => broker['engine'].options.log.chain.version >= this.version,
+    )
+  }
+
   private statuses(): readonly NonNullable<ReturnType<Broker['describeMirror']>>[] {
-    return this.options.site.brokers
-      .filter(broker => broker['engine'].options.log.chain.version >= this.version)
-      .flatMap(broker => broker.describeMirror() ?? [])
+    return this.currentBrokers().flatMap(broker => broker.describeMirror() ?? [])
   }
 
   /** Takes the brokers at their word. */
   private async watch(): Promise<void> {
     const { driver, history } = this.options
-    for (; this.isWatching; await driver.latency(100))
+    for (; this.isWatching; await driver.latency(100)) {
+      this.assumeLoss &&= this.currentBrokers().every(broker => this.isUnnotified(broker))
       for (const { state, tail = 0 } of this.statuses()) {
         check(state !== 'diverged', 'the mirror has diverged')
         history.promise(tail)
         if (state === 'synchronous') history.setSynchronous(true)
       }
+    }
   }
 
   private outage(): Promise<void> {

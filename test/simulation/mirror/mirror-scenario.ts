@@ -1,8 +1,9 @@
 // The `mirror` scenario. An operator mirrors a site, destroys either side, promotes the mirror while the old primary
-// is running or not, and fails back. With `acks: 'both'` nothing that a client saw is lost; otherwise the result is a
-// prefix. No offset is reused, and the old primary stops. SIMULATION_LOG=1 prints the steps and the warnings.
+// is running or not, and fails back. With `acks: 'both'` nothing that a client saw is lost, and there is no gap;
+// otherwise the result is a prefix. No offset is reused, and the old primary stops.
+// SIMULATION_LOG=1 prints the steps and the warnings.
 
-import { type Chain, decodeChain } from '../../../loglets/chain.ts'
+import { type Chain, decodeChain, isPromotionGap } from '../../../loglets/chain.ts'
 import { handOver } from '../../../loglets/metastore/handover.ts'
 import { completeCopyOf } from '../../../loglets/mirror/mirror-chain.ts'
 import { promoteMirror } from '../../../loglets/mirror/promote.ts'
@@ -138,20 +139,29 @@ class MirrorRun {
     }
     if (rng.chance(0.3)) await operator.checkProgress()
     if (site.isTiered) await driver.latency(15_000)
+    await this.withProgress('the last step', site, operator.finish())
     await driver.sleep(rng.pick([30, 1500]) * rng.next())
     const isDestroyed = rng.chance(0.5)
     if (isDestroyed) site.destroy()
     reached(isDestroyed ? 'primary destroyed' : 'primary still running')
-    const { position = 0, wasSynchronous } = (await this.promote(operator.bucket)).promotion ?? {}
+    const { assumeLoss, bucket, mayReseed } = operator
+    const chain = await this.promote(bucket, assumeLoss)
+    const { position = 0, wasSynchronous } = chain.promotion ?? {}
     operator.stop()
-    const lost = history.promote(site, position)
+    const lost = history.promote(
+      site,
+      position,
+      isPromotionGap(chain, position),
+      mayReseed || assumeLoss,
+    )
+    if (assumeLoss) reached('promoted with assumeLoss')
     reached(`promoted ${wasSynchronous ? 'a synchronous' : 'an asynchronous'} mirror`)
     if (lost > 0) reached('records lost')
     return operator.bucket
   }
 
   /** As a start with `promote` does. The process may die at any step. */
-  private async promote(bucket: SimBucket): Promise<Chain> {
+  private async promote(bucket: SimBucket, assumeLoss: boolean): Promise<Chain> {
     const { driver, reached, strict, world } = this
     const { rng } = world
     for (;;) {
@@ -173,7 +183,7 @@ class MirrorRun {
           !lacksState(found),
           `the mirror has no usable checkpoint: ${found.checkpointProblems.join('; ')}`,
         )
-        return promoteMirror({ ...common, metaStore, spec: bucket.spec })
+        return promoteMirror({ ...common, metaStore, spec: bucket.spec, assumeLoss })
       })
       const result = await (rng.chance(0.3)
         ? Promise.race([attempt, driver.latency(300)])
@@ -192,10 +202,12 @@ class MirrorRun {
   }
 
   /** An old primary that is written stops on all nodes. */
-  private async checkFence({ site }: Primary): Promise<void> {
+  private async checkFence({ site, clients }: Primary): Promise<void> {
     if (site.isDestroyed) return
     this.operators.get(site)?.bucket.heal()
     await site.heal()
+    if (!clients.isActive) await this.operators.get(site)?.pauseFencedPrimary()
+    clients.isActive = true
     // Without a quorum, the last nodes serve nothing, and may not be able to learn why. A new disk has no vote.
     const { cluster, fenced } = site
     const isFenced = (): boolean =>

@@ -55,7 +55,7 @@ const logLines: LogLines = {
   'cannot read the chain': [],
   'could not move a log segment to tiered storage': [],
   'waiting for the mirror': [],
-  'the removed mirror does not know': [],
+  'promote the mirror': [],
   'the mirror was removed': [],
   [reseedLine]: [],
 }

@@ -1,4 +1,4 @@
-// Planted bugs in the fence, the ack and the trim limits of a mirror.
+// Planted bugs in the fence, the ack, the mode and the trim limits of a mirror.
 
 import type { PlantedBug } from './bugs.ts'
 
@@ -80,6 +80,42 @@ const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
     find: 'if (chain.mirrorOf?.seedingFrom === undefined) return chain',
     replace:
       'if (chain.mirrorOf?.seedingFrom === undefined || chain.mirrorOf.previous) return chain',
+  },
+  {
+    name: 'mirror mode: each promotion leaves a gap',
+    file: 'loglets/mirror/mirror-chain.ts',
+    find: 'if (wasSynchronous) {',
+    replace: 'if (false) {',
+  },
+  {
+    name: 'mirror mode: no promotion leaves a gap',
+    file: 'loglets/mirror/mirror-chain.ts',
+    find: 'if (wasSynchronous) {',
+    replace: 'if (true) {',
+  },
+  {
+    name: 'mirror mode: assumeLoss is ignored',
+    file: 'loglets/mirror/promote.ts',
+    find: 'options.assumeLoss === true',
+    replace: 'false',
+  },
+  {
+    name: 'mirror mode: a forced primary does not say so',
+    file: 'broker/core/log-admin.ts',
+    find: 'unnotified.length > 0',
+    replace: 'false',
+  },
+  {
+    name: 'mirror mode: acks stop waiting before the mirror knows',
+    file: 'broker/engine/mirror/mirror-notifier.ts',
+    find: 'if (!(await this.clearMark(notice))) return',
+    replace: '',
+  },
+  {
+    name: 'mirror mode: clients see positions that the mirror lacks',
+    file: 'broker/engine/mirror/mirror-gate.ts',
+    find: 'Math.max(this.releasedBelow, progress.report?.tail ?? 0)',
+    replace: 'Infinity',
   },
 ]
 

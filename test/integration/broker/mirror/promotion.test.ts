@@ -111,7 +111,7 @@ it('clients that were ahead get a gap and continue, and the old primary stays fe
 })
 
 it('a trim keeps the relocated records that precede the offset jump', async () => {
-  const { start } = await mirrored('both', {}, broker => send(broker, 'a'))
+  const { start } = await mirrored('primary', {}, broker => send(broker, 'a'))
   const promoted = await start({ promote: true })
   const { broker } = promoted
   const { maintenance, persister, stopping } = broker['engine']
@@ -196,6 +196,7 @@ it.each(['storage', 'fromStorage'])(
     await local.close()
     const again = await start({ storage: spec('second'), promote: true })
     expect(await readAll(again)).toEqual(['a', 'b', 'c'])
+    expect(again.broker.topicByName('t')?.partitions[0]?.next).toBe(3)
     expect(await again.broker.verifyLog()).toMatchObject({ ok: true })
   },
 )

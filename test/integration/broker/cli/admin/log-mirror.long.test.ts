@@ -82,6 +82,16 @@ describe('logloom log mirror', { timeout: 60_000 }, () => {
     })
   })
 
+  it('prepares and cancels a handover', async () => {
+    const { bucket, mirror } = await setUp()
+    await mirror(bucket.spec)
+    expect((await mirror('handover')).stdout).toMatch(/is synchronous .*--promote.*--acks primary/s)
+    expect(await mirror(bucket.spec, '--acks', 'primary')).toMatchObject({
+      stdout: expect.stringContaining('is asynchronous'),
+      stderr: '',
+    })
+  })
+
   it('reports and ends an outage with --acks both, while apply waits for the mirror', async () => {
     const { bucket, admin, send, launch, mirror } = await setUp()
     expect(await mirror(bucket.spec, '--acks', 'both')).toEqual({
@@ -108,7 +118,7 @@ describe('logloom log mirror', { timeout: 60_000 }, () => {
     expect(isAcked).toBe(false)
     expect(await mirror('pause')).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('acks no longer wait for the mirror'),
+      stderr: expect.stringMatching(/acks no longer wait for the mirror.*--promote --assume-loss/s),
     })
     await sent
 
