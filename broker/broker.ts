@@ -173,8 +173,8 @@ export class Broker extends StateView implements BrokerCore {
     return lagBytes === undefined ? undefined : { lagBytes, uploadedBytes }
   }
 
-  get visiblePosition(): number {
-    return this.engine.mirroring.visiblePosition
+  get snapshotPosition(): number {
+    return this.engine.mirroring.snapshotPosition
   }
 
   get isBlockedByMirror(): boolean {

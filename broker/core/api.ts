@@ -46,7 +46,7 @@ export interface EngineStatus extends Pick<Engine, 'logBytes'> {
   /** How long writes or a tail check have made no progress. Infinite while the state cannot be stored. */
   readonly stalledMs: number
   /** Like `applied`, for positions that clients keep: it stays valid when a synchronous mirror is promoted. */
-  readonly visiblePosition: number
+  readonly snapshotPosition: number
   /** Whether apply waits for a mirror with `acks: 'both'`, which `health` then reports. */
   readonly isBlockedByMirror: boolean
   /** The bytes in flight that saturate the open segment; 0 if unknown. */

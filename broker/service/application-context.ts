@@ -24,7 +24,7 @@ type StateMember =
   | 'read'
   | 'entriesFrom'
   | 'lagRecords'
-  | 'visiblePosition'
+  | 'snapshotPosition'
   | 'onAppend'
   | 'history'
   | 'findDivergence'

@@ -78,7 +78,7 @@ async function testOnly(context: ApplicationContext, request: TableCommitRequest
   const conditions = conditionsFor(request, topics)
   if (conditions !== undefined) throwIfRejected(await new UnexpiredRows(broker).test(conditions))
   return {
-    lsn: broker.visiblePosition - 1,
+    lsn: broker.snapshotPosition - 1,
     timestamp: broker.now,
     offsets: [],
     revisions: topics.map(() => null),

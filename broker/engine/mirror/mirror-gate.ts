@@ -21,8 +21,6 @@ export class MirrorGate {
   private readonly logThrottle: LogThrottle
   /** The time of the last entry that the mirror needs. */
   private neededStamp = 0
-  /** The position after the last applied entry that is not a heartbeat. */
-  private releasedBelow = 0
   private waitingSince: number | undefined
   private isClosed = false
 
@@ -42,12 +40,12 @@ export class MirrorGate {
    * The applied position for clients. It excludes the heartbeats and fillers that a synchronous mirror lacks, because
    * a promotion gives their positions to other entries.
    */
-  get visiblePosition(): number {
+  get snapshotPosition(): number {
     const { log, machine, progress } = this.context
     if (log.chain.mirror === undefined || !hasAllAcked(log.chain, progress.report))
       return machine.applied
     // The report of a new shipper may be older than that of the last one.
-    return Math.min(machine.applied, Math.max(this.releasedBelow, progress.report?.tail ?? 0))
+    return Math.min(machine.applied, Math.max(machine.visiblePosition, progress.report?.tail ?? 0))
   }
 
   /** Undefined if the entry may be applied now. */
@@ -63,11 +61,7 @@ export class MirrorGate {
       this.neededStamp = stamp
       progress.need(lsn + 1)
     }
-    if (isHeartbeat) return undefined
-    if (this.mayApply(lsn)) {
-      this.releasedBelow = lsn + 1
-      return undefined
-    }
+    if (isHeartbeat || this.mayApply(lsn)) return undefined
     this.waitingSince = clock.now()
     return progress
       .until(() => this.mayApply(lsn), this.signal)

@@ -71,9 +71,9 @@ export class Mirroring {
     return this.gate.waitMs >= blockedMs
   }
 
-  /** See {@link MirrorGate.visiblePosition}. */
-  get visiblePosition(): number {
-    return this.gate.visiblePosition
+  /** See {@link MirrorGate.snapshotPosition}. */
+  get snapshotPosition(): number {
+    return this.gate.snapshotPosition
   }
 
   /** @throws NODE_FENCED if the chain records a promotion */

@@ -56,7 +56,7 @@ function catchUp({ broker }: ServiceContext): Promise<void> {
 /** A log position that covers everything acknowledged before the request. */
 export const snapshot: OpHandler<'snapshot'> = async ({ broker }) => {
   await broker.fresh()
-  return { position: broker.visiblePosition }
+  return { position: broker.snapshotPosition }
 }
 
 export const switchLog: OpHandler<'switchLog'> = async (

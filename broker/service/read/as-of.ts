@@ -10,7 +10,7 @@ export async function asOfPosition(
 ): Promise<number | undefined> {
   if (position === undefined || position <= broker.applied) return position
   await broker.fresh()
-  const { applied, visiblePosition: end } = broker
+  const { applied, snapshotPosition: end } = broker
   if (position <= applied) return position
   throw new LogloomError(
     'OFFSET_OUT_OF_RANGE',

@@ -97,7 +97,7 @@ export class MirrorOperator {
 
   private seePositions(): void {
     const { history, site } = this.options
-    for (const broker of site.brokers) history.seePosition(site, broker.visiblePosition)
+    for (const broker of site.brokers) history.seePosition(site, broker.snapshotPosition)
   }
 
   private async handOver(): Promise<void> {

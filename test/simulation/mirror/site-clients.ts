@@ -74,7 +74,7 @@ export class SiteClients {
   }
 
   private async read(broker: Broker): Promise<true> {
-    this.history.seePosition(this.site, broker.visiblePosition)
+    this.history.seePosition(this.site, broker.snapshotPosition)
     const partition = this.world.rng.int(partitions)
     const next = broker.topicByName(topicName)?.partitions[partition]?.next ?? 0
     await this.history.read(this.site, broker, partition, Math.max(0, next - 5))

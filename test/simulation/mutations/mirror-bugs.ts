@@ -114,7 +114,7 @@ const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
   {
     name: 'mirror mode: clients see positions that the mirror lacks',
     file: 'broker/engine/mirror/mirror-gate.ts',
-    find: 'Math.max(this.releasedBelow, progress.report?.tail ?? 0)',
+    find: 'Math.max(machine.visiblePosition, progress.report?.tail ?? 0)',
     replace: 'Infinity',
   },
 ]
