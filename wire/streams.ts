@@ -36,8 +36,10 @@ export interface StreamDescription {
   /** The reason that was given for a failed stream. */
   readonly reason?: string
   readonly contentType: string
-  /** The offset of the next value, which is the number of values so far. */
+  /** The offset of the next value, which is the number of values so far unless `values` is present. */
   readonly endOffset: number
+  /** The number of stored values, if offsets have jumped after a loss or values were trimmed. */
+  readonly values?: number
   /** Stored bytes. */
   readonly bytes: number
   /** Unix time in ms. */

@@ -24,7 +24,9 @@ import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.t
 import { stateVersion } from '../state/state-hash.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { ManagedTopicIndex } from '../state/topics/managed-topics.ts'
+import { countSkipped, shiftOffset } from '../state/topics/offset-jumps.ts'
 import type { PastRange } from '../state/topics/past.ts'
+import type { Jump } from '../state/topics/topics.ts'
 import {
   type IndexEntry,
   isHidden,
@@ -171,6 +173,21 @@ export class StateView {
   asOf(topicId: number, partition: number, position: number, read: ReadResult): PastResult {
     const past = { topics: this.machine.topics, history: this.machine.transactions.history }
     return pastResult(past, this.reader.partition(topicId, partition), position, read)
+  }
+
+  /** See `TopicRegistry.jumpsOf`. */
+  jumpsOf(state: PartitionState): readonly Jump[] {
+    return this.machine.topics.jumpsOf(state)
+  }
+
+  /** The number of offsets in `[from, to)` that are in a jump. */
+  countSkipped(state: PartitionState, from: number, to: number): number {
+    return countSkipped(this.jumpsOf(state), from, to)
+  }
+
+  /** See {@link shiftOffset}. */
+  shiftOffset(state: PartitionState, offset: number, count: number): number {
+    return shiftOffset(this.jumpsOf(state), offset, count)
   }
 
   /** See {@link Reader.lostBetween}. */

@@ -291,7 +291,7 @@ async function startIn(
     limit === undefined ? past?.end : Math.min(limit, past?.end ?? lastStableOffset(state))
   const last = typeof from === 'object' && 'last' in from ? from.last : undefined
   if (until !== undefined && last !== undefined)
-    next = Math.max(past?.start ?? state.start, until - last)
+    next = Math.max(past?.start ?? state.start, context.broker.shiftOffset(state, until, -last))
   if (typeof from === 'number' && past === undefined)
     count(context.stats.resumes, next < state.start ? 'trimmed' : 'resumed')
   const pastEnd = asOf === undefined || past === undefined ? undefined : { asOf, end: past.end }

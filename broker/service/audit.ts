@@ -41,7 +41,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['restoreTopic', fields('restore', 'index')],
   ['importTopic', fields('restore', 'sourceId')],
   ['restoreState', fields('restore', 'kind')],
-  ['finishRestore', fields('restore', 'topics')],
+  ['finishRestore', fields('restore', 'topics', 'offsetJump')],
   ['dropRestore', fields('restore')],
   ['switchLog', withSpec(fields('spec', 'expectedIndex'))],
   ['sealLog', fields()],

@@ -305,12 +305,18 @@ export interface Requests {
     readonly from: number
     readonly to: number
   }
-  readonly finishRestore: { readonly restore: string; readonly topics: number }
+  readonly finishRestore: {
+    readonly restore: string
+    readonly topics: number
+    readonly offsetJump?: number | undefined
+  }
   readonly dropRestore: { readonly restore: string }
   /** Without `restore`, lists all unfinished restores. */
   readonly describeRestore: {
     readonly restore?: string | undefined
     readonly from?: number | undefined
+    /** That of a later `finishRestore`. It is checked and echoed, since older brokers ignore it. */
+    readonly offsetJump?: number | undefined
     /** For a dry run: an application whose state would be restored, or the page of a `restoreTopic`. */
     readonly application?: string | undefined
     readonly page?: Uint8Array | undefined

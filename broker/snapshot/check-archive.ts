@@ -68,6 +68,8 @@ export interface CheckedArchive extends ArchiveSummary {
   readonly topics: readonly TopicRow[]
   /** Totals for the selected topics and the groups that read them. */
   readonly chosen: Totals
+  /** By topic index, for the topics that have any. */
+  readonly lostOffsets: ReadonlyMap<number, number>
   readonly applications: ApplicationTotals
 }
 
@@ -161,6 +163,7 @@ export class ArchiveCheck {
   private readonly selected = emptyTotals()
   private readonly isSelected: TopicFilter
   /** Indexes of the selected topics. */
+  private readonly lostOffsets = new Map<number, number>()
   private readonly selectedTopics = new Set<number>()
   /** The last group counted in the selected totals. */
   private lastSelectedGroup = ''
@@ -210,6 +213,7 @@ export class ArchiveCheck {
       sha256,
       topics,
       applications,
+      lostOffsets: this.lostOffsets,
       chosen: { ...selected, producers, rights },
     }
   }
@@ -365,12 +369,14 @@ export class ArchiveCheck {
     if (timestamp > (this.head?.time ?? 0)) throw new Error('an append time is after the snapshot')
     at.next = next
     at.timestamp = timestamp
+    const lost = header === undefined && removed !== true ? next - Math.max(offset, start) : 0
+    if (lost > 0) this.lostOffsets.set(at.index, lost + (this.lostOffsets.get(at.index) ?? 0))
     for (const totals of this.selectedTopics.has(at.index)
       ? [this.totals, this.selected]
       : [this.totals]) {
       totals.batchBytes += batch.length
       if (removed === true) continue
-      if (header === undefined) totals.lostOffsets += next - Math.max(offset, start)
+      if (header === undefined) totals.lostOffsets += lost
       else {
         totals.batches++
         totals.records += header.count

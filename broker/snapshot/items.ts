@@ -2,14 +2,16 @@
 //
 //   { u64 offset, u64 next offset, u64 append time ms, u32 length, batch } …
 //
-// Length 0 marks lost offsets, and length 2^31 marks removed offsets. The parser validates everything that does not
-// depend on the partition: numbers, order, and each batch's header and CRC. It does not decompress.
+// Length 0 marks lost offsets, 2^31 removed offsets, and 2^32 - 2 or 2^32 - 1 a short jump. The parser validates
+// everything that does not depend on the partition: numbers, order, and each batch's header and CRC. It does not
+// decompress.
 
 import { getU64, setU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { checkStored } from '../batches/stored-batch.ts'
 import { type RestoredBatch, removedLength } from '../state/restore/commands.ts'
+import { isJumpMark } from '../state/topics/lost-ranges.ts'
 
 export const itemHeaderBytes = 28
 
@@ -25,7 +27,7 @@ export function itemHeader(item: RestoredBatch): Uint8Array {
   setU64(view, 0, item.offset)
   setU64(view, 8, item.next)
   setU64(view, 16, item.timestamp)
-  view.setUint32(24, item.removed === true ? removedLength : item.batch.length)
+  view.setUint32(24, item.removed === true ? removedLength : (item.jumpMark ?? item.batch.length))
   return bytes
 }
 
@@ -44,7 +46,8 @@ export function parseItems(bytes: Uint8Array, batchBytesMax: number): RestoredBa
     const start = at + itemHeaderBytes
     const length = view.getUint32(at + 24)
     const isRemoved = length === removedLength
-    at = isRemoved ? start : start + length
+    const jump = isJumpMark(length) && { jumpMark: length }
+    at = isRemoved || jump ? start : start + length
     if (at > bytes.length) throw new ItemsError('a batch is truncated')
     for (const value of [offset, next, timestamp])
       if (!Number.isSafeInteger(value)) throw new ItemsError(`${value} exceeds 2^53 - 1`)
@@ -56,7 +59,15 @@ export function parseItems(bytes: Uint8Array, batchBytesMax: number): RestoredBa
     const batch = bytes.subarray(start, at)
     const header = batch.length === 0 ? undefined : checkStored(batch, { bytesMax: batchBytesMax })
     const removed = isRemoved ? { removed: true as const } : {}
-    last = { offset, next, timestamp, batch, ...removed, ...checkSpan(header, offset, next) }
+    last = {
+      offset,
+      next,
+      timestamp,
+      batch,
+      ...removed,
+      ...jump,
+      ...checkSpan(header, offset, next),
+    }
     items.push(last)
   }
   return items

@@ -1,7 +1,8 @@
 // Groups one partition's batches into chunks of about `chunkTargetBytes`, so that each chunk fits in one request.
 
 import { readStoredHeader } from '../batches/stored-batch.ts'
-import { archivedLoss } from '../state/topics/lost-ranges.ts'
+import type { RestoredBatch } from '../state/restore/commands.ts'
+import { archivedLoss, jumpEntryMark } from '../state/topics/lost-ranges.ts'
 import type { Totals } from './check-archive.ts'
 import { itemHeader, itemHeaderBytes } from './items.ts'
 
@@ -43,11 +44,17 @@ export class PartitionChunks {
       this.add(from, to, this.timestamp, new Uint8Array())
   }
 
+  addShortJump(offset: number, next: number, isPowerCut: boolean): void {
+    this.totals.lostOffsets += next - offset
+    const jumpMark = jumpEntryMark(isPowerCut, true)
+    this.add(offset, next, this.timestamp, new Uint8Array(), { jumpMark })
+  }
+
   /** Ends the partition at `end`. Remaining offsets are marked as removed, since lost ones were added explicitly. */
   endAt(end: number): void {
     const { next } = this
     if (next === undefined || next < end)
-      this.add(next ?? end - 1, end, this.timestamp, new Uint8Array(), true)
+      this.add(next ?? end - 1, end, this.timestamp, new Uint8Array(), { removed: true })
   }
 
   /** Returns the full chunks, or all chunks, each as a list of payload buffers. */
@@ -61,12 +68,11 @@ export class PartitionChunks {
     next: number,
     timestamp: number,
     batch: Uint8Array,
-    isRemoved = false,
+    marks: Pick<RestoredBatch, 'removed' | 'jumpMark'> = {},
   ): void {
     const bytes = itemHeaderBytes + batch.length
     if (this.bytes + bytes > chunkTargetBytes) this.closeChunk()
-    const removed = isRemoved ? { removed: true as const } : {}
-    this.buffers.push(itemHeader({ offset, next, timestamp, batch, ...removed }), batch)
+    this.buffers.push(itemHeader({ offset, next, timestamp, batch, ...marks }), batch)
     this.bytes += bytes
     this.next = next
     this.timestamp = timestamp

@@ -130,6 +130,7 @@ const levels: LevelTable = {
     max(
       snapshotsLevel,
       highest(c.items, item => (item.removed ? kafkaLevel : batchLevel(item))),
+      highest(c.items, item => ifSet(item.jumpMark, timelinesLevel)),
       ifSet(c.leaderEpoch, importLevel),
       ifSet(c.inline, applicationsLevel),
     ),
@@ -142,7 +143,7 @@ const levels: LevelTable = {
       highest(c.rights, restoredSecurityLevel),
       ifSet(c.groupConfigs, kafka4Level),
     ),
-  finishRestore: () => snapshotsLevel,
+  finishRestore: c => max(snapshotsLevel, ifSet(c.offsetJump, timelinesLevel)),
   dropRestore: () => snapshotsLevel,
 
   initTransactions: () => kafkaLevel,

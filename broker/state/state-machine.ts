@@ -174,7 +174,13 @@ export class StateMachine {
     })
     this.transactions = transactions
     this.appendMachine = new AppendMachine({ ...common, transactions })
-    this.topicMachine = new TopicMachine({ ...common, transactions, restores, meter })
+    this.topicMachine = new TopicMachine({
+      ...common,
+      transactions,
+      restores,
+      meter,
+      history: this.history,
+    })
     this.recoveryParts = { ...common, transactions, history: this.history, security: this.security }
     const meta = store.get(metaKey)
     if (meta !== undefined) this.load(unpackTrusted(meta))

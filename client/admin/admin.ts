@@ -262,7 +262,9 @@ export class Admin {
     topic: TopicOrName,
     at: OffsetSpec,
     options: AdminOptions & { partition?: number; asOf?: number } = {},
-  ): Promise<readonly { readonly partition: number; readonly offset: Offset }[]> {
+  ): Promise<
+    readonly { readonly partition: number; readonly offset: Offset; readonly skipped?: number }[]
+  > {
     const { partition, asOf } = options
     const fields = {
       topic: unwrapTopic(topic),

@@ -215,12 +215,21 @@ export class RecordTail<V> {
     const gaps: RecordGap[] = []
     const { filter, maxRecords } = this.#settings
     const last = to - from
-    const options = { partition, from: filter ? { last } : from, until: to, limit: maxRecords + 1 }
+    // Only the broker can count back across an offset jump.
+    const countsBack = filter || this.#window.gaps.some(gap => gap.type === 'lost')
+    const options = {
+      partition,
+      from: countsBack ? { last } : from,
+      until: to,
+      limit: maxRecords + 1,
+    }
     const reader = this.#read(options, gap => gaps.push(gap))
-    const [start] = filter ? await reader.opened() : []
+    const [start] = countsBack ? await reader.opened() : []
     for await (const record of reader) records.push(record)
-    if (start === undefined) return { ...range, records, gaps }
-    return { ...range, from: records.length + gaps.length < last ? 0 : start.next, records, gaps }
+    // A short page has reached the partition's start.
+    const next = start?.next ?? from
+    const count = filter ? records.length + gaps.length : to - next
+    return { ...range, from: count < last ? 0 : next, records, gaps }
   }
 
   #read(options: ReadOptions, onGap: (gap: RecordGap) => void): Reader<V> {

@@ -22,10 +22,13 @@ export function handleLostGap(gap: ReadGap, onLost: OnLost | undefined): void {
     warnLost(gap)
     return
   }
+  // A stream's topic starts with a slash, and its reads have no `onLost`.
   const hint =
-    gap.cause === 'power-cut'
-      ? "omit onLost: 'error' to continue after the gap"
-      : "see `logloom log verify`; to continue after the gap, pass onLost: 'skip'"
+    gap.topic[0] === '/'
+      ? 'pass onGap to stream.read to continue after the gap'
+      : gap.cause === 'power-cut'
+        ? "omit onLost: 'error' to continue after the gap"
+        : "see `logloom log verify`; to continue after the gap, pass onLost: 'skip'"
   throw new LogloomError('LOG_LOST', describe(gap), { ...gap }, { hint })
 }
 

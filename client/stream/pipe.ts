@@ -35,6 +35,7 @@ export class Pipe {
   readonly #stop = new AbortController()
   readonly #progress = new Notifier()
   #pendingBytes = 0
+  #ackedOffset: number | undefined
 
   constructor(writes: StreamWrites, target: Target) {
     this.#writes = writes
@@ -111,7 +112,8 @@ export class Pipe {
       this.#stop.abort(error)
       settle()
     }
-    const succeed = (_: number, { state, reason }: Frame): void => {
+    const succeed = (offset: number, { state, reason }: Frame): void => {
+      this.#ackedOffset = offset
       if (state !== 'failed' || write.close === undefined) return settle()
       const message = `stream ${this.#target.name} has already failed${typeof reason === 'string' ? `: ${reason}` : ''}`
       fail(
@@ -123,7 +125,8 @@ export class Pipe {
         ),
       )
     }
-    this.#writes.push({ target: this.#target, ...write, succeed, fail })
+    const after = (): number | undefined => this.#ackedOffset
+    this.#writes.push({ target: this.#target, ...write, after, succeed, fail })
     this.#pendingBytes += bytes
   }
 }

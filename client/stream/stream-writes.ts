@@ -24,6 +24,8 @@ export interface Write {
   readonly close?:
     | { readonly close: 'ended' }
     | { readonly close: 'failed'; readonly reason: string }
+  /** The offset of an earlier value. The write fails if the log has lost that value. */
+  readonly after?: () => number | undefined
   succeed(offset: number, response: Frame): void
   fail(error: LogloomError): void
 }
@@ -139,13 +141,14 @@ export class StreamWrites {
 
   /** `offset` is that of the first value. */
   async #send(writes: readonly Write[]): Promise<{ offset: number; response: Frame }> {
-    const { target, key } = writes[0] as Write
+    const { target, key, after } = writes[0] as Write
     const values = writes.flatMap(({ value }) => (value === undefined ? [] : [value]))
     const close = writes.at(-1)?.close
     const fields: Frame = withoutUndefined({
       stream: target.name,
       topicId: target.topicId,
       values,
+      after: after?.(),
       key: key === undefined ? undefined : new TextEncoder().encode(key),
       // A close alone is idempotent.
       writer: values.length > 0 ? { id: this.#id, epoch: this.#epoch++, sequence: 0 } : undefined,

@@ -126,6 +126,7 @@ export class Stream<V = string, Input = V> implements ReadOnlyStream<V> {
    * closes, it fails the stream instead, and rethrows. A text stream also takes chunks of UTF-8, such as a response
    * body. The broker fails the stream if this client dies, or is unreachable for 10 s.
    * @throws STREAM_CLOSED if someone else has closed or failed the stream. The source is then cancelled.
+   * @throws LOG_LOST if the log has lost chunks that it had acknowledged
    */
   async pipeFrom(
     source: StreamSource<Input | (Input extends string ? Uint8Array : never)>,

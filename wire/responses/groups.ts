@@ -110,6 +110,8 @@ export interface CommittedOffset extends TopicPartition {
 export interface OffsetReset extends TopicPartition {
   readonly from: Offset | null
   readonly to: Offset
+  /** How many offsets between the two were skipped after a loss, and have no records. Absent if none were. */
+  readonly skipped?: number
 }
 
 /** One partition's records in a `shareFetch` response. */

@@ -78,7 +78,7 @@ export interface Responses {
   deleteRecords: { partition: number; startOffset: number }
   listTopics: { topics: readonly TopicListing[] }
   describeTopic: TopicDescription
-  listOffsets: { offsets: readonly { partition: number; offset: Offset }[] }
+  listOffsets: { offsets: readonly { partition: number; offset: Offset; skipped?: number }[] }
   createTable: CreatedTable
   describeJobs: { queues: readonly JobQueueListing[] }
   listJobs: { jobs: readonly JobEntry[]; cursor?: string }

@@ -90,6 +90,10 @@ export interface TopicDescription {
     readonly partition: number
     readonly startOffset: Offset
     readonly endOffset: Offset
+    /** How many offsets between the two were skipped after a loss, and have no records. Absent if none were. */
+    readonly skipped?: number
+    /** No record was deleted although `startOffset` is above 0: the partition was created after a loss. */
+    readonly untrimmed?: true
     readonly bytes: number
   }[]
 }

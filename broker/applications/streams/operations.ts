@@ -33,6 +33,7 @@ import {
   deleteStream,
   describeStream,
   type NewStream,
+  requireValue,
   streamExists,
   writerId,
 } from './service.ts'
@@ -48,6 +49,8 @@ interface StreamRequest {
 interface AppendRequest extends StreamRequest, Append {
   /** The id under which the client sends heartbeats. */
   readonly pipe: string | undefined
+  /** The offset of an acknowledged value that the stream must still have. */
+  readonly after: number | undefined
 }
 
 interface Heartbeat {
@@ -120,7 +123,8 @@ function parseAppend(frame: Frame): AppendRequest {
   if (pipe !== undefined && (values.length > 0 || close !== undefined))
     throw invalid(frame, 'send pipe in a request without values and close', 'pipe')
   const { topic, topicId } = parseStream(frame)
-  return { topic, topicId, values, key: optBin(frame, 'key'), close, reason, writer, pipe }
+  const [key, after] = [optBin(frame, 'key'), optUint(frame, 'after')]
+  return { topic, topicId, values, key, close, reason, writer, pipe, after }
 }
 
 /** Without values or `close`, it restarts the TTL, checks that the stream is still open, and attaches a `pipe`. */
@@ -152,6 +156,7 @@ const appendOperation = (
     }
     checkKeyBytes((key?.length ?? 0) * values.length, context.settings.frameBytesMax)
     await checkValues(topic, values)
+    if (request.after !== undefined) await requireValue(context, topic, request.after)
     // A frame has few enough values.
     const batches = runUnsliced(buildBatches(context, values, key))
     const writer = request.writer && {

@@ -150,6 +150,23 @@ export async function appendToStream(
   throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
 }
 
+/** @throws LOG_LOST unless the stream still has the value that was acknowledged at `offset` */
+export async function requireValue(
+  { broker }: ApplicationContext,
+  topic: TopicState,
+  offset: number,
+): Promise<void> {
+  const state = partitionOfStream(topic)
+  if (offset >= state.next) await broker.fresh()
+  if (offset < state.next && broker.countSkipped(state, offset, offset + 1) === 0) return
+  throw new LogloomError(
+    'LOG_LOST',
+    `the log has lost its latest writes, including value ${offset} of stream ${streamNameOf(topic.name)}`,
+    { topic: topic.name, offset },
+    { hint: 'write the content again, to a new stream' },
+  )
+}
+
 export async function deleteStream(context: ApplicationContext, { id }: TopicState): Promise<void> {
   const command = { type: 'deleteStream', topicId: id }
   await proposeOrThrow(
@@ -160,7 +177,7 @@ export async function deleteStream(context: ApplicationContext, { id }: TopicSta
 
 export function describeStream(topic: TopicState): StreamDescription {
   const { config } = topic
-  const { next, bytes } = partitionOfStream(topic)
+  const { next, bytes, records } = partitionOfStream(topic)
   const { [streamKeys.reason]: reason, [streamKeys.ttlMs]: ttlMs } = config
   const expiresAt = config[streamKeys.expiresAt]
   return {
@@ -170,6 +187,7 @@ export function describeStream(topic: TopicState): StreamDescription {
     ...(reason !== undefined && { reason }),
     contentType: contentTypeOf(topic),
     endOffset: next,
+    ...(records !== next && { values: records }),
     bytes,
     createdAt: topic.createdAt,
     ...(ttlMs !== undefined && { ttlMs: Number(ttlMs) }),

@@ -215,7 +215,10 @@ function assertInRange(offsets: readonly OffsetReset[], requested: number): void
 
 /** Warns about shifts that were clamped to the beginning or end of a partition. */
 function warnIfClamped(offsets: readonly OffsetReset[], shift: number, format: Format): void {
-  const clamped = offsets.filter(({ from, to }) => from !== null && to - from !== shift)
+  const clamped = offsets.filter(
+    ({ from, to, skipped = 0 }) =>
+      from !== null && to - from !== shift + Math.sign(shift) * skipped,
+  )
   if (clamped.length === 0) return
   const boundary = shift < 0 ? 'beginning' : 'end'
   const names = formatList(clamped.map(each => `${each.topic}-${each.partition}`))

@@ -130,9 +130,17 @@ export function describeTopic(
       CONFIG: config.join(' ') || null,
       ...(topic.owner === undefined ? {} : { OWNER: topic.owner }),
     })
-    const rows = topic.partitions.map(({ partition, startOffset, endOffset, bytes }) => {
-      return [partition, startOffset, endOffset, endOffset - startOffset, formatBytes(bytes)]
-    })
+    const rows = topic.partitions.map(
+      ({ partition, startOffset, endOffset, bytes, skipped = 0 }) => {
+        return [
+          partition,
+          startOffset,
+          endOffset,
+          endOffset - startOffset - skipped,
+          formatBytes(bytes),
+        ]
+      },
+    )
     const header = ['PARTITION', 'START', 'END', 'RECORDS', 'SIZE']
     return writeText(`${fields}\n${formatSettings(topic)}${formatTable(header, rows)}`)
   })
@@ -200,7 +208,11 @@ function trim(name: string, o: TrimOptions & GlobalOptions): Promise<void> {
       )
     const filter = only === undefined ? {} : { partition: only }
     const trimmed: { partition: number; startOffset: number; deleted: number }[] = []
-    for (const { partition, offset } of await admin.listOffsets(name, before, filter)) {
+    for (const { partition, offset, skipped = 0 } of await admin.listOffsets(
+      name,
+      before,
+      filter,
+    )) {
       const oldStart = partitions[partition]?.startOffset ?? 0
       const end = partitions[partition]?.endOffset ?? offset
       if (o.dryRun === true && offset > end)
@@ -214,7 +226,7 @@ function trim(name: string, o: TrimOptions & GlobalOptions): Promise<void> {
         o.dryRun === true
           ? { startOffset: Math.max(oldStart, offset) }
           : await admin.deleteRecords(name, partition, offset)
-      trimmed.push({ partition, startOffset, deleted: startOffset - oldStart })
+      trimmed.push({ partition, startOffset, deleted: startOffset - oldStart - skipped })
     }
     if (o.format === 'json')
       return writeJson({ topic: name, dryRun: o.dryRun === true, partitions: trimmed })

@@ -36,7 +36,10 @@ export function reportGap(gap: ReadGap, o: ConsumeOptions): void {
   const { topic, partition, type, offset, next } = gap
   // Records of aborted transactions are skipped by design.
   if (type === 'aborted') return
-  const cause = gap.cause === undefined ? '' : ' (power failure)'
+  const cause =
+    gap.cause === undefined
+      ? ''
+      : ' (skipped when the log was recovered; the latest records before that may be missing)'
   const text = `${topic}-${partition}: offsets ${offset} to ${next - 1} are ${type}${cause}`
   warn(text, o.format)
 }

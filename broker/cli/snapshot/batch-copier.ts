@@ -126,7 +126,7 @@ export class BatchCopier {
   ): Promise<void> {
     const { createdAt, index, partition, start, to } = range
     const chunks = new PartitionChunks(index, partition, createdAt, this.totals)
-    const lostBefore = this.totals.lostOffsets
+    let unexplainedOffsets = 0
     let endOfLoss = start
     for await (const frame of responses) {
       this.source.checkHold()
@@ -138,15 +138,20 @@ export class BatchCopier {
           throw this.expired(range, `offsets up to ${uint(item, 'next')} were deleted`)
         else if (gap === 'lost') {
           const isPowerCut = item['cause'] === 'power-cut'
-          chunks.addLost(uint(item, 'offset'), uint(item, 'next'), isPowerCut)
-          if (!isPowerCut) endOfLoss = uint(item, 'next')
+          const [offset, next] = [uint(item, 'offset'), uint(item, 'next')]
+          const isShortJump = item['shortJump'] === true
+          if (isShortJump) chunks.addShortJump(offset, next, isPowerCut)
+          else chunks.addLost(offset, next, isPowerCut)
+          if (isPowerCut || isShortJump) continue
+          endOfLoss = next
+          unexplainedOffsets += next - offset
         }
       }
       const isLast = uint(frame, 'next') >= to
       if (isLast) chunks.endAt(to)
       for (const pieces of chunks.take(isLast)) await this.writer.chunk('batches', pieces)
     }
-    if (range.needsAllBatches && hasUnreadableBatches(this.totals.lostOffsets - lostBefore))
+    if (range.needsAllBatches && hasUnreadableBatches(unexplainedOffsets))
       throw new LogloomError(
         'LOG_LOST',
         `records of table ${range.topic} are unreadable, so the snapshot would lack rows`,

@@ -12,6 +12,7 @@ import {
   duration,
   type GlobalOptions,
   globalsOf,
+  integer,
   keyValue,
   subcommandFactory,
 } from '../base/options.ts'
@@ -34,6 +35,7 @@ interface RestoreFlags extends GlobalOptions {
   readonly drop?: boolean
   readonly withSecurity?: boolean
   readonly zookeeper: boolean
+  readonly offsetJump?: number
 }
 
 export function addSnapshotCommand(program: Command): void {
@@ -75,6 +77,11 @@ export function addSnapshotCommand(program: Command): void {
       'also add API keys, SCRAM users, ACLs and quotas; existing ones are kept',
     )
     .option('--no-zookeeper', 'leave out the ZooKeeper nodes, as --topic, --prefix and --rename do')
+    .option(
+      '--offset-jump <n>',
+      'skip n offsets in each partition; more than the source wrote since, so that none is reused',
+      integer(1, 2 ** 32),
+    )
     .option('--dry-run', 'check the file and the cluster without restoring')
     .option('--drop', 'discard an unfinished restore of this file')
     .action((file: string, _, command: Command) => restore(file, command.optsWithGlobals()))
@@ -173,6 +180,7 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
     dryRun: o.dryRun,
     security: o.withSecurity,
     applications: o.zookeeper,
+    offsetJump: o.offsetJump,
     onProgress: (stage, done, all) => bar.show(stage, { done, total: all, unit: 'bytes' }),
   }
   await withConnection(o.url, async connection => {

@@ -40,6 +40,8 @@ export interface RestoreOptions extends TopicSelection {
   readonly security?: boolean | undefined
   /** False leaves out the state of applications, as selecting or renaming topics does. */
   readonly applications?: boolean | undefined
+  /** Ends each open partition with a jump of this many offsets. Default: none. */
+  readonly offsetJump?: number | undefined
   readonly onProgress?: (stage: 'checking' | 'restoring', done: number, total: number) => void
 }
 
@@ -49,7 +51,7 @@ export interface RestoredTopic {
   /** Name in the cluster. */
   readonly topic: string
   readonly partitions: number
-  /** Number of offsets between start and end. */
+  /** Number of offsets between start and end, without the lost ones. */
   readonly records: number
 }
 
@@ -92,6 +94,7 @@ export async function restoreSnapshot(
     o,
   )
   if (conflicts.length > 0) throw topicsExist(conflicts)
+  if (o.offsetJump !== undefined) await restorer.checkOffsetJump(o.offsetJump)
   const withApplications = includesApplications(archive, o)
   const isDone = restored.size === selected.size && [...restored.values()].every(({ done }) => done)
   const report = (outcome: RestoreResult['outcome']): RestoreResult => ({
@@ -118,7 +121,7 @@ export async function restoreSnapshot(
   await restorer.createTopics()
   await restorer.sendBatches((done, total) => progress('restoring', done, total))
   await restorer.sendState(o.security === true)
-  const finished = await restorer.finish()
+  const finished = await restorer.finish(o.offsetJump)
   return report(finished || selected.size === 0 ? 'restored' : 'already restored')
 }
 
@@ -209,15 +212,21 @@ function restoreId(
   o: RestoreOptions,
 ): string {
   const applications = includesApplications(archive, o) ? ['applications'] : []
-  const text = JSON.stringify([archive.sha256, [...selected], ...applications])
+  const jump = o.offsetJump === undefined ? [] : [o.offsetJump]
+  const text = JSON.stringify([archive.sha256, [...selected], ...applications, ...jump])
   const id = createHash('sha256').update(text).digest('hex').slice(0, 32)
   const { logId, position } = archive.head
   return logId === undefined ? id : withRestoreSource(id, { logId, position })
 }
 
-function listed({ topics }: CheckedArchive, index: number, topic: string): RestoredTopic {
+function listed(
+  { topics, lostOffsets }: CheckedArchive,
+  index: number,
+  topic: string,
+): RestoredTopic {
   const { topic: from, ranges } = topics[index] as CheckedArchive['topics'][number]
-  const records = ranges.reduce((sum, [start, end]) => sum + end - start, 0)
+  const offsets = ranges.reduce((sum, [start, end]) => sum + end - start, 0)
+  const records = offsets - (lostOffsets.get(index) ?? 0)
   return { from, topic, partitions: ranges.length, records }
 }
 
@@ -357,9 +366,26 @@ class SnapshotRestorer {
     }
   }
 
+  /** @throws UNSUPPORTED_VERSION */
+  async checkOffsetJump(offsetJump: number): Promise<void> {
+    const from = this.archive.topics.length
+    const response = await this.call('describeRestore', { from, offsetJump })
+    if (response['offsetJump'] !== undefined) return
+    const hint = 'upgrade all brokers to 0.16.0 or later'
+    throw new LogloomError(
+      'UNSUPPORTED_VERSION',
+      'this broker does not support --offset-jump',
+      {},
+      { hint },
+    )
+  }
+
   /** @returns true if this call completed the restore */
-  async finish(): Promise<boolean> {
-    const response = await this.call('finishRestore', { topics: this.selected.size })
+  async finish(offsetJump: number | undefined): Promise<boolean> {
+    const response = await this.call('finishRestore', {
+      topics: this.selected.size,
+      ...(offsetJump !== undefined && { offsetJump }),
+    })
     return optBool(response, 'finished') ?? false
   }
 

@@ -23,7 +23,7 @@ export function listStreams(
     const rows = streams.map(each => [
       each.stream,
       each.state,
-      each.endOffset,
+      each.values ?? each.endOffset,
       each.bytes,
       new Date(each.createdAt).toISOString(),
       formatExpiry(each),

@@ -136,9 +136,9 @@ function resetsTable(offsets: readonly OffsetReset[]): HTMLElement {
 }
 
 /** The number of records that will be reread (-) or skipped (+). */
-function difference({ from, to }: OffsetReset): string {
+function difference({ from, to, skipped = 0 }: OffsetReset): string {
   if (from === null) return '–'
-  return to > from ? `+${count(to - from)}` : count(to - from)
+  return to > from ? `+${count(to - from - skipped)}` : count(to - from + skipped)
 }
 
 /** @throws Error with a message for the user */

@@ -33,7 +33,7 @@ export const streamView: View = (context, [name = '']) => {
       summary,
       tiles([
         stream.state === 'failed' ? ['State', stream.state, 'bad'] : ['State', stream.state],
-        ['Values', count(stream.endOffset)],
+        ['Values', count(stream.values ?? stream.endOffset)],
         ['Size', bytes(stream.bytes)],
         ['Content type', stream.contentType],
         ['Created', dateTime(stream.createdAt)],
@@ -48,12 +48,12 @@ export const streamView: View = (context, [name = '']) => {
 }
 
 function contentCard({ client, signal }: ViewContext, stream: StreamDescription): HTMLElement {
-  const { endOffset } = stream
-  const loaded = Math.ceil((endOffset * loadedBytesMax) / Math.max(loadedBytesMax, stream.bytes))
-  const from = endOffset - loaded
+  const { endOffset, values = endOffset } = stream
+  const loaded = Math.ceil((values * loadedBytesMax) / Math.max(loadedBytesMax, stream.bytes))
+  const from = loaded < values ? { last: loaded } : 'beginning'
   const output = h('pre', { class: 'stream', tabindex: 0, role: 'region', 'aria-label': 'Content' })
   const incomplete = note('Only the end is shown.')
-  incomplete.hidden = from === 0
+  incomplete.hidden = from === 'beginning'
   const errors = h('div')
   const format = formatterFor(stream.contentType)
   let text = ''

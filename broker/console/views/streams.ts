@@ -28,7 +28,7 @@ export const streamsView: View = (context, path) => {
     [
       linkColumn('Stream', 'streams', s => s.stream),
       { title: 'State', value: s => s.state, cell: stateBadge },
-      numberColumn('Values', s => s.endOffset),
+      numberColumn('Values', s => s.values ?? s.endOffset),
       numberColumn('Size', s => s.bytes, bytes),
       textColumn('Created', s => dateTime(s.createdAt)),
       { title: 'Expires', cell: expiryOf },

@@ -17,7 +17,7 @@ export function partitionsTab(context: TopicContext): HTMLElement {
       numberColumn('Partition', p => p.partition, String),
       numberColumn('Start offset', p => p.startOffset),
       numberColumn('End offset', p => p.endOffset),
-      numberColumn('Records', p => p.endOffset - p.startOffset),
+      numberColumn('Records', p => p.endOffset - p.startOffset - (p.skipped ?? 0)),
       numberColumn('Size', p => p.bytes, bytes),
       actionsColumn(p =>
         actionButton(context, 'Delete records', () => deleteRecords(context, p), {

@@ -51,7 +51,7 @@ function summaryOf(description: TopicDescription): readonly (HTMLElement | false
   return [
     tiles([
       ['Partitions', count(partitions.length)],
-      ['Records', count(sum(partitions, p => p.endOffset - p.startOffset))],
+      ['Records', count(sum(partitions, p => p.endOffset - p.startOffset - (p.skipped ?? 0)))],
       ['Size', bytes(sum(partitions, p => p.bytes))],
       ['Created', dateTime(createdAt)],
       ...(owner === undefined ? [] : [['Owner', owner] as const]),

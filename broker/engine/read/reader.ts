@@ -10,7 +10,8 @@ import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { IndexCursor } from '../../state/index/index-cursor.ts'
-import { continuesLoss, isPowerCut } from '../../state/topics/lost-ranges.ts'
+import { continuesLoss, isPowerCut, isShortJump } from '../../state/topics/lost-ranges.ts'
+import { shiftOffset } from '../../state/topics/offset-jumps.ts'
 import { type PastRange, pastRange } from '../../state/topics/past.ts'
 import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
@@ -54,6 +55,8 @@ export interface GapItem {
   readonly next: number
   /** Only for `lost`. */
   readonly cause?: 'power-cut'
+  /** Only for `lost`: a jump of fewer offsets than the default, which a snapshot must tell from unreadable batches. */
+  readonly shortJump?: true
 }
 
 export interface ReadResult {
@@ -299,7 +302,8 @@ export class Reader {
       checkRange({ start: Math.min(state.start, end), end: past?.end ?? state.next }, at)
       return at
     }
-    if ('last' in at) return Math.max(start, end - at.last)
+    if ('last' in at)
+      return Math.max(start, shiftOffset(this.options.topics.jumpsOf(state), end, -at.last))
     if (past === undefined) return this.offsetAtTime(state, at.timestamp)
     return this.offsetAtTimePast(state, at.timestamp, past)
   }
@@ -494,5 +498,7 @@ function addLoss(items: ReadItem[], entry: IndexEntry, from: number, chain: Chai
     return
   }
   const cause = isPowerCut(entry, chain) ? ({ cause: 'power-cut' } as const) : {}
-  items.push({ kind: 'gap', gap: 'lost', offset: Math.max(entry.base, from), next, ...cause })
+  const size = isShortJump(entry) && ({ shortJump: true } as const)
+  const offset = Math.max(entry.base, from)
+  items.push({ kind: 'gap', gap: 'lost', offset, next, ...cause, ...size })
 }

@@ -29,12 +29,17 @@ export const parsers: Parsers = {
   describeLog: noFields,
   snapshot: noFields,
   closeSnapshot: frame => ({ snapshot: str(frame, 'snapshot') }),
-  finishRestore: frame => ({ restore: str(frame, 'restore'), topics: uint(frame, 'topics') }),
+  finishRestore: frame => ({
+    restore: str(frame, 'restore'),
+    topics: uint(frame, 'topics'),
+    offsetJump: optUint(frame, 'offsetJump'),
+  }),
   dropRestore: frame => ({ restore: str(frame, 'restore') }),
   describeRestore: frame => ({
     restore: optStr(frame, 'restore'),
     from: optUint(frame, 'from'),
     application: optStr(frame, 'application'),
+    offsetJump: optUint(frame, 'offsetJump'),
     page: optBin(frame, 'page'),
   }),
   switchLog: frame => ({

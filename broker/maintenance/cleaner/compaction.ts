@@ -234,7 +234,8 @@ export class Compaction {
     let reached = to
     for await (const { entry, batch, isAborted } of this.batches(run, from, end)) {
       const batchEnd = entry.base + entry.span
-      if (batchEnd - from > offsetsPerMap && reached > to) return reached
+      // After a jump, even the first batch can be too far from the map's start.
+      if (batchEnd - from > offsetsPerMap && entry.base > to) return entry.base
       const isKept = batch !== undefined && isAborted !== true
       if (isKept && (await tryLoadKeys(batchKeys, batch, entry))) {
         if (!keys.fits(batchKeys.count)) {

@@ -22,11 +22,11 @@ import {
   parseTopics,
   RowsError,
 } from '../../snapshot/rows.ts'
-import { internalTopicsLevel } from '../../state/feature-level.ts'
+import { internalTopicsLevel, timelinesLevel } from '../../state/feature-level.ts'
 import { lostProducerIds } from '../../state/history/recover.ts'
 import type { RestoredBatch, SnapshotCommand } from '../../state/restore/commands.ts'
 import { isImport } from '../../state/restore/hidden-topics.ts'
-import { isHidden, type TopicState } from '../../state/topics/topics.ts'
+import { isHidden, lostOffsets, type TopicState } from '../../state/topics/topics.ts'
 import type { OpHandler, ServiceContext } from '../context.ts'
 import { checkGroupConfig } from '../groups/group-config.ts'
 import { acceptedOrThrow, proposeOrThrow } from '../propose.ts'
@@ -271,9 +271,26 @@ async function withTopicId(context: ServiceContext, restore: string, page: Uint8
   return { ...parsed, topicId: restoredTopic(context, restore, parsed.index).id }
 }
 
-export const finishRestore: OpHandler<'finishRestore'> = async (context, { restore, topics }) => {
+/** @returns the field for a command or a response @throws INVALID_REQUEST, UNSUPPORTED_VERSION */
+function checkOffsetJump(
+  { broker }: ServiceContext,
+  offsetJump: number | undefined,
+): { readonly offsetJump?: number } {
+  if (offsetJump === undefined) return {}
+  if (offsetJump < 1 || offsetJump > lostOffsets) {
+    throw invalid('offsetJump', `must be from 1 to ${lostOffsets}, not ${offsetJump}`)
+  }
+  broker.levels.require('a restore with an offset jump', timelinesLevel)
+  return { offsetJump }
+}
+
+export const finishRestore: OpHandler<'finishRestore'> = async (
+  context,
+  { restore, topics, offsetJump },
+) => {
   checkId(restore, 'restore')
-  const decision = await context.broker.propose({ type: 'finishRestore', restore, topics })
+  const jump = checkOffsetJump(context, offsetJump)
+  const decision = await context.broker.propose({ type: 'finishRestore', restore, topics, ...jump })
   context.broker.enforceRetention()
   return { ...acceptedOrThrow(decision).result }
 }
@@ -290,7 +307,7 @@ export const dropRestore: OpHandler<'dropRestore'> = async (context, { restore }
  */
 export const describeRestore: OpHandler<'describeRestore'> = async (
   context,
-  { restore, from = 0, application, page },
+  { restore, from = 0, application, page, offsetJump },
 ) => {
   if (restore === undefined) return listUnfinished(context)
   checkId(restore, 'restore')
@@ -313,7 +330,11 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
       source: { ...topic.restore.source },
     }),
   }))
-  return { topics, more: restoredTopics.length > topics.length }
+  return {
+    topics,
+    more: restoredTopics.length > topics.length,
+    ...checkOffsetJump(context, offsetJump),
+  }
 }
 
 async function listUnfinished({ broker }: ServiceContext): Promise<Frame> {

@@ -232,7 +232,9 @@ export const listTopics: OpHandler<'listTopics'> = async (context, _request, { a
     topicId: topic.id,
     partitions: topic.partitions.length,
     // Deleted records of the first batch are still stored in it.
-    records: sum(topic, p => Math.min(p.records, p.next - p.start)),
+    records: sum(topic, p =>
+      Math.min(p.records, context.broker.lagRecords(topic.id, p.partition, p.start)),
+    ),
     bytes: sum(topic, p => p.bytes),
     ...impliedFields(context, topic, 'listTopics'),
   }))
@@ -281,12 +283,13 @@ export async function describeTopic(
       ...(denied.length > 0 && { denied }),
     }
   }
-  const partitions = topic.partitions.map(state => ({
-    partition: state.partition,
-    startOffset: state.start,
-    endOffset: lastStableOffset(state),
-    bytes: state.bytes,
-  }))
+  const partitions = topic.partitions.map(state => {
+    const { partition, start: startOffset, bytes, trimmedAt } = state
+    const endOffset = lastStableOffset(state)
+    const skipped = context.broker.countSkipped(state, startOffset, endOffset)
+    const origin = startOffset > 0 && trimmedAt === 0 && ({ untrimmed: true } as const)
+    return { partition, startOffset, endOffset, bytes, ...(skipped > 0 && { skipped }), ...origin }
+  })
   return { ...description, partitions }
 }
 
@@ -324,7 +327,11 @@ export async function listOffsets(
   }
   const offsets = await mapSliced(partitions, offsetOf)
   return {
-    offsets: partitions.map(({ partition }, i) => ({ partition, offset: offsets[i] as number })),
+    offsets: partitions.map((state, i) => {
+      const offset = offsets[i] as number
+      const skipped = broker.countSkipped(state, state.start, offset)
+      return { partition: state.partition, offset, ...(skipped > 0 && { skipped }) }
+    }),
   }
 }
 

@@ -113,7 +113,9 @@ export async function resetOffsets(
       share === undefined
         ? group && committed(group, topicId, partition)?.offset
         : share.partitions.get(topicPartitionKey(topicId, partition))?.start
-    return { topicId, partition, from, to: await targetOf(context, target, state, from) }
+    const to = await targetOf(context, target, state, from)
+    const skipped = broker.countSkipped(state, Math.min(from ?? to, to), Math.max(from ?? to, to))
+    return { topicId, partition, from, to, skipped }
   })
   if (!dryRun) {
     await requireNoShareConsumers(context, name)
@@ -126,9 +128,9 @@ export async function resetOffsets(
   }
   return {
     group: name,
-    offsets: await mapSliced(resets, ({ topicId, partition, from, to }) => {
+    offsets: await mapSliced(resets, ({ topicId, partition, from, to, skipped }) => {
       const topic = broker.topicById(topicId)?.name ?? ''
-      return { topic, partition, from: from ?? null, to }
+      return { topic, partition, from: from ?? null, to, ...(skipped > 0 && { skipped }) }
     }),
   }
 }
@@ -289,11 +291,14 @@ function partitionsOf(
 async function targetOf(
   { broker }: ServiceContext,
   to: ResetOffsetsRequest['to'],
-  { topicId, partition, start, next }: PartitionState,
+  state: PartitionState,
   from: number | undefined,
 ): Promise<number> {
+  const { topicId, partition, start, next } = state
   const clamp = (offset: number): number => Math.min(Math.max(offset, start), next)
-  if (typeof to === 'object' && 'shift' in to) return clamp((from ?? start) + to.shift)
+  if (typeof to === 'object' && 'shift' in to) {
+    return clamp(broker.shiftOffset(state, from ?? start, to.shift))
+  }
   // Clamp an out-of-range offset to the nearest valid one.
   if (typeof to === 'number') return clamp(to)
   return broker.offsetAt(topicId, partition, to)

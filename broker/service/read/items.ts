@@ -301,8 +301,8 @@ export function batchBytesOf(items: ReadResult['items']): number {
 }
 
 /** A gap as in protocol.md 6.2. */
-export function gapItem({ gap, offset, next, cause }: ReportedGap): Frame {
-  return { gap, offset, next, ...(cause && { cause }) }
+export function gapItem({ gap, offset, next, cause, shortJump }: ReportedGap): Frame {
+  return { gap, offset, next, ...(cause && { cause }), ...(shortJump && { shortJump }) }
 }
 
 /** The batch's codec if the client does not accept it. */

@@ -72,8 +72,9 @@ export async function shareDescription(
 /** The records that were trimmed before the group finished them, including those that no fetch has noticed yet. */
 export function expiredRecords(broker: BrokerCore, share: SharePartition): number {
   if (!broker.levels.has(actionsLevel)) return 0
-  const start = broker.topicById(share.topicId)?.partitions[share.partition]?.start ?? 0
-  const [, , unnoticed = 0] = share.expiredBelow(start) ?? []
+  const { start = 0, listedJumps = [] } =
+    broker.topicById(share.topicId)?.partitions[share.partition] ?? {}
+  const [, , unnoticed = 0] = share.expiredBelow(start, listedJumps) ?? []
   return share.expired + unnoticed
 }
 

@@ -172,19 +172,9 @@ export class IdempotentPublisher {
   }
 
   /** The offset of the oldest marker to cache. Lost offsets do not count toward the limit. */
-  private oldestToCache({ topicId, partition, start, next }: PartitionState): number {
-    let from = next
-    for (let remaining = keysPerPartitionMax; remaining > 0 && from > start; ) {
-      const to = from
-      from = Math.max(start, to - remaining)
-      const gaps = this.context.broker.lostBetween(topicId, partition, from, to)
-      remaining = gaps.reduce(
-        (sum, gap) => sum + Math.min(gap.next, to) - Math.max(gap.offset, from),
-        0,
-      )
-      from = Math.min(from, gaps[0]?.offset ?? from)
-    }
-    return from
+  private oldestToCache(state: PartitionState): number {
+    const from = this.context.broker.shiftOffset(state, state.next, -keysPerPartitionMax)
+    return Math.max(state.start, from)
   }
 
   private cache({ keys }: MarkerPartition, id: string, entry: KeyEntry): void {

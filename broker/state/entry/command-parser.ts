@@ -7,6 +7,7 @@ import { readStoredHeader } from '../../batches/stored-batch.ts'
 import type { LocatedCommand, Move, ParsedCommand } from '../commands.ts'
 import { featureLevel } from '../feature-level.ts'
 import { removedLength } from '../restore/commands.ts'
+import { isJumpMark } from '../topics/lost-ranges.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import { readSummary, type SummarizedBatch, summaryBytes } from './batch-summary.ts'
 import {
@@ -142,6 +143,7 @@ export class CommandParser {
       items: this.list(this.u32(), () => {
         const range = { offset: this.u64(), next: this.u64(), timestamp: this.u64() }
         const length = this.u32()
+        if (isJumpMark(length)) return { ...range, ...this.optionalBatch(0), jumpMark: length }
         return length === removedLength
           ? { ...range, ...this.optionalBatch(0), removed: true }
           : { ...range, ...this.optionalBatch(length) }

@@ -228,7 +228,7 @@ function writeRestored(
     writer.u64(item.offset)
     writer.u64(item.next)
     writer.u64(item.timestamp)
-    writer.u32(item.removed === true ? removedLength : item.batch.length)
+    writer.u32(item.removed === true ? removedLength : (item.jumpMark ?? item.batch.length))
     return writeBatch(writer, item, body)
   })
   if (leaderEpoch !== undefined) {

@@ -135,17 +135,7 @@ function jumpOffsets(
     }
     // A topic that was already closed cannot have lost anything.
     for (const partition of topic.status === 'closed' ? [] : topic.partitions) {
-      topics.append(partition, {
-        base: partition.next,
-        span,
-        count: 0,
-        lsn,
-        start: jumpEntryMark(wasExpected, history.hasBegun),
-        length: 0,
-        effectLsn: lsn,
-        timestamp: time,
-        maxTimestamp: partition.maxTimestamp,
-      })
+      topics.appendJump(partition, span, jumpEntryMark(wasExpected, history.hasBegun), lsn, time)
       touched.add(partition)
     }
   }

@@ -26,6 +26,8 @@ export interface RestoredBatch<B extends SummarizedBatch = WholeBatch> {
   readonly batch: B['batch']
   /** The records were removed on purpose, by compaction or because their transaction was aborted. */
   readonly removed?: true
+  /** For a short jump: its mark (lost-ranges.ts), which is encoded as the length. Requires `timelinesLevel`. */
+  readonly jumpMark?: number
   /** Absent when the batch is empty. */
   readonly header?: B['header']
 }
@@ -120,5 +122,11 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly nextProducerId?: number
     }
   /** Makes the restore's hidden topics visible. `topics` is their expected number. */
-  | { readonly type: 'finishRestore'; readonly restore: string; readonly topics: number }
+  | {
+      readonly type: 'finishRestore'
+      readonly restore: string
+      readonly topics: number
+      /** Ends each open partition with a jump of this size. Requires `timelinesLevel`. */
+      readonly offsetJump?: number
+    }
   | { readonly type: 'dropRestore'; readonly restore: string }

@@ -24,6 +24,7 @@ import { topicPartitionKey } from '../share/share-group.ts'
 import { SharePartition } from '../share/share-partition.ts'
 import { shareGroupsMax } from '../share/share-registry.ts'
 import type { StateParts } from '../state-parts.ts'
+import { expectedLossMark } from '../topics/lost-ranges.ts'
 import { isHidden, type TopicState } from '../topics/topics.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import {
@@ -175,7 +176,7 @@ export class RestoreMachine {
     // Each importer derives append times from its own clock, but they must not decrease in a partition.
     const earliest = isImport(topic) ? lastAppendTime(topics, partition) : 0
     let taken = 0
-    items.forEach(({ offset, next: to, timestamp, batch, header, removed }, i) => {
+    items.forEach(({ offset, next: to, timestamp, batch, header, removed, jumpMark }, i) => {
       if (offset < partition.next || to > end) return
       taken++
       if (removed === true) {
@@ -187,7 +188,7 @@ export class RestoreMachine {
         span: to - offset,
         count: header?.count ?? 0,
         lsn: entryLsn,
-        start: batchStarts[i] as number,
+        start: jumpMark ?? (batchStarts[i] as number),
         length: batch.length,
         effectLsn,
         // Cap at log time, in case the source cluster's clock was ahead.
@@ -333,7 +334,8 @@ export class RestoreMachine {
     registry.changed(group)
   }
 
-  private finish({ restore, topics: count }: Of<'finishRestore'>, context: ApplyContext): Outcome {
+  private finish(command: Of<'finishRestore'>, context: ApplyContext): Outcome {
+    const { restore, topics: count, offsetJump } = command
     const { topics, groups, hash } = this.deps
     const found = [...this.topicsOf(restore).values()]
     if (found.length !== count)
@@ -361,8 +363,21 @@ export class RestoreMachine {
       hash.number(topic.id)
       if (topics.byName.has(topic.name)) groups.topicCreated(topic, context.time)
     }
+    if (offsetJump !== undefined && hidden.length > 0) this.jump(hidden, offsetJump, context)
     this.deps.applications.restoreEnded(restore, true)
     return { ok: true, result: { topics: count, finished: hidden.length > 0 } }
+  }
+
+  /** Skips the offsets that the source may have used after its snapshot, also in topics that it created later. */
+  private jump(restored: readonly TopicState[], span: number, context: ApplyContext): void {
+    const { topics, hash } = this.deps
+    for (const { partitions, status } of restored) {
+      for (const partition of status === 'closed' ? [] : partitions) {
+        topics.appendJump(partition, span, expectedLossMark, context.effectLsn, context.time)
+      }
+    }
+    topics.firstOffset += span
+    hash.number(span)
   }
 
   private drop({ restore }: Of<'dropRestore'>, { time }: ApplyContext): Outcome {

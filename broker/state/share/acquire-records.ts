@@ -157,12 +157,13 @@ function* refreshedSources(
     const partition = known ?? registry.add(group, new SharePartition(topicId, number, state.start))
     if (!countsExpired) partition.trim(state.start)
     const hasExpired = partition.expire(time, group, now)
-    const range = countsExpired ? partition.expireBelow(state.start) : undefined
+    const isBehind = partition.end < state.start
+    const range = countsExpired ? partition.expireBelow(state.start, state.listedJumps) : undefined
     if (range !== undefined) {
       expired.push([topicId, number, ...range])
       hash.number(partition.expired)
     }
-    if (hasExpired || range !== undefined) registry.partitionChanged(group, partition)
+    if (hasExpired || isBehind || range !== undefined) registry.partitionChanged(group, partition)
     const log: PartitionLog = {
       next: uncommitted ? state.next : lastStableOffset(state),
       batchesFrom: offset =>

@@ -11,6 +11,8 @@
 
 import { assert } from '../../../wire/assert.ts'
 import { partitionPoint } from '../../../wire/binary-search.ts'
+import { countSkipped } from '../topics/offset-jumps.ts'
+import type { Jump } from '../topics/topics.ts'
 import {
   type AcquireRequest,
   type AcquireResult,
@@ -288,23 +290,23 @@ export class SharePartition {
   }
 
   /** Like {@link trim}, but counts the records as expired. Locked ones stay, because their members have them. */
-  expireBelow(start: number): ExpiredRange | undefined {
-    const range = this.expiredBelow(start)
+  expireBelow(start: number, jumps: readonly Jump[]): ExpiredRange | undefined {
+    const range = this.expiredBelow(start, jumps)
+    this.end = Math.max(this.end, start)
     if (range === undefined) return undefined
     for (const [offset, { holder }] of this.records) {
       if (offset >= start) break
       if (holder === undefined) this.remove(offset)
     }
     this.ready = this.ready.slice(above(this.ready, start - 1))
-    this.end = Math.max(this.end, start)
     const [, , count] = range
     this.expired += count
     return range
   }
 
   /** The records that {@link expireBelow} would drop. */
-  expiredBelow(start: number): ExpiredRange | undefined {
-    let count = Math.max(0, start - this.end)
+  expiredBelow(start: number, jumps: readonly Jump[]): ExpiredRange | undefined {
+    let count = Math.max(0, start - this.end) - countSkipped(jumps, this.end, start)
     let [first, next] = [this.end, count > 0 ? start : 0]
     for (const [offset, { holder }] of this.records) {
       if (offset >= start) break

@@ -4,6 +4,7 @@ import { sourceTopicName } from '../../../wire/topic-name.ts'
 import type { InternalTopics, ManagedTopics } from '../application.ts'
 import { limitReached } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
+import { firstOffsetConfig } from './managed-topics.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 import { partitionsMax, type TopicState } from './topics.ts'
 import type { TouchedPartitions } from './touched-partitions.ts'
@@ -41,7 +42,8 @@ export function managedTopicsIn(
   return {
     get: name => topics.managed.byName.get(name) ?? topics.hidden.get(name),
     create(name, config, { time, effectLsn }) {
-      const topic = topics.create(name, 1, { ...config, 'retention.ms': '-1' }, time, effectLsn)
+      const own = { 'retention.ms': '-1', ...firstOffsetConfig(topics.firstOffset) }
+      const topic = topics.create(name, 1, { ...config, ...own }, time, effectLsn)
       topics.skipToFirstOffset(topic.partitions)
       hash.string(name)
       hash.number(topic.id)

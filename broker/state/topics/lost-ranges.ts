@@ -1,11 +1,13 @@
 // Distinguishes offsets skipped after a power cut from those skipped after another loss (corruption, a `memory`
 // loglet).
 //
-// Both are empty index entries that span `lostOffsets`. They differ as follows:
+// Both are empty index entries that span `lostOffsets`, or fewer offsets in a short jump. They differ as follows:
 //
+//   applied with timelines       `start` is `expectedLossMark` or `otherLossMark`
 //   applied at integrityLevel    other losses have `start` = `otherLossMark`
 //   applied before that level    the chain records a power cut as a segment's lost end, until it is trimmed
-//   archived or restored         other losses are two ranges, [1][lostOffsets - 1], which all releases can read
+//   archived or restored         other losses are two ranges, [1][lostOffsets - 1], which all releases can read;
+//                                a short jump has its mark in place of a length
 //
 // An entry from release 0.2.0 whose cause can no longer be determined counts as a power cut.
 
@@ -24,6 +26,15 @@ export function jumpEntryMark(isExpected: boolean, hasTimelines: boolean): numbe
   return hasTimelines ? expectedLossMark : 0
 }
 
+export function isJumpMark(value: number): boolean {
+  return value === otherLossMark || value === expectedLossMark
+}
+
+/** Whether the entry is a jump that an operator has made shorter than the default. */
+export function isShortJump({ length, span, start }: IndexEntry): boolean {
+  return length === 0 && span < lostOffsets && isJumpMark(start)
+}
+
 /** Whether the entry represents offsets that were skipped after a power cut, or after a promotion. */
 export function isPowerCut({ length, span, start, lsn }: IndexEntry, chain: Chain): boolean {
   if (length === 0 && start === expectedLossMark) return true
@@ -37,8 +48,8 @@ export function isPowerCut({ length, span, start, lsn }: IndexEntry, chain: Chai
 }
 
 /** Whether the entry is the second part of a loss that an archive has split. */
-export function continuesLoss({ length, span }: IndexEntry): boolean {
-  return length === 0 && span === lostOffsets - 1
+export function continuesLoss({ length, span, start }: IndexEntry): boolean {
+  return length === 0 && span === lostOffsets - 1 && !isJumpMark(start)
 }
 
 /** The ranges that represent the lost offsets `[offset, next)` in an archive. */
@@ -57,8 +68,8 @@ export function archivedLoss(
 }
 
 /**
- * Whether a partition whose `lost` gaps have this many offsets in total has batches that were applied and then became
- * unreadable. Positions that apply has skipped took no effect, and always account for a multiple of `lostOffsets`.
+ * Whether a partition has batches that were applied and then became unreadable. `offsets` is the total of its `lost`
+ * gaps without a cause, except for short jumps. The other jumps account for a multiple of `lostOffsets`.
  */
 export function hasUnreadableBatches(offsets: number): boolean {
   return offsets % lostOffsets !== 0

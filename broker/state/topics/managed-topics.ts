@@ -69,11 +69,22 @@ function takeValues(entries: Iterable<Entry<TopicState>>, limit: number): readon
   return topics
 }
 
+/** It is in the config, so that snapshots include it. */
+const firstOffsetKey = 'logloom.first.offset'
+
+/** The config that {@link beginningOf} needs for a new managed topic. It is empty unless there was a short jump. */
+export function firstOffsetConfig(firstOffset: number): TopicState['config'] {
+  return firstOffset % lostOffsets === 0 ? {} : { [firstOffsetKey]: String(firstOffset) }
+}
+
 /**
  * The offset of a managed topic's first record, even if an operator has trimmed it: a read from the beginning must see
- * that gap. It is 0 unless the end of the log was once discarded.
+ * that gap. It is 0 unless offsets had jumped before the topic was created.
  */
 export function beginningOf(topic: TopicState): number {
   const start = topic.partitions[0]?.start ?? 0
-  return start - (start % lostOffsets)
+  const first = Number(topic.config[firstOffsetKey])
+  return Number.isSafeInteger(first) && first >= 0 && first <= start
+    ? first
+    : start - (start % lostOffsets)
 }

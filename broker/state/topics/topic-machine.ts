@@ -11,6 +11,7 @@ import {
   unknownPartition,
   unknownTopic,
 } from '../decisions.ts'
+import type { History } from '../history/history.ts'
 import type { LogMeter } from '../index/log-meter.ts'
 import { type RestoreMachine, topicRestoring } from '../restore/restore-machine.ts'
 import type { StateHash } from '../state-hash.ts'
@@ -45,6 +46,7 @@ export type TopicCommand = Of<
 >
 
 export interface TopicDependencies extends StateParts {
+  readonly history: Pick<History, 'hasBegun'>
   readonly restores: RestoreMachine
   readonly transactions: TransactionMachine
   readonly meter: LogMeter
@@ -283,6 +285,7 @@ export class TopicMachine {
     { effectLsn }: ApplyContext,
   ): void {
     if (offset <= partition.start) return
+    if (this.deps.history.hasBegun) this.topics.listJumps(partition, offset)
     this.topics.trim(partition, offset, effectLsn)
     this.deps.transactions.history.trimmed(partition, effectLsn)
     this.hash.number(offset)

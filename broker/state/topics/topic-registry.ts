@@ -11,7 +11,9 @@ import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { TimeCorrections } from '../time/corrections.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
+import { isShortJump } from './lost-ranges.ts'
 import { ManagedTopicIndex } from './managed-topics.ts'
+import { findLongJumps, mayHaveLongJumps, mergeJumps } from './offset-jumps.ts'
 import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
 import {
   type CompactingState,
@@ -20,6 +22,7 @@ import {
   type HiddenTopic,
   type IndexEntry,
   isHidden,
+  type Jump,
   lastStableOffset,
   lostOffsets,
   newPartitions,
@@ -30,6 +33,9 @@ import {
   type TopicStatus,
   unchanged,
 } from './topics.ts'
+
+/** A queue that is behind more trimmed jumps than this counts the older ones as expired records. */
+const trimmedJumpsMax = 8
 
 export class TopicRegistry {
   readonly byId = new Map<number, TopicState>()
@@ -43,7 +49,7 @@ export class TopicRegistry {
   /** Topics created by restores, by restore id and index in the archive. */
   readonly restores = new Map<string, Map<number, TopicState>>()
   nextTopicId = 1
-  /** The first offset of a new partition. It is 0 unless the end of the log was once discarded. */
+  /** The first offset of a new partition. It is 0 unless offsets have jumped. */
   firstOffset = 0
   partitionCount = 0
   /** Bytes of all live batches. */
@@ -58,6 +64,7 @@ export class TopicRegistry {
   private readonly dirtyPartitions = new Set<PartitionState>()
   /** Those of `dirtyPartitions` whose start has advanced. */
   private readonly trimmedPartitions = new Set<PartitionState>()
+  private readonly jumpCache = new WeakMap<PartitionState, readonly Jump[]>()
   private deletions: StoreOp[] = []
   private readonly store: StateStore
   private readonly isCompact: () => boolean
@@ -259,6 +266,43 @@ export class TopicRegistry {
     this.addLocation(partition, entry)
     partition.maxTimestamp = entry.maxTimestamp
     this.dirtyPartitions.add(partition)
+    if (entry.length > 0) return
+    this.jumpCache.delete(partition)
+    if (isShortJump(entry)) {
+      partition.listedJumps = mergeJumps([...partition.listedJumps, [entry.base, endOf(entry)]])
+    }
+  }
+
+  /** Skips `span` offsets. `mark` is from `jumpEntryMark`. */
+  appendJump(
+    partition: PartitionState,
+    span: number,
+    mark: number,
+    lsn: number,
+    time: number,
+  ): void {
+    const { next: base, maxTimestamp } = partition
+    const location = { lsn, start: mark, length: 0, effectLsn: lsn }
+    this.append(partition, { base, span, count: 0, ...location, timestamp: time, maxTimestamp })
+  }
+
+  /** The partition's jumps, in order. The first ones may be below its start. */
+  jumpsOf(partition: PartitionState): readonly Jump[] {
+    if (!mayHaveLongJumps(partition)) return partition.listedJumps
+    let jumps = this.jumpCache.get(partition)
+    if (jumps === undefined) {
+      jumps = mergeJumps([...partition.listedJumps, ...findLongJumps(this.index, partition)])
+      this.jumpCache.set(partition, jumps)
+    }
+    return jumps
+  }
+
+  /** Call it before a trim to `offset`, which removes jumps from the index. Requires `timelinesLevel`. */
+  listJumps(partition: PartitionState, offset: number): void {
+    const jumps = this.jumpsOf(partition)
+    if (jumps.length === 0) return
+    const trimmed = jumps.filter(([, end]) => end <= offset).length
+    partition.listedJumps = jumps.slice(Math.max(0, trimmed - trimmedJumpsMax))
   }
 
   /** Advances the partition's end to `next`, leaving a hole. */
@@ -273,6 +317,7 @@ export class TopicRegistry {
     partition.changes++
     const { compaction } = partition
     partition.trimmedAt = lsn
+    this.jumpCache.delete(partition)
     let dropped = 0
     let compactedBytes = compaction.bytes
     for (const entry of this.entriesFrom(partition, partition.start)) {

@@ -5,6 +5,7 @@ import { packRow } from '../store/row-bytes.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import {
   type ImportSource,
+  type Jump,
   newPartitions,
   type PartitionState,
   type TopicRestore,
@@ -69,6 +70,7 @@ export function loadPartition(partition: PartitionState, row: Frame): void {
   const k = row.k as [number, number] | undefined
   if (k !== undefined) partition.compacting = { to: k[0], lsn: k[1] }
   partition.historyFrom = (row.h as number | undefined) ?? 0
+  if (row.j !== undefined) partition.listedJumps = row.j as Jump[]
   // Open transactions are known once they are loaded.
   if (row.x !== undefined)
     partition.transactions = {
@@ -96,5 +98,6 @@ export function encodePartition(p: PartitionState): Uint8Array {
     ...(p.transactions === undefined ? {} : { x: p.transactions.abortedTo }),
     ...(p.compacting === undefined ? {} : { k: [p.compacting.to, p.compacting.lsn] }),
     ...(p.historyFrom === 0 ? {} : { h: p.historyFrom }),
+    ...(p.listedJumps.length === 0 ? {} : { j: p.listedJumps }),
   })
 }

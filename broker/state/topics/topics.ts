@@ -66,6 +66,9 @@ export interface TopicIdPartition {
   readonly partition: number
 }
 
+/** The offsets `[start, end)` that a partition has skipped after a loss (offset-jumps.ts). */
+export type Jump = readonly [start: number, end: number]
+
 export interface PartitionState extends TopicIdPartition {
   /** First readable offset. */
   start: number
@@ -85,6 +88,8 @@ export interface PartitionState extends TopicIdPartition {
   historyFrom: number
   /** Effect LSN of the last advance of `start`; 0 if it never advanced. */
   trimmedAt: number
+  /** The short jumps and the latest trimmed ones, in order. `TopicRegistry.jumpsOf` adds the others. */
+  listedJumps: readonly Jump[]
   /** Undefined if no transaction ever wrote to it. */
   transactions?: PartitionTransactions
   /** Increases whenever an index entry is removed or changed. Not part of the replicated state. */
@@ -161,7 +166,7 @@ export function isVisible({ status }: TopicState): boolean {
 export const partitionsMax = 200_000
 /** How many times a topic's partition count can be set, including at creation. */
 export const partitionEpochsMax = 16
-/** How far offsets jump over a lost range, so that no offset is ever used twice. */
+/** How far offsets jump over a lost range by default, so that no offset is ever used twice. */
 export const lostOffsets = 2 ** 32
 
 // Shared by all partitions that were never compacted.
@@ -172,6 +177,7 @@ const uncompacted: CompactionState = {
   horizon: 0,
   horizonTime: 0,
 }
+const noJumps: readonly Jump[] = []
 export const unchanged: ReadonlyMap<number, IndexEntry | undefined> = new Map()
 
 /** Empty partitions with the numbers `[from, to)`. */
@@ -186,6 +192,7 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     maxTimestamp: 0,
     movedTo: 0,
     trimmedAt: 0,
+    listedJumps: noJumps,
     changes: 0,
     compaction: uncompacted,
     compacting: undefined,

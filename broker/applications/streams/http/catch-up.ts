@@ -13,13 +13,15 @@ const responseBytesMax = 64 << 20
 const responseElementsMax = 100_000
 
 /** Where the response that starts with `first` ends. It has no values. The size is estimated from the average value. */
-export function catchUpEnd(stream: TopicState, first: Page): Page {
-  const { bytes, next, start } = partitionOfStream(stream)
-  const valuesMax = Math.floor((responseBytesMax * (next - start)) / Math.max(1, bytes))
+export function catchUpEnd({ context }: ApplicationRequest, stream: TopicState, first: Page): Page {
+  const state = partitionOfStream(stream)
+  const { bytes, next, records } = state
+  const valuesMax = Math.floor((responseBytesMax * records) / Math.max(1, bytes))
   const elementsMax = isJson(contentTypeOf(stream))
     ? responseElementsMax - first.values.length
     : Infinity
-  return pageOf(stream, [], Math.min(next, first.next + Math.min(valuesMax, elementsMax)))
+  const end = context.broker.shiftOffset(state, first.next, Math.min(valuesMax, elementsMax))
+  return pageOf(stream, [], Math.min(next, end))
 }
 
 /**
@@ -43,8 +45,10 @@ export async function sendCatchUp(
     const content = contentOf(stream, page.values.splice(0).slice(0, to - from))
     // The arrays of the pages are joined into one.
     if (isArray && page !== first) content.write(',')
-    await http.write(isArray && page.next < to ? content.subarray(0, -1) : content)
-    if (page.next >= to) break
+    const skipped = http.context.broker.countSkipped(partitionOfStream(stream), page.next, to)
+    const isLast = page.next + skipped >= to
+    await http.write(isArray && !isLast ? content.subarray(0, -1) : content)
+    if (isLast) break
   }
   http.response.end()
 }

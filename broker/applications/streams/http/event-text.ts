@@ -41,7 +41,10 @@ export class EventText {
 
   private async readTail(): Promise<Uint8Array> {
     const { http, stream, from } = this
-    const limit = Math.max(partitionOfStream(stream).start, from - lookBackValuesMax)
+    const state = partitionOfStream(stream)
+    const [, jumpEnd = 0] =
+      http.context.broker.jumpsOf(state).findLast(([start]) => start < from) ?? []
+    const limit = Math.max(state.start, jumpEnd, from - lookBackValuesMax)
     let tail: Uint8Array = new Uint8Array()
     for (let at = from - 1; at >= limit && tail.length < tailBytes; at--) {
       const [value = new Uint8Array()] = (await readPage(http, stream, at)).values

@@ -49,7 +49,7 @@ export async function sendEvents(
   })
   try {
     for (let [at, page] = [from, first]; ; page = await readPage(http, stream, at)) {
-      const whole = text === undefined ? page : wholeCharacters(page, at)
+      const whole = text === undefined ? page : wholeCharacters(page)
       const data = text === undefined ? encode(whole) : await text.decode(whole)
       const id = idField(whole.next)
       const dataEvent = data === '' ? '' : id + (await runSliced(formatDataEvent(data)))

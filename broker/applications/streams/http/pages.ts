@@ -1,5 +1,5 @@
 // Reads a stream in pages for the Durable Streams protocol, which has no way to report a gap: a page ends before
-// unreadable values, and the next one fails.
+// unreadable values, and the next one fails. For offset jumps, see losses.ts.
 
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import {
@@ -11,6 +11,7 @@ import {
 import { contentTypeOf, isJson } from '../content.ts'
 import { partitionOfStream, unknownStream } from '../directory.ts'
 import { isClosedStream } from '../state/stream-topics.ts'
+import { findReadableRange } from './losses.ts'
 import { gone } from './protocol.ts'
 import { textEnd } from './text-end.ts'
 
@@ -32,10 +33,11 @@ const pageElementsMax = 60_000
 export async function readPage(
   http: ApplicationRequest,
   stream: TopicState,
-  from: number,
+  requested: number,
 ): Promise<Page> {
   const { context } = http
   if (context.broker.topicById(stream.id) === undefined) throw unknownStream(stream.name)
+  const { start: from, end } = findReadableRange(http, stream, requested)
   if (from === partitionOfStream(stream).next) return pageOf(stream, [], from)
   const budget = new RecordBudget({
     elementsMax: pageElementsMax,
@@ -53,6 +55,7 @@ export async function readPage(
   const values: Uint8Array[] = []
   for (const { gap, offset, value } of reply['items'] as readonly Frame[]) {
     if (gap === undefined) values.push(value as Uint8Array)
+    else if (offset === end) return pageOf(stream, values, end)
     else if (values.length > 0)
       return { ...pageOf(stream, values, offset as number), isBeforeGap: true }
     else throw gone(stream, `cannot be read at value ${from}, which is ${gap as string}`)
@@ -66,7 +69,7 @@ export function pageOf(stream: TopicState, values: Uint8Array[], next: number): 
 }
 
 /** Holds back the last values if they end inside a UTF-8 sequence, until the rest of it has been appended. */
-export function wholeCharacters(page: Page, from: number): Page {
+export function wholeCharacters(page: Page): Page {
   const { values, isLast, isUpToDate } = page
   let count = values.length
   // A sequence has at most four bytes, so its start is in the last three values.
@@ -79,7 +82,8 @@ export function wholeCharacters(page: Page, from: number): Page {
   while (count > 0 && endsInside()) count--
   // A full page without any boundary has to be sent as it is.
   if (count === values.length || (count === 0 && !isUpToDate)) return page
-  return { values: values.slice(0, count), next: from + count, isUpToDate: false, isLast: false }
+  const next = page.next - (values.length - count)
+  return { values: values.slice(0, count), next, isUpToDate: false, isLast: false }
 }
 
 /** The values as they are, or for a JSON stream as an array. */

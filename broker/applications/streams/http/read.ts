@@ -92,10 +92,10 @@ async function read(
     page = hasChanged ? await readPage(http, stream, from) : pageOf(stream, [], from)
   }
   // Clients decode each response by itself.
-  if (!page.isUpToDate && isText(contentTypeOf(stream))) page = wholeCharacters(page, from)
+  if (!page.isUpToDate && isText(contentTypeOf(stream))) page = wholeCharacters(page)
   const hasMore =
     live === undefined && page.values.length > 0 && !page.isUpToDate && page.isBeforeGap !== true
-  const last = hasMore ? catchUpEnd(stream, page) : page
+  const last = hasMore ? catchUpEnd(http, stream, page) : page
   const headers: Headers = {
     'stream-next-offset': formatOffset(stream.id, last.next),
     ...(last.isUpToDate && { 'stream-up-to-date': 'true' }),

@@ -16,7 +16,7 @@ import { absentHash, hashField, type RecordFilter } from './record-filter.ts'
 
 /** What the scans of a broker share. */
 export interface ScanSources {
-  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom'>
+  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom' | 'shiftOffset'>
   readonly batches: DecodedBatches
   readonly hashes: HashCache
   /** The reads in flight, by their batch or by their page of the hash cache. They never reject. */

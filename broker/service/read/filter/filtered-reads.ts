@@ -10,7 +10,10 @@ import { HashCache } from './hash-cache.ts'
 import { TailDispatcher, type TailSources } from './tail-dispatcher.ts'
 
 export class FilteredReads implements ScanSources, TailSources {
-  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom' | 'onAppend' | 'topicById'>
+  readonly broker: Pick<
+    StateView,
+    'read' | 'asOf' | 'entriesFrom' | 'shiftOffset' | 'onAppend' | 'topicById'
+  >
   readonly timers: Timers
   readonly batches = new DecodedBatches()
   readonly hashes = new HashCache()

@@ -63,7 +63,9 @@ export class LastMatches {
     this.missing -= matches.length
     this.matches = []
     this.to = this.from
-    this.from = Math.max(this.target.state.start, this.to - this.windowOffsets)
+    const { state } = this.target
+    const from = this.sources.broker.shiftOffset(state, this.to, -this.windowOffsets)
+    this.from = Math.max(state.start, from)
     this.next = this.from
     this.windowOffsets = Math.min(2 * this.windowOffsets, windowOffsetsMax)
   }

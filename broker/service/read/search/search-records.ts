@@ -70,17 +70,19 @@ export const searchRecords: OpHandler<'searchRecords'> = async (context, request
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
         topic: topic.name,
       })
-    const remaining = sum(scans, lengthOf)
+    const countRecords = ({ state, from, to }: OffsetRange): number =>
+      to - from - context.broker.countSkipped(state, from, to)
+    const remaining = sum(scans, countRecords)
     const ends = ranges.map(({ state, to }) => ({ state, from: to, to }))
     return {
       records,
       gaps: scans.flatMap(scan => scan.mergedGaps()),
       scanned: sum(scans, scan => scan.scanned),
-      covered: sum(ranges, lengthOf) - remaining,
+      covered: sum(ranges, countRecords) - remaining,
       remaining,
       unstable: sum(ranges, ({ state }) => state.next - lastStableOffset(state)),
       partitions: topic.partitions.length,
-      ...(remaining > 0 && { cursor: encodeCursor(topic, scans.filter(isNotEmpty)) }),
+      ...(scans.some(isNotEmpty) && { cursor: encodeCursor(topic, scans.filter(isNotEmpty)) }),
       ...(cursor === undefined && { end: encodeCursor(topic, ends) }),
     } satisfies SearchPage
   } finally {

@@ -4,6 +4,8 @@ import { z } from 'zod'
 import { topic } from '../../../../client/index.ts'
 import { LogloomProvider, type RecordsResult, useRecords } from '../../../../client/react/index.ts'
 import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
+import { send as sendTo } from '../../../support/broker/cluster/storage-brokers.ts'
+import { cutPower, storedBroker } from '../../../support/broker/data-copies.ts'
 import { until } from '../../../support/until.ts'
 import { mount, newName, options, probe, range, World } from './setup.ts'
 
@@ -56,6 +58,20 @@ describe('useRecords', () => {
     await send(range(500, 600))
     expect(values(await ann.until(endsWith(507)))).toEqual([7, 107, 207, 307, 407, 507])
     expect(nobody.results.flatMap(({ records }) => records)).toEqual([])
+  })
+
+  it('shows the last records, and pages, across offset jumps', async () => {
+    let broker = await storedBroker()
+    for (const pair of ['ab', 'cd']) {
+      for (const value of pair) await sendTo(broker, value)
+      broker = await storedBroker({ data: await cutPower(broker) })
+    }
+    const hook = probe(() => useRecords('t', { last: 2 }))
+    mount(createElement(LogloomProvider, { url: broker.url }, hook.element()))
+    expect(values(await hook.until(isLoaded))).toEqual(['c', 'd'])
+    const result = await loadOlder(hook)
+    expect(values(result)).toEqual(['a', 'b', 'c', 'd'])
+    expect(result).toMatchObject({ hasOlder: false, gaps: { length: 2 } })
   })
 
   it('pages past a stored batch that spans a billion offsets, which producers can no longer write', async () => {

@@ -187,6 +187,19 @@ it('reports the gap of a power cut in a topic, and reads a table across it', asy
   expect(await scanned(view, 'kv')).toEqual(['a=a1', 'b=b1'])
 })
 
+it('reads the past of a table that was created after a power cut', async () => {
+  const first = await storedBroker()
+  await (await clientsOf(first.url)).send('t', 'a1')
+  const { request, send } = await clientsOf(
+    (await storedBroker({ data: await cutPower(first) })).url,
+  )
+  await request('createTable', { table: 'kv' })
+  await send('kv', 'a1')
+  const view = await LogView.open(request)
+  await send('kv', 'b1')
+  expect(await scanned(view, 'kv')).toEqual(['a=a1'])
+})
+
 describe('a table', () => {
   it('has the rows of the position, whatever changes between its pages', async () => {
     const { request } = await setUp()

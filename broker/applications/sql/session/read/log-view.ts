@@ -203,7 +203,8 @@ export class LogView {
       .filter(({ partition, from, to }) => from < to && wanted?.has(partition) !== false)
     const limit = last ?? first ?? Infinity
     const total = ranges.reduce((sum, { from, to }) => sum + Math.min(to - from, limit), 0)
-    progress.recordsTotal += total
+    // The ranges may contain offset jumps.
+    progress.recordsTotal += Math.min(total, relation.recordsEstimate)
     // Large fetches cost less CPU time, while many short partitions need many fetches in flight.
     const fetchBytes = Math.min((total / ranges.length) * recordBytesEstimate || 1, fetchBytesMax)
     const concurrency = Math.min(

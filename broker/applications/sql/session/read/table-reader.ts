@@ -13,6 +13,7 @@ import { partitionPoint } from '../../../../../wire/binary-search.ts'
 import { crc32 } from '../../../../../wire/bytes/crc32.ts'
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
+import type { TopicDescription } from '../../../../../wire/responses/topics.ts'
 import {
   compareKeys,
   expiresHeader,
@@ -179,7 +180,14 @@ export class TableReader {
       if (keys.size === 0) return
     }
     // The other keys are new, unless the changelog has lost its start.
-    if (start > 0) throw this.history.gapError('trimmed', 0, start)
+    if (start > 0 && (await this.isTrimmed())) throw this.history.gapError('trimmed', 0, start)
+  }
+
+  /** A table that was created after a loss starts above offset 0 without a trim. */
+  private async isTrimmed(): Promise<boolean> {
+    const { request, signal, topic } = this.source
+    const { partitions } = await request('describeTopic', { topic }, signal)
+    return (partitions as TopicDescription['partitions'])[0]?.untrimmed !== true
   }
 
   /** The time of each key's first change. Undefined if they are too many. */
