@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { RunningBroker } from '../../../../broker/index.ts'
+import { run } from '../../../support/broker/cli/cli-process.ts'
 import {
   copyPrefix,
   readAll,
@@ -26,11 +27,26 @@ it('a promotion keeps the offsets and the positions that clients saw, and ends t
   const position = await withClient(primary, client => client.snapshot())
   const promoted = await start({ promote: true })
   expect([endOffset(promoted), promoted.broker.isOldest]).toEqual([1, true])
-  const { promotion, copyId } = promoted.broker['engine'].options.log.chain
+  const { promotion } = promoted.broker['engine'].options.log.chain
   expect(position).toBeLessThanOrEqual(promotion?.position ?? 0)
-  // Verifiable topics derive their origins from it.
-  expect(copyId).toBeUndefined()
 })
+
+it.each([false, true])(
+  'only a promotion with a gap changes the key for auditors: %s',
+  async assumeLoss => {
+    const { primary, start } = await mirrored('both')
+    await run(['topic', 'create', 'audit', '--verifiable', '--url', primary.url])
+    const before = await run(['proof', 'key', 'audit', '--url', primary.url])
+    const { url } = await start({
+      promote: true,
+      assumeLoss,
+      proofKeyFile: `${primary.data}/proof.key`,
+    })
+    const after = await run(['proof', 'key', 'audit', '--url', url])
+    expect([before.code, after.code], after.stderr).toEqual([0, 0])
+    expect(after.stdout !== before.stdout).toBe(assumeLoss)
+  },
+)
 
 it('a handover survives a restart, and its promotion loses nothing', async () => {
   const { primary, start, startLocal } = await withOneRecord('primary')

@@ -32,7 +32,10 @@ async function restore(source: StoredBroker, offsetJump: number): Promise<Stored
   return target
 }
 
-async function readOffsets(client: Client, options: ReadOptions): Promise<readonly number[]> {
+async function readOffsets(
+  client: Client,
+  options: Pick<ReadOptions, 'from' | 'until' | 'keyPrefix'>,
+): Promise<readonly number[]> {
   const offsets: number[] = []
   const onGap: ReadOptions['onGap'] = gap => expect(gap.cause).toBe('power-cut')
   const defaults = { partition: 0, until: 'end', onLost: 'skip', onGap } as const
@@ -73,12 +76,13 @@ it.each([0, 1, 2])('counts records across jumps of any size: history %i', async 
   let offsets: number[] = []
   const write = (count: number): Promise<void> =>
     withClient(broker, async client => {
-      const table = await client.table('rows')
-      await table.put('k', 'v')
+      await client.table('rows').put('k', 'v')
       const records = Array.from({ length: count }, () => ({ topic: 't', key: 'k', value: 'v' }))
       for (const { offset } of await client.producer().sendBatch(records)) offsets.push(offset)
     })
   const check = (): Promise<void> => withClient(broker, client => compare(client, offsets, rng))
+  // A snapshot must not take the jumps of a table for unreadable rows.
+  await withClient(broker, client => client.admin().createTable('rows'))
   await write(3)
   for (let cuts = 0; cuts < 4; cuts++) {
     const settings = { offsetJump: rng.pick(jumpSizes) }
@@ -116,7 +120,7 @@ it.each([5, 2 ** 32])(
   async offsetJump => {
     const first = await storedBroker()
     const takeOne = async (client: Client): Promise<void> => {
-      const queue = client.queue({ topic: 't', groupId: 'q', from: 'beginning' })
+      const queue = client.queue({ topics: ['t'], group: 'q', from: 'beginning' })
       for await (const message of queue) {
         await message.ack()
         break

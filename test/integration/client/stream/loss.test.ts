@@ -1,6 +1,7 @@
 // Streams that are open when the log loses its latest writes.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
 import { connect } from '../../../../client/index.ts'
 import { withClient } from '../../../support/broker/cluster/storage-brokers.ts'
 import {
@@ -10,7 +11,6 @@ import {
   storedBroker,
   temporaryDirectory,
 } from '../../../support/broker/data-copies.ts'
-import { freePort } from '../../../support/free-port.ts'
 import { until } from '../../../support/until.ts'
 
 async function collect(records: AsyncIterable<{ value: unknown }>): Promise<readonly unknown[]> {

@@ -12,6 +12,7 @@ import { hashWords, KeyHash } from '../../../../../broker/maintenance/cleaner/ke
 import { KeyMap } from '../../../../../broker/maintenance/cleaner/key-map.ts'
 import type { Command } from '../../../../../broker/state/commands.ts'
 import { partitionKey } from '../../../../../broker/state/store/keys.ts'
+import { expectedLossMark } from '../../../../../broker/state/topics/lost-ranges.ts'
 import { unpackTrusted } from '../../../../../broker/state/trusted-frame.ts'
 import { nodeClock } from '../../../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../../../loglets/ports/ports.ts'
@@ -137,6 +138,19 @@ type Step = {
 }
 
 describe('compaction', () => {
+  it('removes a deleted value from the first batch after an offset jump', async () => {
+    const fed = new ManualMachine()
+    const topicId = fed.createTopic(compacted)
+    fed.machine.topics.appendJump(fed.partition(topicId), 2 ** 32, expectedLossMark, 0, fed.stamp)
+    fed.produce(topicId, [
+      { key: 'a', value: 'deleted' },
+      { key: 'a', value: null },
+    ])
+    fed.produce(topicId, [{ key: 'b', value: 'kept' }])
+    await compact(fed)
+    expect(await readAll(fed, topicId, 2 ** 32)).toMatchObject([{ value: null }, { value: 'kept' }])
+  })
+
   it('preserves the format and timestamp type of a Kafka batch', async () => {
     const fed = new ManualMachine()
     const topicId = fed.createTopic(compacted)
