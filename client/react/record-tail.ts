@@ -226,10 +226,10 @@ export class RecordTail<V> {
     const reader = this.#read(options, gap => gaps.push(gap))
     const [start] = countsBack ? await reader.opened() : []
     for await (const record of reader) records.push(record)
+    if (start === undefined) return { ...range, records, gaps }
     // A short page has reached the partition's start.
-    const next = start?.next ?? from
-    const count = filter ? records.length + gaps.length : to - next
-    return { ...range, from: count < last ? 0 : next, records, gaps }
+    const count = filter ? records.length + gaps.length : to - start.next
+    return { ...range, from: count < last ? 0 : start.next, records, gaps }
   }
 
   #read(options: ReadOptions, onGap: (gap: RecordGap) => void): Reader<V> {

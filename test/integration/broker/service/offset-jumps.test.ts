@@ -120,7 +120,7 @@ it.each([5, 2 ** 32])(
   async offsetJump => {
     const first = await storedBroker()
     const takeOne = async (client: Client): Promise<void> => {
-      const queue = client.queue({ topics: ['t'], group: 'q', from: 'beginning' })
+      const queue = client.queue({ topics: ['t'], group: 'q', autoOffsetReset: 'earliest' })
       for await (const message of queue) {
         await message.ack()
         break
