@@ -1,6 +1,27 @@
 // All clients of the recovery test. A new application or public operation adds one, or extends one.
 
 import { canary } from './clients/canary.ts'
+import { httpClients } from './clients/http.ts'
+import { withOlderSdk } from './clients/older-sdk.ts'
+import { readers } from './clients/readers.ts'
+import { tableClients } from './clients/tables.ts'
+import { writers } from './clients/writers.ts'
+import { readerClients } from './oracle/reader.ts'
+import { writerClients } from './oracle/writer.ts'
 import type { RecoveryClient } from './types.ts'
 
-export const clients: readonly RecoveryClient[] = [canary]
+const sdkClients = [
+  ...writers.flatMap(writerClients),
+  ...readers.flatMap(readerClients),
+  ...tableClients,
+]
+
+/** The scenarios in which ids can collide. */
+const overtaken = sdkClients.filter(({ name }) => /\.(new-)?overtaken$/.test(name))
+
+export const clients: readonly RecoveryClient[] = [
+  canary,
+  ...sdkClients,
+  ...overtaken.map(withOlderSdk),
+  ...httpClients,
+]

@@ -5,6 +5,7 @@ import { execFile } from 'node:child_process'
 import { generateKeyPairSync } from 'node:crypto'
 import { cp, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { freePort } from '../../../bench/free-port.ts'
 import { type BrokerProcess, launchBroker } from '../../../bench/launch/broker.ts'
@@ -18,6 +19,10 @@ import type { SdkModule } from './types.ts'
 export interface Build {
   readonly cli: string
   readonly sdk: SdkModule
+}
+
+export function loadSdk(checkout: string): Promise<SdkModule> {
+  return import(pathToFileURL(join(checkout, 'dist/client/index.js')).href) as Promise<SdkModule>
 }
 
 export interface BrokerNode {

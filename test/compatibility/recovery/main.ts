@@ -6,14 +6,14 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { inspect, parseArgs } from 'node:util'
 import { rootDirectory } from '../../repo/sources.ts'
+import { setup as bundleCli } from '../../support/broker/cli/one-file.ts'
 import { clients } from './clients.ts'
-import type { Build } from './deployment.ts'
+import { type Build, loadSdk } from './deployment.ts'
 import { events } from './events.ts'
 import { type Cell, currentCell, runEvent } from './run-event.ts'
-import type { RecoveryEvent, SdkModule } from './types.ts'
+import type { RecoveryEvent } from './types.ts'
 
 const { values: options } = parseArgs({
   options: {
@@ -26,11 +26,14 @@ const { values: options } = parseArgs({
   },
 })
 
+// The bundle of this checkout starts three times as fast as its modules.
+const isOwnBuild = options.checkout === rootDirectory
+if (isOwnBuild) process.once('exit', await bundleCli())
 const build: Build = {
-  cli: resolve(options.checkout, 'broker/cli/logloom.cjs'),
-  sdk: (await import(
-    pathToFileURL(resolve(options.checkout, 'dist/client/index.js')).href
-  )) as SdkModule,
+  cli:
+    (isOwnBuild && process.env['LOGLOOM_TEST_CLI']) ||
+    resolve(options.checkout, 'broker/cli/logloom.cjs'),
+  sdk: await loadSdk(options.checkout),
 }
 const selected = clients.filter(({ name }) => new RegExp(options.clients).test(name))
 const queue = events

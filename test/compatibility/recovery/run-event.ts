@@ -21,6 +21,7 @@ export interface EventResult {
 interface RunningCell extends Cell {
   readonly cleanups: (() => unknown)[]
   running?: RunningClient
+  isRecovered?: boolean
 }
 
 /** Attributes process warnings and unhandled rejections to the client that caused them. */
@@ -75,6 +76,7 @@ async function runSteps(
   for (let i = 0; i < 3; i++) await producer.send('barrier', { value: i })
   for (const proxy of interrupted) proxy.cut()
   await withTimeout(run)
+  for (const cell of cells) cell.isRecovered = true
   await runAll('overtake')
   for (const proxy of deployment.proxies) proxy.mend()
   await runAll('resume')
@@ -89,6 +91,9 @@ function createContext(
     event,
     deployment,
     name: cell.client.name,
+    kind: cell.client.kind,
+    instance: 'running',
+    isRecovered: () => cell.isRecovered === true,
     sdk: deployment.build.sdk,
     urls: deployment.nodes.map(node => node.proxy.url),
     warnings: cell.warnings,

@@ -33,7 +33,14 @@ export interface RecoveryEvent {
 }
 
 /** The columns of the table in docs/reference/guarantees.md. */
-export type ClientKind = 'writers' | 'transactions' | 'readers' | 'sessions' | 'older SDK' | 'Kafka'
+export type ClientKind =
+  | 'writers'
+  | 'transactions'
+  | 'readers'
+  | 'sessions'
+  | 'HTTP'
+  | 'older SDK'
+  | 'Kafka'
 
 export interface RecoveryClient {
   readonly name: string
@@ -62,6 +69,11 @@ export interface ClientContext {
   readonly event: RecoveryEvent
   /** The client's name, as a prefix for its topics, groups and ids. */
   readonly name: string
+  readonly kind: ClientKind
+  /** Distinguishes the clients that share these topics, for transactional ids and the like. */
+  readonly instance: string
+  /** True once the event has ended. */
+  readonly isRecovered: () => boolean
   /** The SDK of the checkout under test. */
   readonly sdk: SdkModule
   readonly deployment: Deployment

@@ -20,18 +20,19 @@ export const restores: readonly RecoveryEvent[] = [
   },
   { ...rollback, name: 'copy', prepare: copy() },
   { ...rollback, name: 'copy-assume-loss', offsets: 'jump', prepare: copy('--assume-loss') },
+  { ...rollback, name: 'disk-rollback', prepare: diskRollback() },
   {
     ...rollback,
-    // The broker cannot tell this from a crash.
-    name: 'disk-rollback',
-    prepare: async deployment => {
-      await deployment.takeImages()
-      return async () => {
-        await deployment.stop()
-        await deployment.restoreImages()
-        await deployment.start()
-      }
-    },
+    name: 'disk-rollback-assume-loss',
+    offsets: 'jump',
+    prepare: diskRollback('--assume-loss'),
+  },
+  {
+    ...rollback,
+    name: 'bucket-copy',
+    sizes: [1],
+    flags: deployment => ['--storage', deployment.bucketUrl()],
+    prepare: bucketCopy,
   },
   { ...replacement, name: 'wipe', prepare: async deployment => () => wipe(deployment) },
   { ...replacement, name: 'other-log', prepare: otherLog },
@@ -56,6 +57,27 @@ function copy(...flags: readonly string[]): RecoveryEvent['prepare'] {
       await deployment.restoreImages()
       await deployment.start(flags)
     }
+  }
+}
+
+/** The broker cannot tell a disk that was rolled back in place from a crash. */
+function diskRollback(...flags: readonly string[]): RecoveryEvent['prepare'] {
+  return async deployment => {
+    await deployment.takeImages()
+    return async () => {
+      await deployment.stop()
+      await deployment.restoreImages()
+      await deployment.start(flags)
+    }
+  }
+}
+
+async function bucketCopy(deployment: Deployment): Promise<() => Promise<void>> {
+  const { objects } = deployment.s3
+  for (const [key, object] of new Map(objects)) objects.set(key.replace(/^log/, 'copy'), object)
+  return async () => {
+    await deployment.destroy()
+    await deployment.start(['--storage', deployment.bucketUrl('copy')])
   }
 }
 

@@ -1,0 +1,71 @@
+// The situations in which an event can find a client. Each is a cell of its own, with its own topics.
+
+import type { Client } from '../../../../client/index.ts'
+import type { ClientContext, RecoveryClient, RunningClient } from '../types.ts'
+
+export interface ScenarioContext extends ClientContext {
+  /** Whether the work of `start` must survive the event. */
+  readonly keepsStart: boolean
+  /** New clients use the same topics before this one reconnects, and reach its offsets, revisions and sequences. */
+  readonly isOvertaken: boolean
+}
+
+export interface ScenarioClient extends Omit<RecoveryClient, 'start'> {
+  readonly start: (context: ScenarioContext) => Promise<RunningClient>
+}
+
+/** A `new` client starts after the recovery point, so its topics and ids may be lost. An `idle` one loses nothing. */
+const scenarios = ['ahead', 'overtaken', 'new', 'new-overtaken', 'idle-overtaken'] as const
+export type Scenario = (typeof scenarios)[number]
+
+export function inScenarios(
+  client: ScenarioClient,
+  selected: readonly Scenario[] = scenarios,
+): readonly RecoveryClient[] {
+  return selected.map(scenario => ({
+    ...client,
+    name: `${client.name}.${scenario}`,
+    start: async context => {
+      const [isNew, isIdle] = [scenario.startsWith('new'), scenario.startsWith('idle')]
+      const isOvertaken = scenario.endsWith('overtaken')
+      const { loses } = context.event
+      const keepsStart = isNew ? loses === 'nothing' : loses !== 'everything'
+      const start = (): Promise<RunningClient> =>
+        client.start({ ...context, keepsStart, isOvertaken })
+      let running = isNew ? undefined : await start()
+      return {
+        advance: async () => {
+          running ??= await start()
+          if (!isIdle) await running.advance()
+        },
+        interrupt: () => isIdle || running?.interrupt?.(),
+        overtake: async () => isOvertaken && running?.overtake?.(),
+        resume: async () => running?.resume(),
+      }
+    },
+  }))
+}
+
+/** The default timeouts would add failures of their own on a loaded machine. */
+export const connectOptions = {
+  brokerTimeoutMs: 30_000,
+  connectTimeoutMs: 60_000,
+  retryBackoffMs: 500,
+} as const
+
+/** Connects an SDK client that is closed after the event. */
+export async function connectClient(context: ClientContext): Promise<Client> {
+  const requestTimeoutMs = context.event.isLong === true ? 30_000 : 120_000
+  const client = await context.sdk.connect(context.urls, {
+    ...connectOptions,
+    requestTimeoutMs,
+    clientId: context.name,
+  })
+  context.defer(() => client.close({ timeoutMs: 1000 }))
+  return client
+}
+
+/** The context of a new client that bypasses the proxies. */
+export function bypassProxies<C extends ClientContext>(context: C): C {
+  return { ...context, urls: [context.directUrl()] }
+}
