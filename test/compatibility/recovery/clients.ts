@@ -1,11 +1,17 @@
 // All clients of the recovery test. A new application or public operation adds one, or extends one.
 
+import { adminClients } from './clients/admin.ts'
 import { canary } from './clients/canary.ts'
 import { httpClients } from './clients/http.ts'
+import { longCalls } from './clients/long-calls.ts'
 import { withOlderSdk } from './clients/older-sdk.ts'
+import { positionClients } from './clients/positions.ts'
 import { readers } from './clients/readers.ts'
+import { sqlClient } from './clients/sql.ts'
 import { tableClients } from './clients/tables.ts'
+import { auditor } from './clients/verifiable.ts'
 import { writers } from './clients/writers.ts'
+import { zookeeperClients } from './clients/zookeeper.ts'
 import { readerClients } from './oracle/reader.ts'
 import { writerClients } from './oracle/writer.ts'
 import type { RecoveryClient } from './types.ts'
@@ -23,5 +29,11 @@ export const clients: readonly RecoveryClient[] = [
   canary,
   ...sdkClients,
   ...overtaken.map(withOlderSdk),
+  ...positionClients,
+  ...longCalls,
+  ...adminClients,
   ...httpClients,
+  ...zookeeperClients,
+  sqlClient,
+  auditor,
 ]

@@ -13,6 +13,7 @@ import type { Client } from '../../../client/index.ts'
 import { BreakableProxy } from '../../integration/client/breakable-proxy.ts'
 import { bucket, type FakeS3, fakeS3Env, startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
 import { pauseProcess } from '../../support/pause-process.ts'
+import { connectOptions } from './oracle/scenarios.ts'
 import type { SdkModule } from './types.ts'
 
 /** The checkout under test. */
@@ -90,7 +91,7 @@ export class Deployment {
   }
 
   inspector(): Promise<Client> {
-    this.client ??= this.build.sdk.connect(this.directUrl, { brokerTimeoutMs: 30_000 })
+    this.client ??= this.build.sdk.connect(this.directUrl, connectOptions)
     return this.client
   }
 

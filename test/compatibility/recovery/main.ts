@@ -9,6 +9,7 @@ import { join, resolve } from 'node:path'
 import { inspect, parseArgs } from 'node:util'
 import { rootDirectory } from '../../repo/sources.ts'
 import { setup as bundleCli } from '../../support/broker/cli/one-file.ts'
+import { buildOlderSdk } from './clients/older-sdk.ts'
 import { clients } from './clients.ts'
 import { type Build, loadSdk } from './deployment.ts'
 import { events } from './events.ts'
@@ -41,6 +42,8 @@ const queue = events
   .filter(({ event, size }) => new RegExp(options.events).test(`${event.name}/${size}`))
 if (selected.length === 0 || queue.length === 0)
   throw new Error('no client or no event is selected')
+
+if (selected.some(({ kind }) => kind === 'older SDK')) buildOlderSdk()
 
 process.removeAllListeners('warning').on('warning', (warning: NodeJS.ErrnoException) => {
   currentCell.getStore()?.warnings.push(warning.code ?? warning.name)

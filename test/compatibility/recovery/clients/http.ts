@@ -2,6 +2,7 @@
 
 import { readTable, settle } from '../oracle/checks.ts'
 import { type Reader, readerClients } from '../oracle/reader.ts'
+import { type Step, sequenceClient } from '../oracle/sequence.ts'
 import { type Writer, writerClients } from '../oracle/writer.ts'
 import type { RecoveryClient } from '../types.ts'
 import { HttpClient } from './http-client.ts'
@@ -158,7 +159,49 @@ const ifMatch: Update = async (context, pause) => {
   await http.request('PUT', path, { 'if-match': String(headers.etag) }, `${body}+`)
 }
 
+/** A step for a request without a body, whose path has the run's name for each parameter. */
+function route(operation: string): Record<string, Step<HttpClient>> {
+  const [method = '', path = ''] = operation.split(' ')
+  const step: Step<HttpClient> = async (http, name) => {
+    const error = await settle(http.request(method, path.replace(/\{\w+\}/g, name)))
+    // The retry of a deletion finds nothing.
+    if (error !== undefined && !(method === 'DELETE' && error.code.startsWith('UNKNOWN_')))
+      throw error
+  }
+  return { [operation]: step }
+}
+
+const sequences: Readonly<Record<string, Record<string, Step<HttpClient>>>> = {
+  'http-groups': {
+    ...route('PUT /topics/{topic}'),
+    'POST /groups/{group}/offsets': (http, topic) =>
+      http.request(
+        'POST',
+        `/groups/${topic}/offsets`,
+        {},
+        JSON.stringify({ offsets: [{ topic, partition: 0, offset: 0 }] }),
+      ),
+    'GET /groups/{group}/offsets': async (http, name) =>
+      (await http.request('GET', `/groups/${name}/offsets`)).body.includes(name),
+    ...route('GET /groups'),
+    ...route('GET /groups/{group}'),
+    ...route('DELETE /groups/{group}'),
+  },
+  'http-topics': {
+    ...route('PUT /tables/{table}'),
+    ...route('GET /tables'),
+    ...route('DELETE /tables/{table}/rows/{key}'),
+    ...route('GET /topics'),
+    ...route('GET /topics/{topic}'),
+    ...route('DELETE /topics/{topic}'),
+  },
+  'http-streams': { ...route('PUT /v1/stream/{name}'), ...route('DELETE /v1/stream/{name}') },
+}
+
 export const httpClients: readonly RecoveryClient[] = [
+  ...Object.entries(sequences).map(([name, steps]) =>
+    sequenceClient({ name, kind: 'HTTP', steps, connect: context => new HttpClient(context) }),
+  ),
   ...writers.flatMap(writerClients),
   ...readers.flatMap(readerClients),
   ...watchClients(

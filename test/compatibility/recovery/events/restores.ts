@@ -44,7 +44,7 @@ function snapshot(...flags: readonly string[]): RecoveryEvent['prepare'] {
     await deployment.command('snapshot', 'create', file)
     return async () => {
       await wipe(deployment)
-      await deployment.command('snapshot', 'restore', file, ...flags)
+      await deployment.command('snapshot', 'restore', file, '--with-security', ...flags)
     }
   }
 }

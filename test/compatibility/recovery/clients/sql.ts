@@ -1,0 +1,77 @@
+// SQL in the broker. One client uses all its protocols, because each concurrent statement costs a process.
+
+import assert from 'node:assert/strict'
+import pg from 'pg'
+import { checkError, collect, readTopic, settle } from '../oracle/checks.ts'
+import { connectClient } from '../oracle/scenarios.ts'
+import type { ClientContext, RecoveryClient } from '../types.ts'
+import { HttpClient } from './http-client.ts'
+
+const createTables =
+  'create table if not exists debits (id text); create table if not exists credits (id text)'
+const select = 'select id from debits order by id'
+const insert = (id: string): string =>
+  `insert into debits values ('${id}'); insert into credits values ('${id}')`
+
+export const sqlClient: RecoveryClient = {
+  name: 'sql',
+  kind: 'transactions',
+  covers: ['sql', 'Client.sql', 'SqlQuery.then.batches', 'POST /sql'],
+  start: async context => {
+    const { event, inspector } = context
+    const client = await connectClient(context)
+    const readIds = async (topic: string): Promise<string[]> =>
+      (await readTopic(await inspector(), topic))
+        .map(row => (JSON.parse(row) as { id: string }).id)
+        .sort()
+    await client.sql(createTables)
+    await client.sql(insert('before'))
+    let inFlight: ReturnType<typeof settle>
+    return {
+      advance: async () => client.sql(insert('at-risk')),
+      interrupt: () => {
+        inFlight = settle(client.sql(insert('in-flight')))
+      },
+      resume: async () => {
+        // Statements are not retried.
+        const error = await inFlight
+        if (error !== undefined && error.code !== 'OUTCOME_UNKNOWN') checkError(context, error)
+        await client.sql(createTables)
+        await client.sql(insert('after'))
+        const stored = await readIds('debits')
+        assert.deepEqual(await readIds('credits'), stored)
+        const kept = {
+          nothing: ['at-risk', 'before'],
+          tail: ['before'],
+          records: ['before'],
+          everything: [],
+        }[event.loses]
+        assert.deepEqual(
+          stored.filter(id => id !== 'in-flight'),
+          ['after', ...kept],
+        )
+        const rows = stored.map(id => ({ id }))
+        assert.deepEqual(
+          (await collect(client.sql(select).batches())).flatMap(batch => batch.rows),
+          rows,
+        )
+        const { body } = await new HttpClient(context).request(
+          'POST',
+          '/sql',
+          {},
+          JSON.stringify({ sql: select }),
+        )
+        assert.deepEqual((JSON.parse(body) as { rows: unknown }).rows, rows)
+        assert.deepEqual(await selectWithPostgres(context), rows)
+      },
+    }
+  },
+}
+
+/** A PostgreSQL session ends with its connection, so only a new one can see the recovered log. */
+async function selectWithPostgres({ deployment, defer }: ClientContext): Promise<unknown> {
+  const client = new pg.Client({ host: '127.0.0.1', port: deployment.liveNode.port, user: 'ann' })
+  await client.connect()
+  defer(() => client.end())
+  return (await client.query(select)).rows
+}

@@ -1,0 +1,59 @@
+// An auditor that keeps a checkpoint of a verifiable topic. The broker never signs two histories with one origin.
+
+import assert from 'node:assert/strict'
+import { numbered, waitFor } from '../oracle/checks.ts'
+import type { RecoveryClient } from '../types.ts'
+import { HttpClient } from './http-client.ts'
+
+const prefix = '/topics/{topic}/partitions/{partition}'
+
+export const auditor: RecoveryClient = {
+  name: 'auditor',
+  kind: 'HTTP',
+  covers: ['verifiable', `GET ${prefix}/checkpoint`, `GET ${prefix}/tile/{tile}`],
+  appliesTo: event => event.isUnsynced !== true,
+  start: async context => {
+    const { name, inspector, event, deployment } = context
+    const http = new HttpClient(context)
+    const get = async (path: string): Promise<string> =>
+      (await http.request('GET', `/topics/${name}/partitions/0/${path}`)).body
+    const isHashingStopped = async (): Promise<boolean> =>
+      JSON.stringify(await (await inspector()).admin().health()).includes('proof reset')
+    /** Appends two records, and returns the origin of a checkpoint that covers them. */
+    const append = async (label: string): Promise<string> => {
+      const client = await inspector()
+      await client
+        .admin()
+        .createTopic(name, { ifNotExists: true, config: { 'logloom.verifiable': 'true' } })
+      const acks = await client
+        .producer()
+        .sendBatch(numbered(label, 2).map(value => ({ topic: name, value })))
+      let [origin, size] = ['', '']
+      let mayReset = context.isRecovered() && event.loses !== 'nothing'
+      const isSigned = async (): Promise<boolean> => {
+        if (mayReset && (await isHashingStopped())) {
+          mayReset = false
+          context.observe('proof reset')
+          const discard = event.loses === 'records' ? ['--discard'] : []
+          await deployment.command('proof', 'reset', name, '--partition', '0', ...discard)
+        }
+        ;[origin = '', size = ''] = (await get('checkpoint')).split('\n')
+        return acks.every(({ offset }) => offset < Number(origin.split('@')[1] ?? 0) + Number(size))
+      }
+      await waitFor(isSigned, () => `the checkpoint of ${origin} stays at size ${size}`)
+      return origin
+    }
+    await append('before')
+    let [origin, leaves] = ['', '']
+    return {
+      advance: async () => {
+        origin = await append('at-risk')
+        leaves = await get('tile/0/000.p/4')
+      },
+      resume: async () => {
+        if ((await append('after')) !== origin) return context.observe('new origin')
+        assert((await get('tile/0/000.p/4')) === leaves, `${origin} has two histories`)
+      },
+    }
+  },
+}
