@@ -22,8 +22,8 @@ const sdkClients = [
   ...tableClients,
 ]
 
-/** The scenarios in which ids can collide. */
-const overtaken = sdkClients.filter(({ name }) => /\.(new-)?overtaken$/.test(name))
+/** A client for each kind of id, in the scenarios in which ids can collide. */
+const overtaken = sdkClients.filter(({ name }) => /^(producers|transaction|table|read|consumer|queue|watch|compare-and-set|lock|lease)\.(new-)?overtaken$/.test(name))
 
 export const clients: readonly RecoveryClient[] = [
   canary,

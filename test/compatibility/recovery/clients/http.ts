@@ -2,6 +2,7 @@
 
 import { readTable, settle } from '../oracle/checks.ts'
 import { type Reader, readerClients } from '../oracle/reader.ts'
+import { allScenarios } from '../oracle/scenarios.ts'
 import { type Step, sequenceClient } from '../oracle/sequence.ts'
 import { type Writer, writerClients } from '../oracle/writer.ts'
 import type { RecoveryClient } from '../types.ts'
@@ -109,7 +110,7 @@ const readers: readonly Reader[] = [
     },
   },
   {
-    name: 'http-events',
+    name: 'http-events', scenarios: allScenarios,
     kind: 'HTTP',
     run: async (context, { handle, onGap }) => {
       for await (const { type, data } of new HttpClient(context).events(

@@ -3,7 +3,7 @@
 import type { Client, ReadOptions, ReadRecord } from '../../../../client/index.ts'
 import { collect, readStream, readTopic } from '../oracle/checks.ts'
 import type { Reader, Sink, Source } from '../oracle/reader.ts'
-import { connectClient, connectOptions } from '../oracle/scenarios.ts'
+import { allScenarios, connectClient, connectOptions } from '../oracle/scenarios.ts'
 
 /** A record whose delivery was in flight during the event is delivered again after this time. */
 const recordLockDurationMs = 5000
@@ -30,7 +30,7 @@ const jobSource: Source = {
 
 export const readers: readonly Reader[] = [
   {
-    name: 'read',
+    name: 'read', scenarios: allScenarios,
     kind: 'readers',
     covers: ['Client.read'],
     run: read(() => ({ from: 'beginning' })),
@@ -120,7 +120,7 @@ export const readers: readonly Reader[] = [
     }),
   },
   {
-    name: 'consumer-transaction',
+    name: 'consumer-transaction', scenarios: allScenarios,
     kind: 'transactions',
     covers: ['Transaction.commit'],
     isAtLeastOnce: true,
@@ -149,7 +149,7 @@ export const readers: readonly Reader[] = [
     ),
   },
   {
-    name: 'queue-transaction',
+    name: 'queue-transaction', scenarios: allScenarios,
     kind: 'transactions',
     covers: ['Transaction.ack'],
     isAtLeastOnce: true,

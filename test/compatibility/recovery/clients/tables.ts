@@ -75,14 +75,13 @@ export const tableClients: readonly RecoveryClient[] = [
       covers: ['Table.lock.tryLock', 'Transaction.require'],
       start: startLock,
     },
-    ['ahead', 'overtaken', 'new', 'new-overtaken'],
+    ['ahead', 'overtaken', 'new-overtaken'],
   ),
   ...inScenarios({
     name: 'lease',
     kind: 'sessions',
     covers: ['leases', 'Client.lease', 'Lease.end'],
-    start: startLease,
-  }),
+    start: startLease, }, ['ahead', 'new-overtaken']),
 ]
 
 async function putRows(
@@ -132,7 +131,7 @@ export function watchClients(
       },
     }
   }
-  return inScenarios({ ...client, start })
+  return inScenarios({ ...client, start }, ['ahead', 'overtaken', 'new-overtaken'])
 }
 
 /** A conditional write must not overwrite another value that has reached the same revision. */

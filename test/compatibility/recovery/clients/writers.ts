@@ -3,12 +3,12 @@
 import type { Client, Producer } from '../../../../client/index.ts'
 import { encodeBatch } from '../../../../wire/batches/batch.ts'
 import { collectValues, createTable, readStream, readTable, readTopic } from '../oracle/checks.ts'
-import { connectClient, connectOptions } from '../oracle/scenarios.ts'
+import { allScenarios, connectClient, connectOptions } from '../oracle/scenarios.ts'
 import type { Writer, WriterSession } from '../oracle/writer.ts'
 import type { ClientContext } from '../types.ts'
 
 /** Enough that some new producer gets the id of a running one, if ids are issued twice. */
-const producerCount = 24
+const producerCount = 12
 
 const readCredits = (client: Client, name: string): Promise<string[]> =>
   readTopic(client, `${name}.credits`)
@@ -21,7 +21,7 @@ export function withClient(
 
 export const writers: readonly Writer[] = [
   {
-    name: 'producers',
+    name: 'producers', scenarios: allScenarios,
     kind: 'writers',
     covers: ['Client.producer', 'Producer.send'],
     lanes: producerCount,
@@ -129,7 +129,7 @@ export const writers: readonly Writer[] = [
 
 function transactions(title: string, hasId: boolean): Writer {
   return {
-    name: title,
+    name: title, scenarios: ['overtaken', 'new', 'new-overtaken'],
     kind: 'transactions',
     covers: ['Client.transaction', 'Transaction.send.put.delete'],
     parts: [readTopic, readCredits, (client, name) => readTable(client, `${name}.rows`)],

@@ -10,7 +10,7 @@ export const historyWarning = 'LOGLOOM_HISTORY_CHANGED'
 /** Only detects hangs. */
 const progressTimeoutMs = 60_000
 /** Hundreds of clients poll at once, so `until` would take too much CPU time. */
-const pollMs = 50
+const pollMsMax = 1000
 
 const lossTerms = /\blost\b|\bloss\b|restor|recover|promot|another log|history|recreated/i
 
@@ -20,7 +20,7 @@ export async function waitFor(
   describe: () => string,
 ): Promise<void> {
   const deadline = performance.now() + progressTimeoutMs
-  while (!(await isDone())) {
+  for (let pollMs = 50; !(await isDone()); pollMs = Math.min(pollMsMax, pollMs * 1.5)) {
     assert(performance.now() < deadline, `no progress: ${describe()}`)
     await sleep(pollMs)
   }

@@ -15,7 +15,7 @@ import {
   settle,
   waitFor,
 } from './checks.ts'
-import { inScenarios, type ScenarioContext } from './scenarios.ts'
+import { inScenarios, type Scenario, type ScenarioContext } from './scenarios.ts'
 
 export interface Sink {
   /** The application's handler. For the last record before the event, it returns only after the event. */
@@ -33,6 +33,7 @@ export interface Reader extends Omit<RecoveryClient, 'start'> {
   /** Reads until the client is closed. */
   readonly run: (context: ScenarioContext, sink: Sink) => Promise<unknown>
   readonly source?: Source
+ readonly scenarios?: readonly Scenario[]
   /** Records may be repeated or reordered. */
   readonly isAtLeastOnce?: boolean
   /** It copies each record to the topic `NAME.out` in a transaction, which must happen exactly once. */
@@ -53,7 +54,7 @@ const topicSource: Source = {
 }
 
 export function readerClients(reader: Reader): readonly RecoveryClient[] {
-  return inScenarios({ ...reader, start: context => start(reader, context) })
+  return inScenarios({ ...reader, start: context => start(reader, context) }, reader.scenarios)
 }
 
 async function start(reader: Reader, context: ScenarioContext): Promise<RunningClient> {
@@ -97,7 +98,7 @@ async function start(reader: Reader, context: ScenarioContext): Promise<RunningC
   }
   const first = numbered('before', 2)
   await append(first)
-  void settle(reader.run(context, sink)).then(error => {
+  void settle(reader.run(context, sink).then(() => assert.fail('it ended without an error'))).then(error => {
     failure = error
   })
   await receive(first)

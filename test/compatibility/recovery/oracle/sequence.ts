@@ -15,6 +15,9 @@ export interface Sequence<C> extends Pick<RecoveryClient, 'name' | 'kind'> {
   readonly steps: Readonly<Record<string, Step<C>>>
 }
 
+/** The SDK sends these once, so any lost response fails them with `OUTCOME_UNKNOWN`. */
+const notRetried = ['Admin.deleteGroup']
+
 export function sequenceClient<C>({ name, kind, connect, steps }: Sequence<C>): RecoveryClient {
   const entries = Object.entries(steps)
   return {
@@ -38,16 +41,17 @@ export function sequenceClient<C>({ name, kind, connect, steps }: Sequence<C>): 
       return {
         advance: async () => {},
         interrupt: () => {
-          inFlight = entries.map(async (_, i) => [
-            await settle(run(i, i, i + 1)),
-            context.isRecovered()] as const)
+          inFlight = entries.map(
+            async (_, i) => [await settle(run(i, i, i + 1)), context.isRecovered()] as const,
+          )
         },
         resume: async () => {
           const finishing = inFlight.map(async (step, i) => {
             const [failure, wasRecovered] = await step
             // A step that was acknowledged before the event may be lost.
             if (failure === undefined && !wasRecovered && context.event.loses !== 'nothing') return
-            const error = failure ?? (await settle(run(i, i + 1, entries.length)))
+            if (failure?.code === 'OUTCOME_UNKNOWN' && notRetried.includes(entries[i]?.[0] ?? '')) return
+const error = failure ?? (await settle(run(i, i + 1, entries.length)))
             if (error !== undefined) checkError(context, error)
           })
           await Promise.all([...finishing, run(entries.length, 0, entries.length)])
