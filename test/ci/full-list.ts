@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { scenarios } from '../simulation/run.ts'
-import { clients, longFiles, type Program, type Stage, type TestList } from './stage.ts'
+import { clients, longFiles, type Program, recoveries, type Stage, type TestList } from './stage.ts'
 
 const freshSeeds = 2000
 
@@ -204,6 +204,23 @@ const fixedParts: TestList = {
       ),
       clients('kafka', 'share queue', 'share queue cluster', 'streams', 'connect', 'mirror'),
     ],
+  },
+  recovery: {
+    programs: recoveries(
+      1,
+      `long-outage restart crash switch handover failback promotion-small-jump forced-primary
+      forced-primary-assume-loss power-cut accept-loss memory-segment lost-log-dirs corruption snapshot-jump
+      copy-assume-loss disk-rollback disk-rollback-assume-loss bucket-copy wipe`,
+    ),
+  },
+  'recovery-cluster': {
+    workers: 1,
+    programs: recoveries(
+      3,
+      `long-outage restart crash switch promotion-sync handover promotion-async promotion-small-jump forced-primary
+      forced-primary-assume-loss power-cut forced-removal corruption snapshot snapshot-jump copy copy-assume-loss
+      disk-rollback disk-rollback-assume-loss wipe other-log`,
+    ),
   },
   // Curator's tests mostly wait.
   zookeeper: {

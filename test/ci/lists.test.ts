@@ -2,11 +2,13 @@
 
 import { expect, it } from 'vitest'
 import { programs as kafkaPrograms } from '../compatibility/kafka/programs.ts'
+import { events } from '../compatibility/recovery/events.ts'
 import { suites } from '../compatibility/zookeeper/suites.ts'
 import { codeOf, importsOf, sourceFiles } from '../repo/sources.ts'
 import { fullList } from './full-list.ts'
 import { divideTestFiles } from './quick-list.ts'
 import { runList } from './run-list.ts'
+import { recoveries } from './stage.ts'
 
 const namedStages = [...Object.entries(runList), ...Object.entries(fullList(1))]
 const stages = namedStages.map(([, stage]) => stage)
@@ -63,9 +65,9 @@ it('lists each program in one stage, or calls it from a test file', () => {
     )
     .map(file => file.slice('test/'.length, -'.ts'.length))
     .filter(module => !tools.some(tool => tool.test(module)))
-  // The next test covers these by their suites.
+  // The next tests cover these by their suites and events.
   const isWhole = (module: string): boolean =>
-    !/^compatibility\/(kafka|zookeeper)\/run$/.test(module)
+    !/^compatibility\/((kafka|zookeeper)\/run|recovery\/main)$/.test(module)
   expect([...listed, ...called].filter(isWhole).sort()).toEqual(found.filter(isWhole).sort())
 })
 
@@ -83,6 +85,14 @@ it.each([
     expect(shards, name).not.toEqual([])
     expect(shards, name).toEqual(shards.map((_, i) => `--shard=${i + 1}/${shards.length}`))
   }
+})
+
+it('lists each event of the recovery test once for each number of nodes', () => {
+  const listed = stages
+    .flatMap(({ programs = [] }) => programs)
+    .filter(([module]) => module === 'compatibility/recovery/main')
+  const all = events.flatMap(({ name, sizes }) => sizes.flatMap(size => recoveries(size, name)))
+  expect(listed.map(String).sort()).toEqual(all.map(String).sort())
 })
 
 it('retries no test', () => {

@@ -8,6 +8,7 @@ import { testFiles } from './stage.ts'
 const otherTests = testFiles({
   'chaos/acceptance': 'kafka-checker kafka-rules',
   'chaos/fuzz': 'fixture-holder',
+  'compatibility/recovery': 'completeness',
   'integration/bench': 'free-port run',
   'integration/broker/applications': `jobs/protocol leases/operations streams/permissions tables/operations
     verifiable/dishonest-broker zookeeper/watches`,

@@ -3,7 +3,7 @@
 
 import { lastRelease } from '../compatibility/upgrade/releases.ts'
 import { divideTestFiles } from './quick-list.ts'
-import { clients, longFiles, type TestList } from './stage.ts'
+import { clients, longFiles, recoveries, type TestList } from './stage.ts'
 
 export const runList: TestList = {
   check: { script: 'check' },
@@ -61,6 +61,12 @@ export const runList: TestList = {
   guard: { guard: lastRelease },
   compatibility: {
     programs: [clients('kafka', 'compare', 'kcat', 'java'), clients('zookeeper', 'kazoo')],
+  },
+  recovery: {
+    programs: [
+      ...recoveries(3, 'failover'),
+      ...recoveries(1, 'promotion-sync promotion-async snapshot copy other-log'),
+    ],
   },
   'newer-node': {
     onNode: {

@@ -51,3 +51,10 @@ export function testFiles(namesByFolder: Readonly<Record<string, string>>): read
 export function clients(protocol: 'kafka' | 'zookeeper', ...args: readonly string[]): Program {
   return [`compatibility/${protocol}/run`, `${toolsDirectory}/${protocol}`, ...args]
 }
+
+/** Runs the recovery test for events on this number of nodes. Each has its own process, and counts as one result. */
+export function recoveries(nodes: 1 | 3, events: string): readonly Program[] {
+  return events
+    .split(/\s+/)
+    .map(event => ['compatibility/recovery/main', `--events=^${event}/${nodes}`])
+}

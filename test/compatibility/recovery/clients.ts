@@ -23,7 +23,11 @@ const sdkClients = [
 ]
 
 /** A client for each kind of id, in the scenarios in which ids can collide. */
-const overtaken = sdkClients.filter(({ name }) => /^(producers|transaction|table|read|consumer|queue|watch|compare-and-set|lock|lease)\.(new-)?overtaken$/.test(name))
+const overtaken = sdkClients.filter(({ name }) =>
+  /^(producers|transaction|table|read|consumer|queue|watch|compare-and-set|lock|lease)\.(new-)?overtaken$/.test(
+    name,
+  ),
+)
 
 export const clients: readonly RecoveryClient[] = [
   canary,

@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { withDirectory } from '../../support/broker-process.ts'
 import { type Build, Deployment } from './deployment.ts'
+import { checkDocumented } from './guarantees.ts'
 import type { ClientContext, RecoveryClient, RecoveryEvent, RunningClient } from './types.ts'
 
 /** The result of one client in one event. */
@@ -80,6 +81,16 @@ async function runSteps(
   await runAll('overtake')
   for (const proxy of deployment.proxies) proxy.mend()
   await runAll('resume')
+  for (const cell of cells) {
+    const {
+      client: { kind },
+      warnings,
+      observations,
+    } = cell
+    await runStep(cell, 'the manual', () =>
+      checkDocumented({ event, kind, warnings }, observations),
+    )
+  }
 }
 
 function createContext(

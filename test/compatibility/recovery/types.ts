@@ -32,15 +32,8 @@ export interface RecoveryEvent {
   readonly prepare: (deployment: Deployment) => Promise<() => Promise<unknown>>
 }
 
-/** The columns of the table in docs/reference/guarantees.md. */
-export type ClientKind =
-  | 'writers'
-  | 'transactions'
-  | 'readers'
-  | 'sessions'
-  | 'HTTP'
-  | 'older SDK'
-  | 'Kafka'
+/** The columns of the table in docs/reference/guarantees.md. ZooKeeper's clients share that of the SDK. */
+export type ClientKind = 'SDK' | 'HTTP' | 'older SDK' | 'Kafka' | 'ZooKeeper'
 
 export interface RecoveryClient {
   readonly name: string

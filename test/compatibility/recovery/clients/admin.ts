@@ -116,12 +116,12 @@ export const adminClients: readonly RecoveryClient[] = [
   ...Object.entries(adminSequences).map(([name, steps]) =>
     sequenceClient({
       name,
-      kind: 'writers',
+      kind: 'SDK',
       steps,
       connect: async context => (await connectClient(context)).admin(),
     }),
   ),
   ...Object.entries(clientSequences).map(([name, steps]) =>
-    sequenceClient({ name, kind: 'writers', steps, connect: connectClient }),
+    sequenceClient({ name, kind: 'SDK', steps, connect: connectClient }),
   ),
 ]

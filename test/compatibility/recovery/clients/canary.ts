@@ -5,7 +5,7 @@ import type { RecoveryClient } from '../types.ts'
 
 export const canary: RecoveryClient = {
   name: 'canary',
-  kind: 'writers',
+  kind: 'SDK',
   start: async ({ name, event, inspector }) => {
     const send = async (value: string): Promise<number> =>
       (await (await inspector()).producer().send(name, { value })).offset

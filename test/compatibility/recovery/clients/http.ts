@@ -110,7 +110,8 @@ const readers: readonly Reader[] = [
     },
   },
   {
-    name: 'http-events', scenarios: allScenarios,
+    name: 'http-events',
+    scenarios: allScenarios,
     kind: 'HTTP',
     run: async (context, { handle, onGap }) => {
       for await (const { type, data } of new HttpClient(context).events(

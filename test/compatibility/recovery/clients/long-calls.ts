@@ -11,7 +11,7 @@ export const longCalls: readonly RecoveryClient[] = [
   { name: 'stream-pipe', covers: ['Stream.pipeFrom'], start: startPipe },
   { name: 'job-result', covers: ['Jobs.result'], start: startJobResult },
   { name: 'lock-waiter', covers: ['Table.lock'], start: startLockWaiter },
-].flatMap(client => inScenarios({ ...client, kind: 'sessions' }, ['ahead', 'new']))
+].flatMap(client => inScenarios({ ...client, kind: 'SDK' }, ['ahead', 'new']))
 
 /** If `pipeFrom` resolves, the stream has all of the source, or its readers learn of the gap. */
 async function startPipe(context: ScenarioContext): Promise<RunningClient> {

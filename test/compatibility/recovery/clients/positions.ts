@@ -27,7 +27,7 @@ async function append(
 /** "The last N" counts records, not the offsets of a jump. */
 const lastRecords: RecoveryClient = {
   name: 'last-records',
-  kind: 'readers',
+  kind: 'SDK',
   covers: ['Client.admin', 'Admin.listOffsets.deleteRecords'],
   start: async context => {
     const { name } = context
@@ -56,7 +56,7 @@ const lastRecords: RecoveryClient = {
 /** A position from before the event shows no record from after it, unless the client has been warned. */
 const pointInTime: RecoveryClient = {
   name: 'as-of',
-  kind: 'readers',
+  kind: 'SDK',
   covers: ['Client.snapshot'],
   start: async context => {
     const client = await connectClient(context)
@@ -87,7 +87,7 @@ const pointInTime: RecoveryClient = {
 /** A consumer that is paused behind the recovery point gets all that survives, and again after a seek. */
 const pausedConsumer: RecoveryClient = {
   name: 'paused-consumer',
-  kind: 'readers',
+  kind: 'SDK',
   covers: ['Consumer.pause.resume.seek'],
   start: async context => {
     const { name, inspector } = context

@@ -30,19 +30,20 @@ const jobSource: Source = {
 
 export const readers: readonly Reader[] = [
   {
-    name: 'read', scenarios: allScenarios,
-    kind: 'readers',
+    name: 'read',
+    scenarios: allScenarios,
+    kind: 'SDK',
     covers: ['Client.read'],
     run: read(() => ({ from: 'beginning' })),
   },
   {
     name: 'read-filter',
-    kind: 'readers',
+    kind: 'SDK',
     run: read(({ onGap }) => ({ from: { last: 2 }, key: 'key', onGap })),
   },
   {
     name: 'read-batches',
-    kind: 'readers',
+    kind: 'SDK',
     covers: ['connectReader', 'Reader.batches.opened'],
     run: async ({ sdk, urls, name, defer }, { handle, onGap }) => {
       const client = await sdk.connectReader(urls, connectOptions)
@@ -56,7 +57,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'resume-token',
-    kind: 'readers',
+    kind: 'SDK',
     run: withClient(async (client, name, { handle, onGap }) => {
       for (let from: NonNullable<ReadOptions['from']> = 'beginning'; ; ) {
         const [record]: ReadRecord<unknown>[] = await collect(
@@ -70,7 +71,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'stream-read',
-    kind: 'readers',
+    kind: 'SDK',
     covers: ['Stream.read'],
     source: streamSource,
     run: withClient(async (client, name, { handle }) => {
@@ -79,7 +80,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'stream-readable',
-    kind: 'readers',
+    kind: 'SDK',
     covers: ['Stream.readable'],
     source: streamSource,
     run: withClient(async (client, name, { handle, onGap }) => {
@@ -89,7 +90,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'consumer',
-    kind: 'readers',
+    kind: 'SDK',
     covers: ['Client.consumer', 'Consumer.run'],
     isAtLeastOnce: true,
     run: withClient((client, name, { handle }) =>
@@ -100,7 +101,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'consumer-commit',
-    kind: 'readers',
+    kind: 'SDK',
     covers: ['Consumer.join.batches.commit'],
     isAtLeastOnce: true,
     run: withClient(async (client, name, { handle, onGap }) => {
@@ -120,8 +121,9 @@ export const readers: readonly Reader[] = [
     }),
   },
   {
-    name: 'consumer-transaction', scenarios: allScenarios,
-    kind: 'transactions',
+    name: 'consumer-transaction',
+    scenarios: allScenarios,
+    kind: 'SDK',
     covers: ['Transaction.commit'],
     isAtLeastOnce: true,
     hasOutput: true,
@@ -139,7 +141,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'queue',
-    kind: 'readers',
+    kind: 'SDK',
     covers: ['Client.queue', 'Queue.run'],
     isAtLeastOnce: true,
     run: withClient((client, name, { handle }) =>
@@ -149,8 +151,9 @@ export const readers: readonly Reader[] = [
     ),
   },
   {
-    name: 'queue-transaction', scenarios: allScenarios,
-    kind: 'transactions',
+    name: 'queue-transaction',
+    scenarios: allScenarios,
+    kind: 'SDK',
     covers: ['Transaction.ack'],
     isAtLeastOnce: true,
     hasOutput: true,
@@ -168,7 +171,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'worker',
-    kind: 'transactions',
+    kind: 'SDK',
     covers: ['Jobs.work'],
     source: jobSource,
     isAtLeastOnce: true,

@@ -9,14 +9,14 @@ import { HttpClient } from './http-client.ts'
 
 const createTables =
   'create table if not exists debits (id text); create table if not exists credits (id text)'
-const select = 'select id from debits order by id'
+
 const insert = (id: string): string =>
   `insert into debits values ('${id}'); insert into credits values ('${id}')`
 
 export const sqlClient: RecoveryClient = {
   name: 'sql',
-  kind: 'transactions',
-  covers: ['sql', 'Client.sql', 'SqlQuery.then.batches', 'POST /sql'],
+  kind: 'SDK',
+  covers: ['sql', 'Client.sql', 'SqlQuery.batches', 'POST /sql'],
   start: async context => {
     const { event, inspector } = context
     const client = await connectClient(context)
@@ -50,7 +50,12 @@ export const sqlClient: RecoveryClient = {
           stored.filter(id => id !== 'in-flight'),
           ['after', ...kept],
         )
-        const rows = stored.map(id => ({ id }))
+        // A query fails rather than return a part of its result. The remedy is to start after the lost offsets.
+        const lost = await settle(client.sql('select id from debits'))
+        if (lost !== undefined) checkError(context, lost)
+        const [last] = await client.admin().listOffsets('debits', { last: 1 })
+        const select = `select id from debits where _offset >= ${lost ? last?.offset : 0} order by id`
+        const rows = (lost ? ['after'] : stored).map(id => ({ id }))
         assert.deepEqual(
           (await collect(client.sql(select).batches())).flatMap(batch => batch.rows),
           rows,
@@ -62,14 +67,17 @@ export const sqlClient: RecoveryClient = {
           JSON.stringify({ sql: select }),
         )
         assert.deepEqual((JSON.parse(body) as { rows: unknown }).rows, rows)
-        assert.deepEqual(await selectWithPostgres(context), rows)
+        assert.deepEqual(await selectWithPostgres(context, select), rows)
       },
     }
   },
 }
 
 /** A PostgreSQL session ends with its connection, so only a new one can see the recovered log. */
-async function selectWithPostgres({ deployment, defer }: ClientContext): Promise<unknown> {
+async function selectWithPostgres(
+  { deployment, defer }: ClientContext,
+  select: string,
+): Promise<unknown> {
   const client = new pg.Client({ host: '127.0.0.1', port: deployment.liveNode.port, user: 'ann' })
   await client.connect()
   defer(() => client.end())

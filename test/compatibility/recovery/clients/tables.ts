@@ -59,29 +59,30 @@ const openTransaction: Update = async (context, pause) => {
 }
 
 export const tableClients: readonly RecoveryClient[] = [
-  ...watchClients({ name: 'watch', kind: 'readers', covers: ['Table.watch'] }, watch),
+  ...watchClients({ name: 'watch', kind: 'SDK', covers: ['Table.watch'] }, watch),
+  ...updateClients({ name: 'compare-and-set', kind: 'SDK', covers: ['Table.get'] }, compareAndSet),
   ...updateClients(
-    { name: 'compare-and-set', kind: 'transactions', covers: ['Table.get'] },
-    compareAndSet,
-  ),
-  ...updateClients(
-    { name: 'open-transaction', kind: 'transactions', covers: ['Transaction.get.list'] },
+    { name: 'open-transaction', kind: 'SDK', covers: ['Transaction.get.list'] },
     openTransaction,
   ),
   ...inScenarios(
     {
       name: 'lock',
-      kind: 'sessions',
+      kind: 'SDK',
       covers: ['Table.lock.tryLock', 'Transaction.require'],
       start: startLock,
     },
     ['ahead', 'overtaken', 'new-overtaken'],
   ),
-  ...inScenarios({
-    name: 'lease',
-    kind: 'sessions',
-    covers: ['leases', 'Client.lease', 'Lease.end'],
-    start: startLease, }, ['ahead', 'new-overtaken']),
+  ...inScenarios(
+    {
+      name: 'lease',
+      kind: 'SDK',
+      covers: ['leases', 'Client.lease', 'Lease.end'],
+      start: startLease,
+    },
+    ['ahead', 'new-overtaken'],
+  ),
 ]
 
 async function putRows(
@@ -167,7 +168,9 @@ export function updateClients(
         const [error, stored] = [await result, String(await get())]
         if (error === undefined) {
           if (stored === `${previous}+`) return
-          assert(missesReuse(context), `the conditional write replaced ${previous} with ${stored}`)
+          // An ETag is a plain revision.
+          const isUnprotected = !knowsHistory(context) && context.event.offsets === 'reused'
+          assert(isUnprotected, `the conditional write replaced ${previous} with ${stored}`)
           return context.observe('stale writes')
         }
         assert(

@@ -35,7 +35,7 @@ export const auditor: RecoveryClient = {
           mayReset = false
           context.observe('proof reset')
           const discard = event.loses === 'records' ? ['--discard'] : []
-          await deployment.command('proof', 'reset', name, '--partition', '0', ...discard)
+          await deployment.command('proof', 'reset', name, '--partition', '0', '--yes', ...discard)
         }
         ;[origin = '', size = ''] = (await get('checkpoint')).split('\n')
         return acks.every(({ offset }) => offset < Number(origin.split('@')[1] ?? 0) + Number(size))
@@ -51,7 +51,13 @@ export const auditor: RecoveryClient = {
         leaves = await get('tile/0/000.p/4')
       },
       resume: async () => {
-        if ((await append('after')) !== origin) return context.observe('new origin')
+        if ((await append('after')) !== origin) {
+          assert(
+            event.loses !== 'nothing' || deployment.s3.objects.size > 0,
+            'the origin changed without a promotion',
+          )
+          return
+        }
         assert((await get('tile/0/000.p/4')) === leaves, `${origin} has two histories`)
       },
     }

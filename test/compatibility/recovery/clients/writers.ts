@@ -21,8 +21,9 @@ export function withClient(
 
 export const writers: readonly Writer[] = [
   {
-    name: 'producers', scenarios: allScenarios,
-    kind: 'writers',
+    name: 'producers',
+    scenarios: allScenarios,
+    kind: 'SDK',
     covers: ['Client.producer', 'Producer.send'],
     lanes: producerCount,
     open: withClient((client, { name }) => {
@@ -32,7 +33,7 @@ export const writers: readonly Writer[] = [
   },
   {
     name: 'bulk-producer',
-    kind: 'writers',
+    kind: 'SDK',
     covers: ['connectWriter', 'Producer.enqueue.ready.flush.sendEncoded.sendBatch'],
     lanes: 3,
     open: async ({ sdk, urls, name, defer }) => {
@@ -52,7 +53,7 @@ export const writers: readonly Writer[] = [
   },
   {
     name: 'producer-with-id',
-    kind: 'writers',
+    kind: 'SDK',
     open: withClient((client, { name, instance }) => {
       const producer = client.producer({ transactionalId: `${name}.${instance}` })
       return { write: value => producer.send(name, { value }) }
@@ -60,7 +61,7 @@ export const writers: readonly Writer[] = [
   },
   {
     name: 'atomic-batch',
-    kind: 'transactions',
+    kind: 'SDK',
     parts: [readTopic, readCredits],
     open: withClient((client, { name }) => {
       const producer = client.producer()
@@ -78,7 +79,7 @@ export const writers: readonly Writer[] = [
   transactions('transaction-with-id', true),
   {
     name: 'table',
-    kind: 'writers',
+    kind: 'SDK',
     covers: ['tables', 'Client.table', 'Table.put.update.delete'],
     parts: [readTable],
     lanes: 3,
@@ -97,7 +98,7 @@ export const writers: readonly Writer[] = [
   },
   {
     name: 'add-job',
-    kind: 'writers',
+    kind: 'SDK',
     covers: ['jobs', 'Client.jobs', 'Jobs.add.repeat', 'Transaction.add'],
     parts: [(client, name) => collectValues(client.jobs(name).list('scheduled'))],
     lanes: 3,
@@ -114,7 +115,7 @@ export const writers: readonly Writer[] = [
   },
   {
     name: 'stream-append',
-    kind: 'writers',
+    kind: 'SDK',
     covers: ['streams', 'Client.stream', 'Stream.create.append'],
     parts: [readStream],
     open: withClient((client, { name }) => {
@@ -129,8 +130,9 @@ export const writers: readonly Writer[] = [
 
 function transactions(title: string, hasId: boolean): Writer {
   return {
-    name: title, scenarios: ['overtaken', 'new', 'new-overtaken'],
-    kind: 'transactions',
+    name: title,
+    scenarios: ['overtaken', 'new', 'new-overtaken'],
+    kind: 'SDK',
     covers: ['Client.transaction', 'Transaction.send.put.delete'],
     parts: [readTopic, readCredits, (client, name) => readTable(client, `${name}.rows`)],
     open: withClient((client, { name, instance }) => {

@@ -13,7 +13,7 @@ import { inScenarios, type ScenarioContext } from '../oracle/scenarios.ts'
 import type { RecoveryClient, RunningClient } from '../types.ts'
 
 export const zookeeperClients: readonly RecoveryClient[] = inScenarios(
-  { name: 'zookeeper', kind: 'sessions', covers: ['zookeeper'], start },
+  { name: 'zookeeper', kind: 'ZooKeeper', covers: ['zookeeper'], start },
   ['ahead', 'new-overtaken'],
 )
 

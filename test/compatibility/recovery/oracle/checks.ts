@@ -6,6 +6,7 @@ import type { Client, LogloomError } from '../../../../client/index.ts'
 import type { ClientContext } from '../types.ts'
 
 export const historyWarning = 'LOGLOOM_HISTORY_CHANGED'
+export const lossWarning = 'LOGLOOM_RECORDS_LOST'
 
 /** Only detects hangs. */
 const progressTimeoutMs = 60_000
@@ -54,7 +55,7 @@ export function checkError(context: ClientContext, error: LogloomError): void {
 }
 
 export function knowsHistory({ kind }: ClientContext): boolean {
-  return kind !== 'older SDK' && kind !== 'HTTP'
+  return kind === 'SDK'
 }
 
 /** The limit that the manual states: an older SDK cannot notice that offsets and revisions are reused. */

@@ -10,6 +10,7 @@ import {
   createTopic,
   findDuplicates,
   historyWarning,
+  lossWarning,
   numbered,
   readTopic,
   settle,
@@ -33,7 +34,7 @@ export interface Reader extends Omit<RecoveryClient, 'start'> {
   /** Reads until the client is closed. */
   readonly run: (context: ScenarioContext, sink: Sink) => Promise<unknown>
   readonly source?: Source
- readonly scenarios?: readonly Scenario[]
+  readonly scenarios?: readonly Scenario[]
   /** Records may be repeated or reordered. */
   readonly isAtLeastOnce?: boolean
   /** It copies each record to the topic `NAME.out` in a transaction, which must happen exactly once. */
@@ -42,7 +43,6 @@ export interface Reader extends Omit<RecoveryClient, 'start'> {
   readonly hasPlainOffset?: boolean
 }
 
-const lossWarning = 'LOGLOOM_RECORDS_LOST'
 const heldValue = 'at-risk-held'
 /** More than a reader has read before the event. */
 const overtakingRecords = 10
@@ -98,9 +98,11 @@ async function start(reader: Reader, context: ScenarioContext): Promise<RunningC
   }
   const first = numbered('before', 2)
   await append(first)
-  void settle(reader.run(context, sink).then(() => assert.fail('it ended without an error'))).then(error => {
-    failure = error
-  })
+  void settle(reader.run(context, sink).then(() => assert.fail('it ended without an error'))).then(
+    error => {
+      failure = error
+    },
+  )
   await receive(first)
   await awaitOutput(first)
   context.defer(handler.open)

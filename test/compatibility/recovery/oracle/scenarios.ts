@@ -15,7 +15,13 @@ export interface ScenarioClient extends Omit<RecoveryClient, 'start'> {
 }
 
 /** A `new` client starts after the recovery point, so its topics and ids may be lost. An `idle` one loses nothing. */
-export const allScenarios = ['ahead', 'overtaken', 'new', 'new-overtaken', 'idle-overtaken'] as const
+export const allScenarios = [
+  'ahead',
+  'overtaken',
+  'new',
+  'new-overtaken',
+  'idle-overtaken',
+] as const
 export type Scenario = (typeof allScenarios)[number]
 
 /** The default suits a client that shares most of its code with one that runs in all scenarios. */

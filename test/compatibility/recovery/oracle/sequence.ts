@@ -50,8 +50,9 @@ export function sequenceClient<C>({ name, kind, connect, steps }: Sequence<C>): 
             const [failure, wasRecovered] = await step
             // A step that was acknowledged before the event may be lost.
             if (failure === undefined && !wasRecovered && context.event.loses !== 'nothing') return
-            if (failure?.code === 'OUTCOME_UNKNOWN' && notRetried.includes(entries[i]?.[0] ?? '')) return
-const error = failure ?? (await settle(run(i, i + 1, entries.length)))
+            if (failure?.code === 'OUTCOME_UNKNOWN' && notRetried.includes(entries[i]?.[0] ?? ''))
+              return
+            const error = failure ?? (await settle(run(i, i + 1, entries.length)))
             if (error !== undefined) checkError(context, error)
           })
           await Promise.all([...finishing, run(entries.length, 0, entries.length)])

@@ -1,0 +1,75 @@
+// The table of docs/reference/guarantees.md, against which each cell's observations are checked.
+
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { rootDirectory } from '../../repo/sources.ts'
+import { historyWarning, lossWarning } from './oracle/checks.ts'
+import type { ClientContext, RecoveryEvent } from './types.ts'
+
+/** The events that each row of the table stands for. */
+export const eventsByRow: Readonly<Record<string, readonly string[]>> = {
+  'restart, crash, switch, failover': ['restart', 'crash', 'switch', 'failover'],
+  'synchronous promotion, handover, failback': ['promotion-sync', 'handover', 'failback'],
+  'long outage': ['long-outage'],
+  'power failure with `sync=`': ['power-cut'],
+  'asynchronous promotion': ['promotion-async', 'promotion-small-jump'],
+  '`--accept-loss`': ['accept-loss'],
+  'any start with `--assume-loss`': [
+    'copy-assume-loss',
+    'disk-rollback-assume-loss',
+    'forced-primary-assume-loss',
+  ],
+  'snapshot restore with `--offset-jump`': ['snapshot-jump'],
+  '`memory` segment, `--lost-log-dirs`': ['memory-segment', 'lost-log-dirs'],
+  'corruption, forced node removal': ['corruption', 'forced-removal'],
+  'snapshot restore': ['snapshot'],
+  'copied directory or bucket': ['copy', 'bucket-copy'],
+  'undetected rollback': ['disk-rollback', 'forced-primary'],
+  'wiped broker, another log': ['wipe', 'other-log'],
+}
+
+/** From the strongest to the weakest. */
+export const levels = ['exact', 'notified', 'unsafe']
+
+/** Wrong results of which the application is not told. */
+const silentFaults = /^(skips|stale writes|two histories)/
+
+const page = readFileSync(join(rootDirectory, 'docs/reference/guarantees.md'), 'utf8')
+const section = /^## Recovery$(.*?)^## /ms.exec(page)?.[1] ?? ''
+const [columns = [], ...cells] = [...section.matchAll(/^\| (.+) \|$/gm)].map(([, line = '']) =>
+  line.split(' | '),
+)
+
+type Row = Readonly<Record<string, string | undefined>>
+
+export const rows: readonly Row[] = cells.map(row =>
+  Object.fromEntries(columns.map((column, i) => [column, row[i]])),
+)
+
+export function findRow({ name }: RecoveryEvent): Row {
+  const row = rows.find(({ event = '' }) => eventsByRow[event]?.includes(name))
+  return row ?? assert.fail(`guarantees.md has no row for ${name}`)
+}
+
+/** @throws if the manual promises more than the client got, or lacks an error that it saw */
+export function checkDocumented(
+  { event, kind, warnings }: Pick<ClientContext, 'event' | 'kind' | 'warnings'>,
+  observations: ReadonlySet<string>,
+): void {
+  const promised = findRow(event)[kind === 'ZooKeeper' ? 'SDK' : kind] ?? ''
+  for (const seen of [
+    ...observations,
+    ...warnings.filter(code => code === historyWarning || code === lossWarning),
+  ]) {
+    const level = silentFaults.test(seen) ? 'unsafe' : 'notified'
+    assert(
+      levels.indexOf(level) <= levels.indexOf(promised),
+      `guarantees.md says "${promised}", but it saw: ${seen}`,
+    )
+    assert(
+      !/^[A-Z]/.test(seen) || section.includes(`\`${seen}\``),
+      `guarantees.md does not mention ${seen}`,
+    )
+  }
+}
