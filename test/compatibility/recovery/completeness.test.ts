@@ -43,9 +43,11 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
 const lossPattern =
   /\blostSpan\b|\b(acceptLoss|applyLoss|jumpOffsets|findLosses|machine\.(lose|discard))\(|\bassumesLoss\b|class RestoreMachine/
 
-/** An event that runs each file with such code. */
+/** For each file with such code, the event of its kind of loss. */
 const lossPaths: Readonly<Record<string, string>> = {
-  'broker/cluster/decommission/losses.ts': 'forced-removal',
+  'broker/cluster/decommission/decommission.ts': 'forced-removal',
+'broker/cluster/decommission/log-dir-losses.ts': 'lost-log-dirs',
+'broker/cluster/decommission/losses.ts': 'forced-removal',
   'broker/engine/applier.ts': 'memory-segment',
   'broker/engine/timeline-starter.ts': 'copy',
   'broker/state/history/commands.ts': 'copy-assume-loss',

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { rootDirectory } from '../../repo/sources.ts'
-import { historyWarning, lossWarning } from './oracle/checks.ts'
+import { isLossWarning } from './oracle/checks.ts'
 import type { ClientContext, RecoveryEvent } from './types.ts'
 
 /** The events that each row of the table stands for. */
@@ -60,7 +60,7 @@ export function checkDocumented(
   const promised = findRow(event)[kind === 'ZooKeeper' ? 'SDK' : kind] ?? ''
   for (const seen of [
     ...observations,
-    ...warnings.filter(code => code === historyWarning || code === lossWarning),
+    ...warnings.filter(isLossWarning),
   ]) {
     const level = silentFaults.test(seen) ? 'unsafe' : 'notified'
     assert(

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import {
   checkError,
   collectValues,
-  historyWarning,
+  isLossWarning,
   numbered,
   readTopic,
   settle,
@@ -77,7 +77,7 @@ const pointInTime: RecoveryClient = {
         const error = await settle(reading)
         if (error !== undefined) return checkError(context, error)
         const values = (await reading).join()
-        const wasTold = hasGap || context.warnings.includes(historyWarning)
+        const wasTold = hasGap || context.warnings.some(isLossWarning)
         assert(values === 'before-0,at-risk-0' || wasTold, `it silently read ${values}`)
       },
     }

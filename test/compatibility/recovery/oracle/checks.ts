@@ -5,8 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, LogloomError } from '../../../../client/index.ts'
 import type { ClientContext } from '../types.ts'
 
-export const historyWarning = 'LOGLOOM_HISTORY_CHANGED'
-export const lossWarning = 'LOGLOOM_RECORDS_LOST'
+
 
 /** Only detects hangs. */
 const progressTimeoutMs = 60_000
@@ -46,13 +45,17 @@ export function checkError(context: ClientContext, error: LogloomError): void {
   context.observe(code)
   if (event.isLong === true && code === 'TIMEOUT' && /connect|reach/.test(message)) return
   assert(event.loses !== 'nothing', `nothing was lost, but it got ${code}: ${message}`)
-  assert(
-    !knowsHistory(context) ||
-      warnings.includes(historyWarning) ||
+  // A table writes its rows again if their records are lost, so their revisions do change.
+if (event.loses === 'records' && code === 'CONFLICT') return
+assert( !knowsHistory(context) ||
+      warnings.some(isLossWarning) ||
       lossTerms.test(`${message} ${hint}`),
     `${code} does not name the event: ${message} (${hint})`,
   )
 }
+
+export function isLossWarning(code: string): boolean {
+return code === 'LOGLOOM_HISTORY_CHANGED' || code === 'LOGLOOM_RECORDS_LOST'}
 
 export function knowsHistory({ kind }: ClientContext): boolean {
   return kind === 'SDK'

@@ -9,8 +9,7 @@ import {
   createLatch,
   createTopic,
   findDuplicates,
-  historyWarning,
-  lossWarning,
+  isLossWarning,
   numbered,
   readTopic,
   settle,
@@ -128,7 +127,7 @@ async function start(reader: Reader, context: ScenarioContext): Promise<RunningC
       const skipped = stored.filter(value => !received.includes(value))
       if (maySkip) return skipped.length > 0 && context.observe('skips')
       assert(skipped.length === 0, `it skipped ${skipped.join()}`)
-      const wasTold = hasGap || warnings.some(code => [historyWarning, lossWarning].includes(code))
+      const wasTold = hasGap || warnings.some(isLossWarning)
       const surviving = received.filter(value => stored.includes(value))
       if (event.loses === 'nothing') assert(!wasTold, 'nothing was lost, but it was told of a gap')
       if (reader.isAtLeastOnce === true) return
