@@ -46,8 +46,8 @@ const lossPattern =
 /** For each file with such code, the event of its kind of loss. */
 const lossPaths: Readonly<Record<string, string>> = {
   'broker/cluster/decommission/decommission.ts': 'forced-removal',
-'broker/cluster/decommission/log-dir-losses.ts': 'lost-log-dirs',
-'broker/cluster/decommission/losses.ts': 'forced-removal',
+  'broker/cluster/decommission/log-dir-losses.ts': 'lost-log-dirs',
+  'broker/cluster/decommission/losses.ts': 'forced-removal',
   'broker/engine/applier.ts': 'memory-segment',
   'broker/engine/timeline-starter.ts': 'copy',
   'broker/state/history/commands.ts': 'copy-assume-loss',

@@ -58,10 +58,7 @@ export function checkDocumented(
   observations: ReadonlySet<string>,
 ): void {
   const promised = findRow(event)[kind === 'ZooKeeper' ? 'SDK' : kind] ?? ''
-  for (const seen of [
-    ...observations,
-    ...warnings.filter(isLossWarning),
-  ]) {
+  for (const seen of [...observations, ...warnings.filter(isLossWarning)]) {
     const level = silentFaults.test(seen) ? 'unsafe' : 'notified'
     assert(
       levels.indexOf(level) <= levels.indexOf(promised),

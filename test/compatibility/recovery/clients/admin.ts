@@ -101,11 +101,11 @@ const clientSequences: Readonly<Record<string, Record<string, Step<Client>>>> = 
     },
   },
   'list-rows': {
-'Admin.createTable': (client, name) => client.admin().createTable(name),
-'Table.put': (client, name) => client.table(name).put('key', 'value'),
-'Table.list': async (client, name) => (await collect(client.table(name).list())).length === 1,
-},
-'manage-streams': {
+    'Admin.createTable': (client, name) => client.admin().createTable(name),
+    'Table.put': (client, name) => client.table(name).put('key', 'value'),
+    'Table.list': async (client, name) => (await collect(client.table(name).list())).length === 1,
+  },
+  'manage-streams': {
     'Stream.create': (client, name) => client.stream(name).create(),
     'Stream.fail': (client, name) => client.stream(name).fail('a reason'),
     'Stream.close': (client, name) => client.stream(name).close(),

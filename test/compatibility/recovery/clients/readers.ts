@@ -1,7 +1,7 @@
 // The SDK's readers, consumers, queues and workers.
 
 import type { Client, ReadOptions, ReadRecord } from '../../../../client/index.ts'
-import { collect, readStream, readTopic } from '../oracle/checks.ts'
+import { checkError, collect, readStream, readTopic, settle } from '../oracle/checks.ts'
 import type { Reader, Sink, Source } from '../oracle/reader.ts'
 import { allScenarios, connectClient, connectOptions } from '../oracle/scenarios.ts'
 
@@ -57,6 +57,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'resume-token',
+    isStrict: true,
     kind: 'SDK',
     run: withClient(async (client, name, { handle, onGap }) => {
       for (let from: NonNullable<ReadOptions['from']> = 'beginning'; ; ) {
@@ -71,6 +72,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'stream-read',
+    isStrict: true,
     kind: 'SDK',
     covers: ['Stream.read'],
     source: streamSource,
@@ -80,6 +82,7 @@ export const readers: readonly Reader[] = [
   },
   {
     name: 'stream-readable',
+    isStrict: true,
     kind: 'SDK',
     covers: ['Stream.readable'],
     source: streamSource,
@@ -104,7 +107,8 @@ export const readers: readonly Reader[] = [
     kind: 'SDK',
     covers: ['Consumer.join.batches.commit'],
     isAtLeastOnce: true,
-    run: withClient(async (client, name, { handle, onGap }) => {
+    run: async (context, { handle, onGap }) => {
+      const [client, { name }] = [await connectClient(context), context]
       const options = {
         groupId: name,
         groupInstanceId: name,
@@ -116,9 +120,11 @@ export const readers: readonly Reader[] = [
       await consumer.join()
       for await (const batch of consumer.batches()) {
         for (const { value } of batch.records) await handle(value)
-        await consumer.commit(batch)
+        const error = await settle(consumer.commit(batch))
+        if (error !== undefined && client.currentStatus.type !== 'closed')
+          checkError(context, error)
       }
-    }),
+    },
   },
   {
     name: 'consumer-transaction',

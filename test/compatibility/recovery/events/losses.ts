@@ -36,9 +36,9 @@ export const losses: readonly RecoveryEvent[] = [
     isUnsynced: true,
     prepare: async deployment => {
       await (await deployment.inspector()).admin().switchLog('memory')
- return async () => {
-// The state is saved, with the sequence numbers of the lost writes.
- await deployment.stop('SIGTERM')
+      return async () => {
+        // The state is saved, with the sequence numbers of the lost writes.
+        await deployment.stop('SIGTERM')
         await deployment.start()
       }
     },

@@ -5,8 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, LogloomError } from '../../../../client/index.ts'
 import type { ClientContext } from '../types.ts'
 
-
-
 /** Only detects hangs. */
 const progressTimeoutMs = 60_000
 /** Hundreds of clients poll at once, so `until` would take too much CPU time. */
@@ -46,16 +44,16 @@ export function checkError(context: ClientContext, error: LogloomError): void {
   if (event.isLong === true && code === 'TIMEOUT' && /connect|reach/.test(message)) return
   assert(event.loses !== 'nothing', `nothing was lost, but it got ${code}: ${message}`)
   // A table writes its rows again if their records are lost, so their revisions do change.
-if (event.loses === 'records' && code === 'CONFLICT') return
-assert( !knowsHistory(context) ||
-      warnings.some(isLossWarning) ||
-      lossTerms.test(`${message} ${hint}`),
+  if (event.loses === 'records' && code === 'CONFLICT') return
+  assert(
+    !knowsHistory(context) || warnings.some(isLossWarning) || lossTerms.test(`${message} ${hint}`),
     `${code} does not name the event: ${message} (${hint})`,
   )
 }
 
 export function isLossWarning(code: string): boolean {
-return code === 'LOGLOOM_HISTORY_CHANGED' || code === 'LOGLOOM_RECORDS_LOST'}
+  return code === 'LOGLOOM_HISTORY_CHANGED' || code === 'LOGLOOM_RECORDS_LOST'
+}
 
 export function knowsHistory({ kind }: ClientContext): boolean {
   return kind === 'SDK'

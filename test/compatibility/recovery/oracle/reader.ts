@@ -10,6 +10,7 @@ import {
   createTopic,
   findDuplicates,
   isLossWarning,
+  knowsHistory,
   numbered,
   readTopic,
   settle,
@@ -40,6 +41,8 @@ export interface Reader extends Omit<RecoveryClient, 'start'> {
   readonly hasOutput?: boolean
   /** Its position is a plain offset, so it cannot notice that offsets are reused. */
   readonly hasPlainOffset?: boolean
+  /** It stops if its position is lost. The SDK's other readers stop only with `LOG_LOST`. */
+  readonly isStrict?: boolean
 }
 
 const heldValue = 'at-risk-held'
@@ -123,7 +126,11 @@ async function start(reader: Reader, context: ScenarioContext): Promise<RunningC
       await receive(reader.isAtLeastOnce === true ? required : ['last'])
       await awaitOutput(required)
       assert(!received.includes('"foreign"'), 'it got the records of another topic')
-      if (failure !== undefined) return checkError(context, failure)
+      if (failure !== undefined) {
+        const mayStop = !knowsHistory(context) || reader.isStrict === true || event.isLong === true
+        if (!mayStop && failure.code !== 'LOG_LOST') throw failure
+        return checkError(context, failure)
+      }
       const skipped = stored.filter(value => !received.includes(value))
       if (maySkip) return skipped.length > 0 && context.observe('skips')
       assert(skipped.length === 0, `it skipped ${skipped.join()}`)
