@@ -112,8 +112,9 @@ export class ShareMembers {
     { groupId, memberEpoch, memberId }: HeartbeatRequest,
   ): void {
     const member = this.groups.get(groupId)?.members.get(memberId)
+    // GROUP_ID_NOT_FOUND is fatal. A member whose group was lost in a recovery creates it by joining again.
     if (member === undefined)
-      throw broker.shareGroup(groupId) === undefined
+      throw broker.shareGroup(groupId) === undefined && memberEpoch === leaveEpoch
         ? new ApiError(kafkaError.groupIdNotFound, `share group ${groupId} does not exist`)
         : new ApiError(kafkaError.unknownMemberId, `${memberId} is not a member: join again`)
     if (![member.epoch, member.previousEpoch, leaveEpoch].includes(memberEpoch))

@@ -52,6 +52,21 @@ export class ClassicMachine {
     return this.deleteOffsets(command)
   }
 
+  /** Empties a classic group. Its coordinator sees that in its next term. */
+  removeMembers(group: BalancedGroup, { time }: ApplyContext): void {
+    const { classic } = group
+    if (classic === undefined || classic.members.size === 0) return
+    this.deps.registry.setClassic(group, {
+      ...classic,
+      protocol: '',
+      leader: '',
+      members: new Map(),
+    })
+    group.generation++
+    group.emptySince = time
+    this.deps.changed(group)
+  }
+
   private storeAssignment(command: Of<'arrangeClassicGroup'>, { time }: ApplyContext): Outcome {
     const { registry, hash, changed } = this.deps
     const { group: name, generation, protocolType, protocol, leader } = command

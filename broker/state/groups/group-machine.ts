@@ -21,7 +21,7 @@ import { type Claim, claimKey } from './claim.ts'
 import { memberCount } from './classic.ts'
 import { ClassicMachine } from './classic-machine.ts'
 import type { ClassicOffset, GroupCommand, GroupCommit } from './commands.ts'
-import { committed, isExpired, type Member } from './group.ts'
+import { committed, isExpired, type Member, membersOf } from './group.ts'
 import { groupEpochOf } from './member-epoch.ts'
 import { canUpgrade, upgrade } from './migration.ts'
 import { reachesEnd, readablePartitions } from './reading-epoch.ts'
@@ -32,6 +32,8 @@ import { patternsMax } from './subscribed-patterns.ts'
 export const groupMembersMax = 1000
 /** Number of previous member ids remembered per static member. */
 const formerIdsMax = 4
+/** How far a recovery raises a generation. Kafka's epochs have 31 bits, so generations from 2³⁰ on are not raised. */
+const lostGenerations = 2 ** 16
 
 type Offsets = GroupCommit['offsets'] | readonly ClassicOffset[]
 type JoinCommand = GroupCommand & { readonly type: 'joinGroup' }
@@ -197,6 +199,23 @@ export class GroupMachine {
         isChanged = true
       }
       if (isChanged) this.changed(group)
+    }
+  }
+
+  /**
+   * Removes Kafka's clients from their groups at a recovery. Their assignments and positions may be from the lost
+   * entries, so they must join again and continue at the committed offsets.
+   */
+  removeKafkaMembers(context: ApplyContext): void {
+    for (const group of this.registry.inOrder()) {
+      const members = membersOf(group).filter(member => this.isKafkaMember(member))
+      // With `group.protocol=consumer`, a client keeps its member id, so only the epoch fences its earlier commits.
+      if (group.hadKafkaMember && group.generation < 2 ** 30) {
+        group.generation += lostGenerations
+        this.changed(group)
+      }
+      if (members.length > 0) this.leave(group, members, context)
+      this.classic.removeMembers(group, context)
     }
   }
 

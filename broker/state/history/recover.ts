@@ -102,9 +102,13 @@ function isExpected({ kind }: Loss): boolean {
   return kind === 'power-cut' || kind === 'promotion'
 }
 
-function fenceClients({ history, transactions }: RecoveryParts, context: ApplyContext): void {
+function fenceClients(
+  { groups, history, transactions }: RecoveryParts,
+  context: ApplyContext,
+): void {
   history.markRecovered(context.effectLsn)
   transactions.interrupt(context)
+  groups.removeKafkaMembers(context)
 }
 
 /** The random part separates two restores of the same copy. */

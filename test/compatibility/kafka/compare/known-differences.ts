@@ -216,6 +216,10 @@ export const knownDifferences: readonly KnownDifference[] = [
 
   // Share groups
   {
+    reason: 'A member whose share group was lost in a recovery must join again instead of failing.',
+    rows: [['ShareGroupHeartbeat: an epoch without having joined', 'errorCode', 69, 25]],
+  },
+  {
     reason: 'Share groups read only committed records.',
     rows: [
       [
