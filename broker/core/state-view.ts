@@ -26,7 +26,7 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { ManagedTopicIndex } from '../state/topics/managed-topics.ts'
 import { countSkipped, shiftOffset } from '../state/topics/offset-jumps.ts'
 import type { PastRange } from '../state/topics/past.ts'
-import type { Jump } from '../state/topics/topics.ts'
+import type { Jump, TopicIdPartition } from '../state/topics/topics.ts'
 import {
   type IndexEntry,
   isHidden,
@@ -239,6 +239,11 @@ export class StateView {
   /** The producer with this transactional id, which must include its principal prefix. */
   producerNamed(transactionalId: string): Producer | undefined {
     return this.machine.producers.named(transactionalId)
+  }
+
+  /** See `Producers.enforcesSequence`. */
+  enforcesSequence(producerId: number, epoch: number, target: TopicIdPartition): boolean {
+    return this.machine.producers.enforcesSequence(producerId, epoch, target)
   }
 
   /** Calls `listener` when the partition's bounds or its topic's partitions change. Call the result to unsubscribe. */

@@ -1,8 +1,9 @@
 // Keeps an idempotent producer's first batch in a partition from being overtaken on one connection.
 //
-// As in Kafka, apply accepts any sequence number for a partition that a producer has not written to. If the log refused
-// the first batch and accepted a pipelined one, the client could resend the first only out of order. So the pipelined
-// batches wait for the first one, and share its error. A transactional producer would abort instead, and does not wait.
+// Apply accepts a gap before a producer's first batch in a partition, as Kafka does, and before its first one after a
+// recovery. If the log refused that batch and accepted a pipelined one, the client could resend it only out of order.
+// So the pipelined batches wait for the first one, and share its error. A transactional producer would abort instead,
+// and does not wait.
 
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -13,14 +14,16 @@ import type { ProposalOutcome } from '../engine/proposal.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type ProduceCommand, proposeBatches, proposeRecords } from '../service/write/append.ts'
 import type { Decision } from '../state/commands.ts'
+import { isSequenceAfter } from '../state/producers/lane.ts'
 
 interface Batch {
   readonly topic: string
   readonly command: ProduceCommand
 }
 
-interface FirstBatch {
-  readonly decision: Promise<Decision>
+interface FailedBatch {
+  readonly sequence: number
+  readonly error: unknown
   /** How many more batches the client may have sent before it saw the error. */
   pipelined: number
 }
@@ -31,18 +34,18 @@ const trackedMax = 10_000
 const missingCodes: readonly string[] = ['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION']
 
 export class FirstBatches {
-  /** Those that are in flight or have failed, by lane. */
-  private readonly tracked = new Map<string, FirstBatch>()
+  /** By lane. */
+  private readonly inFlight = new Map<string, Promise<Decision>>()
+  /** By lane, the earliest batch that the client has to resend. */
+  private readonly failed = new Map<string, FailedBatch>()
 
   get isEmpty(): boolean {
-    return this.tracked.size === 0
+    return this.inFlight.size === 0
   }
 
   /** Resolves once the batches can be passed to {@link proposeAll}. */
   async waitBefore(batches: readonly Batch[]): Promise<void> {
-    await Promise.allSettled(
-      batches.flatMap(batch => this.tracked.get(batchLane(batch))?.decision ?? []),
-    )
+    await Promise.allSettled(batches.flatMap(batch => this.inFlight.get(batchLane(batch)) ?? []))
   }
 
   /** Proposes the batches in order. Never rejects: an error is its batch's outcome. */
@@ -51,7 +54,10 @@ export class FirstBatches {
     batches: readonly Batch[],
   ): Promise<readonly ProposalOutcome[]> {
     const commands = batches.map(({ command }) => command)
-    if (this.isEmpty && !commands.some(isFirst)) return proposeBatches(context, commands)
+    if (!commands.some(command => mayBeFirst(context, command))) {
+      if (this.failed.size > 0) for (const batch of batches) this.failed.delete(batchLane(batch))
+      return proposeBatches(context, commands)
+    }
     return Promise.all(
       batches.map(batch => this.propose(context, batch).catch((error: Error) => error)),
     )
@@ -59,13 +65,30 @@ export class FirstBatches {
 
   private propose(context: ServiceContext, batch: Batch): Promise<Decision> {
     const { command } = batch
-    if (isFirst(command)) return this.track(batchLane(batch), proposeRecords(context, command))
-    const first = this.isEmpty ? undefined : this.tracked.get(batchLane(batch))
-    if (first === undefined) return proposeRecords(context, command)
-    // The client may resend the first batch to another broker, so the error must not last.
-    if (--first.pipelined === 0) this.tracked.delete(batchLane(batch))
-    // It has failed, unless both batches are in one request.
-    return first.decision.then(() => proposeRecords(context, command))
+    const lane = batchLane(batch)
+    if (!mayBeFirst(context, command)) {
+      this.failed.delete(lane)
+      return proposeRecords(context, command)
+    }
+    // This happens only if both batches are in one request.
+    const earlier = this.inFlight.get(lane)
+    if (earlier !== undefined) return earlier.then(() => this.propose(context, batch))
+    const { baseSequence } = command.header
+    const failed = this.failed.get(lane)
+    if (failed?.sequence === baseSequence) this.failed.delete(lane)
+    else if (failed !== undefined && isSequenceAfter(baseSequence, failed.sequence)) {
+      // The client may resend the first batch to another broker, so the error must not last.
+      if (--failed.pipelined === 0) this.failed.delete(lane)
+      return Promise.reject(failed.error)
+    }
+    const decision = proposeRecords(context, command)
+      .catch((error: unknown) => {
+        this.fail(lane, baseSequence, error)
+        throw error
+      })
+      .finally(() => this.inFlight.delete(lane))
+    this.inFlight.set(lane, decision)
+    return decision
   }
 
   /** Call for a batch that fails before it is proposed. `records` is as the client sent it, and may be malformed. */
@@ -76,32 +99,27 @@ export class FirstBatches {
     // The name has not been validated, and is kept.
     if (topic.length > internalTopicNameLengthMax) return
     const view = viewOf(records)
-    if (view.getInt32(at.baseSequence) !== 0) return
     const producer = {
       producerId: Number(view.getBigInt64(at.producerId)),
       producerEpoch: view.getInt16(at.producerEpoch),
     }
     if (producer.producerId <= 0) return
-    // The caller reports the error.
-    void Promise.allSettled([
-      this.track(laneKey(producer, topic, partition), Promise.reject(error)),
-    ])
+    this.fail(laneKey(producer, topic, partition), view.getInt32(at.baseSequence), error)
   }
 
-  private track(lane: string, proposed: Promise<Decision>): Promise<Decision> {
-    const { tracked } = this
-    const decision = proposed.then(decided => {
-      tracked.delete(lane)
-      return decided
-    })
-    tracked.set(lane, { decision, pipelined: wireLimits.producerInFlightMax - 1 })
-    if (tracked.size > trackedMax) tracked.delete(tracked.keys().next().value as string)
-    return decision
+  private fail(lane: string, sequence: number, error: unknown): void {
+    const { failed } = this
+    if (isSequenceAfter(sequence, failed.get(lane)?.sequence ?? sequence)) return
+    failed.set(lane, { sequence, error, pipelined: wireLimits.producerInFlightMax - 1 })
+    if (failed.size > trackedMax) failed.delete(failed.keys().next().value as string)
   }
 }
 
-const isFirst = ({ header }: ProduceCommand): boolean =>
-  header.baseSequence === 0 && header.producerId !== 0 && header.kafka?.transactional !== true
+function mayBeFirst({ broker }: ServiceContext, command: ProduceCommand): boolean {
+  const { header } = command
+  if (header.producerId === 0 || header.kafka?.transactional === true) return false
+  return !broker.enforcesSequence(header.producerId, header.producerEpoch, command)
+}
 
 const batchLane = ({ command, topic }: Batch): string =>
   laneKey(command.header, topic, command.partition)

@@ -18,6 +18,24 @@ export function producerOf(
   return { transactionalId: shared ?? own, producerId, producerEpoch }
 }
 
+/** From this version of EndTxn and TxnOffsetCommit, clients understand TRANSACTION_ABORTABLE. */
+const abortableSince = 4
+
+/** The connections for which {@link reportRecovery} has logged a warning. */
+const reported = new WeakSet<RequestContext['caller']>()
+
+/** Logs why a transaction has failed after a recovery, once per connection. Most responses have no message. */
+export function reportRecovery(
+  { caller, clientId, context }: RequestContext,
+  error: unknown,
+): void {
+  if (!(error instanceof LogloomError) || reported.has(caller)) return
+  if (error.code !== 'UNKNOWN_PRODUCER' && !('outcome' in error.details)) return
+  reported.add(caller)
+  const fields = { address: caller.address, client: clientId, reason: error.message }
+  context.logger.warn(fields, 'rejected a Kafka transaction')
+}
+
 /** `supportsFenced`: this request version has the fatal PRODUCER_FENCED code. */
 export function transactionCodeOf(
   ctx: RequestContext,
@@ -27,6 +45,13 @@ export function transactionCodeOf(
   if (!(error instanceof LogloomError)) {
     if (!(error instanceof ApiError)) ctx.context.onInternalError(error, 'kafka transaction')
     return kafkaCodeOf(error)
+  }
+  reportRecovery(ctx, error)
+  if (error.details['outcome'] === 'aborted') {
+    // INVALID_TXN_STATE is fatal. Older clients can abort after UNKNOWN_PRODUCER_ID (KIP-360).
+    return ctx.version >= abortableSince
+      ? kafkaError.transactionAbortable
+      : kafkaError.unknownProducerId
   }
   if (error.code === 'PRODUCER_FENCED' && supportsFenced) return kafkaError.producerFenced
   if (error.code === 'UNKNOWN_PRODUCER') return kafkaError.invalidProducerIdMapping

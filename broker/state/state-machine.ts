@@ -134,7 +134,7 @@ export class StateMachine {
     const { hash, touched } = this
     const statusOf = registered.find(application => application.statusOf)?.statusOf
     const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel, statusOf)
-    const producers = new Producers(store)
+    const producers = new Producers(store, () => this.history.recoveredAt)
     const groups = new GroupMachine(new GroupRegistry(store), topics, hash, () => this.level)
     const rules = (): readonly TopicRules[] => this.applications.rules
     const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level, rules)
@@ -567,9 +567,9 @@ export class StateMachine {
     command: Command & { readonly type: 'initProducer' | 'expireProducers' },
     context: ApplyContext,
   ): Decision {
+    if (command.type === 'initProducer') return this.transactions.initProducer(command, context)
     const decision = this.producerMachine.apply(command, context)
-    if (command.type === 'expireProducers') this.transactions.producersExpired(command.ids, context)
-    else if (decision.ok) this.transactions.fenced(Number(decision.result?.producerId), context)
+    this.transactions.producersExpired(command.ids, context)
     return decision
   }
 

@@ -19,6 +19,7 @@ import { mapPartitions } from '../by-topic.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ensureProducerOwner } from '../expired-producer.ts'
 import { BatchValidator, InvalidRecordsError, type ProducedBatch } from '../produced-batch.ts'
+import { reportRecovery } from '../transactional.ts'
 
 type Request = RequestOf<typeof api>
 type Topic = Request['topics'][number]
@@ -274,8 +275,9 @@ function appendFailure(
   error: unknown,
 ): PartitionResult {
   const failure = failureResult(ctx, command.partition, error, start)
-  const isTransactional = command.header.kafka?.transactional === true
-  return isTransactional ? { ...failure, errorCode: codeOf(ctx, failure.errorCode) } : failure
+  if (command.header.kafka?.transactional !== true) return failure
+  reportRecovery(ctx, error)
+  return { ...failure, errorCode: codeOf(ctx, failure.errorCode) }
 }
 
 /** The error code for a transactional batch. From version 11, clients understand TRANSACTION_ABORTABLE. */

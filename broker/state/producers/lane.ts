@@ -24,6 +24,11 @@ const emptySlots: readonly number[] = Array.from(
   () => Number.NaN,
 )
 
+/** Compares 31-bit sequence numbers, which wrap (RFC 1982). */
+export function isSequenceAfter(sequence: number, other: number): boolean {
+  return (sequence - other) << 1 > 0
+}
+
 export class Lane {
   epoch: number
   next = 0
@@ -47,6 +52,12 @@ export class Lane {
     this.epoch = epoch
     this.topicId = topicId
     this.partition = partition
+  }
+
+  /** The LSN of the last decision if it has appended a batch, and otherwise -1. */
+  get lastLsn(): number {
+    const isAppended = this.size > 0 && this.others?.[this.slotOf(this.size - 1)] === undefined
+    return isAppended ? this.read(this.size - 1, field.lsn) : -1
   }
 
   /** Starts a new epoch, at sequence 0 and without decisions. */

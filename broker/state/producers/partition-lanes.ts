@@ -55,7 +55,7 @@ export class PartitionLanes {
    * or commit.
    */
   get(producerId: number, epoch: number, topicId: number, partition: number): Lane {
-    const known = this.index.get(producerId)?.get(topicId)?.get(partition)
+    const known = this.peek(producerId, topicId, partition)
     if (known !== undefined) {
       this.preserve(known)
       return known
@@ -67,6 +67,11 @@ export class PartitionLanes {
     childOf(childOf(this.index, producerId), topicId).set(partition, lane)
     this.cached.add(lane)
     return lane
+  }
+
+  /** A lane if it is cached, for reading. */
+  peek(producerId: number, topicId: number, partition: number): Lane | undefined {
+    return this.index.get(producerId)?.get(topicId)?.get(partition)
   }
 
   /** A producer's lanes, for reading. It leaves the cache unchanged. */

@@ -7,6 +7,7 @@ import { type ApplyContext, accepted, rejectedUnstored } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import {
   holdersOf,
+  type Producer,
   type Producers,
   producersPerSubjectMax,
   transactionalIdsMax,
@@ -53,15 +54,7 @@ export class ProducerMachine {
     const { producerId, producerEpoch = 0, transactionalId, owner } = command
     if (owner !== undefined) this.hash.string(owner)
     const named = transactionalId === undefined ? undefined : this.producers.named(transactionalId)
-    if (named !== undefined) {
-      const epoch = named.epoch + 1
-      this.producers.bump(named.id, epoch, context.time)
-      this.hash.number(epoch)
-      return accepted(context, {
-        producerId: named.id,
-        producerEpoch: epoch,
-      } satisfies ServiceResponse<'initProducer'>)
-    }
+    if (named !== undefined) return this.nextEpoch(named, context)
     const names = this.producers.namedCount
     if (transactionalId !== undefined && names >= transactionalIdsMax)
       return rejectedUnstored(
@@ -101,10 +94,26 @@ export class ProducerMachine {
         `producer ${producerId} is at epoch ${known.epoch}, but the request has epoch ${producerEpoch}`,
         { producerEpoch: known.epoch },
       )
+    const replaced = this.producers.checkReplaced(producerId)
+    if (replaced !== undefined) return replaced
+    if (known?.recovery !== undefined) return this.nextEpoch(known, context)
     const epoch = producerEpoch + 1
     this.producers.bump(producerId, epoch, context.time, owner)
     return accepted(context, {
       producerId,
+      producerEpoch: epoch,
+    } satisfies ServiceResponse<'initProducer'>)
+  }
+
+  /** Fences the earlier clients of a transactional id. */
+  private nextEpoch(named: Producer, context: ApplyContext): Decision {
+    const { epoch, id } =
+      named.recovery === undefined
+        ? this.producers.bump(named.id, named.epoch + 1, context.time)
+        : this.producers.renew(named, context.time)
+    this.hash.number(epoch)
+    return accepted(context, {
+      producerId: id,
       producerEpoch: epoch,
     } satisfies ServiceResponse<'initProducer'>)
   }

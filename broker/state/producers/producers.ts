@@ -6,14 +6,21 @@
 
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import type { Decision } from '../commands.ts'
-import { rejectedUnstored } from '../decisions.ts'
+import { type Rejection, rejectedUnstored } from '../decisions.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { prefixRange, producerKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
+import type { TopicIdPartition } from '../topics/topics.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import { Lane } from './lane.ts'
+import { isSequenceAfter, Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 import { PartitionLanes } from './partition-lanes.ts'
+import {
+  abortedByRecovery,
+  fencedAfterRecovery,
+  mustAbort,
+  type RecoveryState,
+} from './recovery.ts'
 import { minterOwnerIn } from './subject-owner.ts'
 
 /** Sequences wrap here, as Kafka's do. */
@@ -43,6 +50,8 @@ export interface Producer {
   readonly transactionalId?: string
   /** The principal that created it. If absent, any client that knows the id may use it. Immutable. */
   readonly owner?: string
+  /** Set if it had its transactional id at a recovery. */
+  recovery?: RecoveryState
 }
 
 interface Owned {
@@ -62,8 +71,11 @@ export class Producers {
   private readonly lanes: PartitionLanes
   private readonly dirtyProducers = new Set<Producer>()
   private deletions: StoreOp[] = []
+  private readonly recoveredAt: () => number
 
-  constructor(store: StateStore) {
+  /** `recoveredAt` returns the LSN of the last recovery. */
+  constructor(store: StateStore, recoveredAt = (): number => -1) {
+    this.recoveredAt = recoveredAt
     this.store = store
     this.lanes = new PartitionLanes(store)
   }
@@ -83,6 +95,7 @@ export class Producers {
         commands,
         ...(name === undefined ? {} : { transactionalId: name }),
         ...(owner === undefined ? {} : { owner }),
+        ...(row.r === undefined ? {} : { recovery: row.r as RecoveryState }),
       }
       this.index(producer)
     }
@@ -103,8 +116,12 @@ export class Producers {
   }
 
   /** Whether the producer may expire. Transactional ones are kept longer, so that earlier clients stay fenced. */
-  isIdle({ lastSeen, transactionalId }: Producer, logTime: number, idleMs: number): boolean {
-    const minIdleMs = transactionalId === undefined ? 0 : transactionalIdExpirationMs
+  isIdle(
+    { lastSeen, recovery, transactionalId }: Producer,
+    logTime: number,
+    idleMs: number,
+  ): boolean {
+    const minIdleMs = (transactionalId ?? recovery) === undefined ? 0 : transactionalIdExpirationMs
     return logTime - lastSeen >= Math.max(idleMs, minIdleMs)
   }
 
@@ -141,25 +158,58 @@ export class Producers {
     return this.insert(id, 0, logTime, { transactionalId, owner })
   }
 
-  /** Restores a transactional producer from another cluster. It keeps its id unless that is taken. */
+  /** Restores a transactional producer from a snapshot. It keeps its id unless that is taken. */
   restore(id: number, epoch: number, logTime: number, transactionalId: string): Producer {
     if (this.producers.has(id) || !this.mayBeIssued(id))
       return this.allocate(logTime, transactionalId)
-    return this.insert(id, epoch, logTime, { transactionalId })
+    const hasTimelines = this.nextRandomId !== undefined
+    const producer = this.insert(id, hasTimelines ? epoch : epoch + 1, logTime, { transactionalId })
+    if (hasTimelines) producer.recovery = 'interrupted'
+    return producer
+  }
+
+  /** Marks each transactional producer at a recovery (recovery.ts). */
+  interrupt(): void {
+    for (const producer of this.byTransactionalId.values()) {
+      producer.recovery = 'interrupted'
+      this.dirtyProducers.add(producer)
+    }
+  }
+
+  /** Lets a client continue with its own epoch, after it has aborted its interrupted transaction. */
+  resume(producer: Producer, epoch: number, logTime: number): void {
+    this.bump(producer.id, epoch, logTime).recovery = 'resumed'
+    // It may reuse the sequence numbers of the aborted batches.
+    this.lanes.delete(producer.id)
+  }
+
+  /** Returns the rejection for a producer id that was replaced after a recovery, or undefined. */
+  checkReplaced(id: number): Rejection | undefined {
+    return this.producers.get(id)?.recovery === 'replaced' ? fencedAfterRecovery(id) : undefined
+  }
+
+  /** True if apply is certain to reject a Kafka batch that skips a sequence number. It only reads the cache. */
+  enforcesSequence(id: number, epoch: number, { partition, topicId }: TopicIdPartition): boolean {
+    const lane = this.lanes.peek(id, topicId, partition)
+    return lane?.epoch === epoch && lane.lastLsn > this.recoveredAt()
   }
 
   /** Sets a new epoch, which fences earlier clients. Recreates the producer if it has expired. */
   bump(id: number, epoch: number, logTime: number, owner?: string): Producer {
     const producer = this.producers.get(id) ?? this.insert(id, epoch, logTime, { owner })
     producer.epoch = epoch
+    // The lost entries may have issued this epoch to another client.
+    if (producer.recovery === 'resumed') producer.recovery = 'interrupted'
     this.touch(producer, logTime)
     return producer
   }
 
-  /** Gives the transactional id a new producer id, because the old one has exhausted its epochs. */
+  /** Gives the transactional id a new producer id, because the old one can issue no more epochs. */
   renew(producer: Producer, logTime: number): Producer {
-    const { owner, transactionalId } = producer
+    const { epoch, id, owner, recovery, transactionalId } = producer
     this.expire([producer])
+    // A client whose id is merely unknown would initialize again, and fence its successor.
+    if (recovery !== undefined) this.insert(id, epoch, logTime).recovery = 'replaced'
     return this.allocate(logTime, transactionalId, owner)
   }
 
@@ -192,6 +242,7 @@ export class Producers {
     decide: () => Decision,
   ): Decision {
     let producer = this.producers.get(identity.id)
+    if (producer?.recovery === 'replaced') return fencedAfterRecovery(identity.id)
     if (producer === undefined || identity.epoch > producer.epoch) {
       if (identity.sequence !== 0 || !this.mayBeIssued(identity.id))
         return rejectedUnstored(
@@ -235,6 +286,7 @@ export class Producers {
    * - Without a transactional id, each partition has its own epoch, because clients bump theirs while other partitions
    *   still receive the old one.
    * - An expired producer may continue with any sequence number.
+   * - After a recovery, the first batch in each partition may skip the sequence numbers of lost batches.
    * - A rejection does not consume a sequence number.
    */
   runKafka(
@@ -250,6 +302,8 @@ export class Producers {
         producerId: id,
       })
     const producer = this.producers.get(id) ?? this.insert(id, epoch, logTime)
+    if (producer.recovery === 'replaced') return fencedAfterRecovery(id)
+    if (mustAbort(producer, epoch)) return abortedByRecovery()
     const lane = this.lanes.get(id, producer.epoch, target.topicId, target.partition)
     const isNew = lane.size === 0 && lane.next === 0
     const isNamed = producer.transactionalId !== undefined
@@ -265,11 +319,14 @@ export class Producers {
     if (!isNew && sequence !== expected) {
       const recorded = isNewEpoch ? undefined : lane.find(sequence, count)
       if (recorded?.ok === true) return { ...recorded, duplicate: true }
-      return rejectedUnstored(
-        'OUT_OF_ORDER_SEQUENCE',
-        `sequence ${sequence} is neither the next one nor a recent duplicate`,
-        { expected, actual: sequence },
-      )
+      const isAhead = isNewEpoch || isSequenceAfter(sequence, expected)
+      if (!isAhead || lane.lastLsn >= this.recoveredAt()) {
+        return rejectedUnstored(
+          'OUT_OF_ORDER_SEQUENCE',
+          `sequence ${sequence} is neither the next one nor a recent duplicate`,
+          { expected, actual: sequence },
+        )
+      }
     }
     const decision = decide()
     if (!decision.ok) return { ...decision, decided: false }
@@ -362,7 +419,7 @@ export function holdersOf(owner: string | undefined): readonly string[] {
 }
 
 function encodeProducer(producer: Producer, isCompact: boolean): Uint8Array {
-  const { id, epoch, lastSeen, commands, transactionalId: x, owner: o } = producer
+  const { id, epoch, lastSeen, commands, transactionalId: x, owner: o, recovery: r } = producer
   return packFrame({
     id,
     e: epoch,
@@ -370,5 +427,6 @@ function encodeProducer(producer: Producer, isCompact: boolean): Uint8Array {
     l: isCompact ? packLane(commands) : legacyLane(commands),
     ...(x === undefined ? {} : { x }),
     ...(o === undefined ? {} : { o }),
+    ...(r === undefined ? {} : { r }),
   })
 }

@@ -222,7 +222,7 @@ export class RestoreMachine {
     for (const { id, epoch, transactionalId } of command.producers ?? []) {
       if (producers.named(transactionalId) !== undefined) continue
       if (producers.namedCount >= transactionalIdsMax) break
-      producers.restore(id, epoch + 1, context.time, transactionalId)
+      producers.restore(id, epoch, context.time, transactionalId)
       hash.number(id)
     }
     const { security } = this.deps

@@ -19,6 +19,7 @@ import { longRunLevel } from '../feature-level.ts'
 import { isShareGroupName } from '../group-kind.ts'
 import type { ProducerMachine } from '../producers/producer-machine.ts'
 import type { Producer } from '../producers/producers.ts'
+import { abortedByRecovery, mustAbort, unknownAfterRecovery } from '../producers/recovery.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
@@ -38,6 +39,10 @@ export const lastEpoch = new Knob('producers.epoch', 32_766)
 export const transactionPartitionsMax = 10_000
 /** Maximum groups whose offsets one transaction commits. Clients usually have one. */
 export const transactionGroupsMax = 100
+/** A snapshot has no transaction timeouts. This is the default of Kafka's clients. */
+const restoredTimeoutMs = 60_000
+const unknownIdRemedy =
+  'if it has expired, or the log was recovered or replaced, create a new producer'
 
 export interface TransactionDependencies extends StateParts {
   readonly producerMachine: ProducerMachine
@@ -89,7 +94,7 @@ export class TransactionMachine {
     if (transaction === undefined)
       return rejectedUnstored(
         'UNKNOWN_PRODUCER',
-        `producer ${header.producerId} has no transactional id`,
+        `producer ${header.producerId} has no transactional id; ${unknownIdRemedy}`,
         { producerId: header.producerId },
       )
     if (added !== undefined) return undefined
@@ -114,8 +119,19 @@ export class TransactionMachine {
     this.registry.enter(partition, producerId, partition.next)
   }
 
+  /** Applies the native `initProducer`, which can take a transactional id from a Kafka client. */
+  initProducer(command: ParsedCommand & { type: 'initProducer' }, context: ApplyContext): Decision {
+    const { producerMachine, producers } = this.deps
+    const before = producers.named(command.transactionalId ?? '')?.id ?? command.producerId ?? 0
+    const decision = producerMachine.apply(command, context)
+    if (!decision.ok) return decision
+    this.fenced(Number(decision.result?.producerId), context)
+    if (producers.get(before)?.recovery === 'replaced') this.remove(before, context)
+    return decision
+  }
+
   /** Aborts the producer's open transaction, because another client took over its transactional id. */
-  fenced(producerId: number, context: ApplyContext): void {
+  private fenced(producerId: number, context: ApplyContext): void {
     const transaction = this.registry.get(producerId)
     if (isOpen(transaction)) this.finish(transaction, false, context)
   }
@@ -125,19 +141,24 @@ export class TransactionMachine {
     for (const transaction of this.registry.open()) this.finish(transaction, false, context)
   }
 
-  /** Fences the transactions that a recovery may have touched. */
+  /** Fences the transactions that a recovery may have touched (producers/recovery.ts). */
   interrupt(context: ApplyContext): void {
     this.abortAll(context)
+    this.deps.producers.interrupt()
   }
 
   /** Removes the transactions of the listed producers that have expired. */
   producersExpired(producerIds: readonly number[], context: ApplyContext): void {
     for (const id of producerIds) {
-      const transaction = this.registry.get(id)
-      if (transaction === undefined || this.deps.producers.get(id) !== undefined) continue
-      this.fenced(id, context)
-      this.registry.delete(transaction)
+      if (this.deps.producers.get(id) === undefined) this.remove(id, context)
     }
+  }
+
+  private remove(producerId: number, context: ApplyContext): void {
+    const transaction = this.registry.get(producerId)
+    if (transaction === undefined) return
+    this.fenced(producerId, context)
+    this.registry.delete(transaction)
   }
 
   topicDeleted({ partitions }: TopicState): void {
@@ -176,7 +197,8 @@ export class TransactionMachine {
       // This is a retry of a request whose response was lost.
       if (former?.producerId === producerId && former.producerEpoch === producerEpoch)
         return this.resume(named, context)
-      if (named.id !== producerId || named.epoch !== producerEpoch) return fencedBy(named, command)
+      const isHolder = named.epoch === producerEpoch || mustAbort(named, producerEpoch)
+      if (named.id !== producerId || !isHolder) return fencedBy(named, command)
     }
     if (known !== undefined) this.fenced(known.producerId, context)
     let producer = named
@@ -199,10 +221,10 @@ export class TransactionMachine {
     return this.identity(producer, context)
   }
 
-  /** Bumps the producer's epoch, or allocates a new producer id if its epochs are exhausted. */
+  /** Bumps the producer's epoch, or allocates a new producer id if it can issue no more epochs. */
   private bumpEpoch(producer: Producer, time: number): Producer {
     const { hash, producers } = this.deps
-    if (!lastEpoch.isReachedBy(producer.epoch)) {
+    if (producer.recovery === undefined && !lastEpoch.isReachedBy(producer.epoch)) {
       return producers.bump(producer.id, producer.epoch + 1, time)
     }
     const before = this.registry.get(producer.id)
@@ -220,7 +242,9 @@ export class TransactionMachine {
   private resume(producer: Producer, context: ApplyContext): Decision {
     const before = this.registry.get(producer.id)
     const former = before?.former
-    const isExhausted = lastEpoch.isExceededBy(producer.epoch) && this.deps.level() >= longRunLevel
+    const isExhausted =
+      producer.recovery !== undefined ||
+      (lastEpoch.isExceededBy(producer.epoch) && this.deps.level() >= longRunLevel)
     if (!isExhausted || isOpen(before)) return this.identity(producer, context)
     const successor = this.bumpEpoch(producer, context.time)
     const transaction = this.registry.get(successor.id) as Transaction
@@ -236,6 +260,8 @@ export class TransactionMachine {
 
   private add(command: Of<'addToTransaction'>, context: ApplyContext): Decision {
     const { groups, partitions } = command
+    // The batch or the offsets are rejected instead. A client that has added nothing would not send its abort.
+    if (this.isInterrupted(command)) return accepted(context)
     const found = this.find(command)
     if ('ok' in found) return found
     const added: PartitionState[] = []
@@ -259,6 +285,7 @@ export class TransactionMachine {
   private addOffsets(command: Of<'addOffsetsToTransaction'>, context: ApplyContext): Decision {
     const { group, joins } = command
     const { groups } = this.deps
+    if (this.isInterrupted(command)) return abortedByRecovery()
     const found = this.find(command)
     if ('ok' in found) return found
     const before = found.commits.get(group)
@@ -298,6 +325,10 @@ export class TransactionMachine {
       return known?.state === outcome
         ? this.resume(named, context)
         : invalidState(`the transaction is ${known?.state}`)
+    if (named !== undefined && this.isInterrupted(command)) {
+      if (commits) return this.rejectInterrupted(command, named)
+      this.abortInterrupted(command, named, context)
+    }
     const found = this.find(command)
     if ('ok' in found) return found
     if (isOpen(found)) {
@@ -315,6 +346,33 @@ export class TransactionMachine {
     transaction.former = { producerId, producerEpoch }
     this.registry.changed(transaction)
     return this.identity(producer, context)
+  }
+
+  private isInterrupted(request: TransactionalProducer): boolean {
+    const named = this.deps.producers.named(request.transactionalId)
+    return named?.id === request.producerId && mustAbort(named, request.producerEpoch)
+  }
+
+  /** In protocol 1, the commit of a lost transaction looks like a retry of the last surviving commit. */
+  private rejectInterrupted(command: Of<'endTransaction'>, { epoch, id }: Producer): Rejection {
+    // A snapshot does not say how the last transaction ended.
+    const { state = 'committed' } = this.registry.get(id) ?? {}
+    const mayBeRetry = !command.bumps && command.producerEpoch === epoch && state === 'committed'
+    return mayBeRetry ? unknownAfterRecovery() : abortedByRecovery()
+  }
+
+  private abortInterrupted(
+    { producerEpoch, transactionalId }: TransactionalProducer,
+    producer: Producer,
+    context: ApplyContext,
+  ): void {
+    this.fenced(producer.id, context)
+    const transaction =
+      this.registry.get(producer.id) ??
+      this.registry.create(producer.id, transactionalId, restoredTimeoutMs)
+    transaction.former = undefined
+    this.registry.end(transaction, 'aborted')
+    this.deps.producers.resume(producer, producerEpoch, context.time)
   }
 
   private abort(command: Of<'abortTransaction'>, context: ApplyContext): Decision {
@@ -339,10 +397,15 @@ export class TransactionMachine {
     const { producerEpoch, producerId, transactionalId } = request
     const named = this.deps.producers.named(transactionalId)
     const found = named === undefined ? undefined : this.registry.get(named.id)
+    // Clients can abort after UNKNOWN_PRODUCER, although the request may be a retry of a surviving commit.
+    const replaced = this.deps.producers.checkReplaced(producerId)
+    if (replaced !== undefined) return replaced
+    if (named?.id === producerId && named.recovery === 'interrupted')
+      return fencedBy(named, request)
     if (named === undefined || found === undefined || named.id !== producerId)
       return rejectedUnstored(
         'UNKNOWN_PRODUCER',
-        `producer ${producerId} does not own the transactional id`,
+        `producer ${producerId} does not own the transactional id; ${unknownIdRemedy}`,
         { producerId },
       )
     return named.epoch === producerEpoch ? found : fencedBy(named, request)
