@@ -26,12 +26,13 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { ManagedTopicIndex } from '../state/topics/managed-topics.ts'
 import { countSkipped, shiftOffset } from '../state/topics/offset-jumps.ts'
 import type { PastRange } from '../state/topics/past.ts'
-import type { Jump, TopicIdPartition } from '../state/topics/topics.ts'
+import type { Jump } from '../state/topics/topics.ts'
 import {
   type IndexEntry,
   isHidden,
   isVisible,
   type PartitionState,
+  type TopicIdPartition,
   type TopicState,
 } from '../state/topics/topics.ts'
 import type { TransactionRegistry } from '../state/transactions/registry.ts'

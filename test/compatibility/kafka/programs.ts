@@ -28,7 +28,7 @@ export type Program = (env: Environment) => Promise<string>
 
 const sources = fileURLToPath(new URL('../../../../test/compatibility/kafka/', import.meta.url))
 
-function java(
+export function java(
   { tools }: Environment,
   program: string,
   ...args: readonly string[]

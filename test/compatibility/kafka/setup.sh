@@ -18,8 +18,9 @@ install_python "$from/requirements.txt"
 packages=(kafkajs@2.2.4 kafkajs-lz4@1.2.1 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 --before=2026-12-21)
 once node_modules "${packages[*]}" npm install --loglevel=error --no-audit --no-package-lock --prefix . "${packages[@]}"
 build_clients() {
-  javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/tools/*.java
+  javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/{tools,../recovery/kafka}/*.java
   cp "$from"/clients/*.mjs .
 }
-once classes "$(javac --version; cat .lib.pins "$from"/clients/*.{java,mjs} "$from"/tools/*.java | cksum)" \
+once classes \
+  "$(javac --version; cat .lib.pins "$from"/clients/*.{java,mjs} "$from"/{tools,../recovery/kafka}/*.java | cksum)" \
   build_clients

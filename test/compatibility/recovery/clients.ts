@@ -12,6 +12,7 @@ import { tableClients } from './clients/tables.ts'
 import { auditor } from './clients/verifiable.ts'
 import { writers } from './clients/writers.ts'
 import { zookeeperClients } from './clients/zookeeper.ts'
+import { kafkaClients } from './kafka/clients.ts'
 import { readerClients } from './oracle/reader.ts'
 import { writerClients } from './oracle/writer.ts'
 import type { RecoveryClient } from './types.ts'
@@ -40,4 +41,5 @@ export const clients: readonly RecoveryClient[] = [
   ...zookeeperClients,
   sqlClient,
   auditor,
+  ...kafkaClients,
 ]
