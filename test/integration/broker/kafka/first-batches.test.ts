@@ -11,12 +11,15 @@ import { makeTopic } from '../../../support/kafka/steps.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 it.each([
-  ['the log', 'the same'],
-  ['the log', 'another'],
-  ['admission', 'the same'],
+  ['the log', 'the same', 0],
+  ['the log', 'another', 0],
+  ['admission', 'the same', 0],
+  // The earlier batches were lost.
+  ['the log', 'the same', 7],
+  ['admission', 'the same', 7],
 ])(
-  'fails the pipelined batches if %s refuses the first, and takes them in order on %s connection',
-  async (by, where) => {
+  'fails the pipelined batches if %s refuses the first, and takes them in order on %s connection, from sequence %i',
+  async (by, where, first) => {
     const server = await startKafkaBroker()
     const [side, other] = [sideOf(server), sideOf(server)]
     onTestFinished(async () => {
@@ -29,8 +32,8 @@ it.each([
     const { producerId, producerEpoch } = await side.prepare(initProducerId, init, 1)
     const send = (connection: typeof side, sequences: readonly number[]) =>
       Promise.all(
-        sequences.map(async baseSequence => {
-          const records = batchOf({ producerId, producerEpoch, baseSequence })
+        sequences.map(async sequence => {
+          const records = batchOf({ producerId, producerEpoch, baseSequence: first + sequence })
           const topics = [{ name, partitions: [{ index: 0, records }] }]
           const response = await connection.prepare(
             produce,

@@ -1,0 +1,52 @@
+// Producers against a model, while the log loses random suffixes, responses are lost, and clients fence each other.
+
+import { assert, asyncProperty, nat, noShrink } from 'fast-check'
+import { it } from 'vitest'
+import { Rng } from '../../../../simulation/world.ts'
+import { idempotentClient, nativeClient, TransactionalClient } from './model-clients.ts'
+import { ProducerModel, type Requests } from './producer-model.ts'
+
+it('keeps transactions atomic, identities unique and zombies fenced through recoveries', async () => {
+  await assert(asyncProperty(noShrink(nat()), run), { numRuns: 150 })
+})
+
+async function run(seed: number): Promise<void> {
+  const rng = new Rng(seed)
+  const model = new ProducerModel(rng)
+  const { log } = model
+  const clients = new Set([idempotentClient(model)])
+  let position = log.start
+  for (let step = 0; step < 300; step++) {
+    if (clients.size === 1 || rng.chance(0.02)) clients.add(startClient(model))
+    if (rng.chance(0.03)) {
+      // Otherwise the same copy is restored again.
+      if (rng.chance(0.8))
+        position = Math.max(log.start, log.machine.applied - rng.int(rng.pick([2, 10, 60])))
+      model.recover(position)
+    }
+    if (rng.chance(0.01)) await log.restart()
+    if (rng.chance(0.01)) abortOpenTransactions(model)
+    const client = rng.pick([...clients])
+    if (client.next().done === true) clients.delete(client)
+  }
+  log.checkReplay()
+}
+
+function startClient(model: ProducerModel): Requests {
+  const kind = model.rng.pick(['java', 'librdkafka', 'kafkajs', 'kafkajs', 'native'] as const)
+  const name = model.rng.pick(['a', 'b'])
+  return kind === 'native'
+    ? nativeClient(model, name)
+    : new TransactionalClient(model, kind, name).run()
+}
+
+function abortOpenTransactions({ log }: ProducerModel): void {
+  for (const { number, transactionalId } of log.machine.transactions.registry.open()) {
+    log.propose({
+      type: 'abortTransaction',
+      transactionalId,
+      transaction: number,
+      isOverdue: false,
+    })
+  }
+}
