@@ -135,7 +135,13 @@ export class StateMachine {
     const statusOf = registered.find(application => application.statusOf)?.statusOf
     const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel, statusOf)
     const producers = new Producers(store, () => this.history.recoveredAt)
-    const groups = new GroupMachine(new GroupRegistry(store), topics, hash, () => this.level)
+    const groups = new GroupMachine(
+      new GroupRegistry(store),
+      topics,
+      hash,
+      () => this.level,
+      () => this.history.recoveryId,
+    )
     const rules = (): readonly TopicRules[] => this.applications.rules
     const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level, rules)
     const applications = new Applications(registered, {

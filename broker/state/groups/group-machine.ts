@@ -21,7 +21,7 @@ import { type Claim, claimKey } from './claim.ts'
 import { memberCount } from './classic.ts'
 import { ClassicMachine } from './classic-machine.ts'
 import type { ClassicOffset, GroupCommand, GroupCommit } from './commands.ts'
-import { committed, isExpired, type Member, membersOf } from './group.ts'
+import { committed, isConsumerGroup, isExpired, type Member, membersOf } from './group.ts'
 import { groupEpochOf } from './member-epoch.ts'
 import { canUpgrade, upgrade } from './migration.ts'
 import { reachesEnd, readablePartitions } from './reading-epoch.ts'
@@ -46,6 +46,8 @@ export class GroupMachine {
   private readonly topics: TopicRegistry
   private readonly hash: StateHash
   private readonly level: () => number
+  /** The id of the last timeline that began with a recovery. */
+  private readonly recoveryId: () => number | undefined
   /** Groups to rebalance at the end of the entry; undefined if each command rebalances immediately. */
   private deferred: Set<BalancedGroup> | undefined
   readonly classic: ClassicMachine
@@ -55,7 +57,9 @@ export class GroupMachine {
     topics: TopicRegistry,
     hash: StateHash,
     level: () => number,
+    recoveryId: () => number | undefined,
   ) {
+    this.recoveryId = recoveryId
     this.registry = registry
     this.topics = topics
     this.hash = hash
@@ -203,20 +207,27 @@ export class GroupMachine {
   }
 
   /**
-   * Removes Kafka's clients from their groups at a recovery. Their assignments and positions may be from the lost
-   * entries, so they must join again and continue at the committed offsets.
+   * Fences all members at a recovery. Their assignments and positions may be from the lost entries, so they must
+   * continue at the committed offsets. The SDK does so in a new generation, but Kafka's clients must join again.
    */
-  removeKafkaMembers(context: ApplyContext): void {
+  fenceMembers(context: ApplyContext): void {
     for (const group of this.registry.inOrder()) {
-      const members = membersOf(group).filter(member => this.isKafkaMember(member))
-      // With `group.protocol=consumer`, a client keeps its member id, so only the epoch fences its earlier commits.
-      if (group.hadKafkaMember && group.generation < 2 ** 30) {
-        group.generation += lostGenerations
-        this.changed(group)
-      }
-      if (members.length > 0) this.leave(group, members, context)
       this.classic.removeMembers(group, context)
+      if (!isConsumerGroup(group)) continue
+      this.skipLostGenerations(group)
+      for (const claim of group.claims.values()) claim.generation = group.generation
+      this.notifyAll(group)
+      this.changed(group)
+      const members = membersOf(group).filter(member => this.isKafkaMember(member))
+      if (members.length > 0) this.leave(group, members, context)
     }
+  }
+
+  /** A client can keep its member id, so only the generation fences it. The random part separates two restores. */
+  private skipLostGenerations(group: BalancedGroup): void {
+    const random = this.recoveryId()
+    if (random === undefined || group.generation >= 2 ** 30) return
+    group.generation += lostGenerations + (random % lostGenerations)
   }
 
   /** Like {@link checkCommit}, but also rejects a duplicate. For commits that are atomic with other changes. */
@@ -339,6 +350,8 @@ export class GroupMachine {
     const rejection = this.checkJoin(command, known)
     if (rejection !== undefined) return rejection
     const group = known ?? this.registry.create(name, assignor, time)
+    // The group may have had members in the lost entries.
+    if (group.generation === 0 && memberCount(group) === 0) this.skipLostGenerations(group)
     if (group.classic !== undefined && group.classic.members.size > 0) {
       upgrade(group, group.classic, { registry: this.registry, topics: this.topics }, time)
       this.scheduleRebalance(group, time)

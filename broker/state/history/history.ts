@@ -83,6 +83,11 @@ export class History {
     return this.row.recoveredAt
   }
 
+  /** The id of the last timeline whose predecessor may have lost entries. */
+  get recoveryId(): number | undefined {
+    return this.timelines.findLast(({ cause }) => cause !== undefined && cause !== 'promotion')?.id
+  }
+
   /** Whether a broker has run on this copy before. */
   hasCopy(copyId: string): boolean {
     return this.row.copies.some(([, id]) => id === copyId)

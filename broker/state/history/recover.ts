@@ -108,7 +108,7 @@ function fenceClients(
 ): void {
   history.markRecovered(context.effectLsn)
   transactions.interrupt(context)
-  groups.removeKafkaMembers(context)
+  groups.fenceMembers(context)
 }
 
 /** The random part separates two restores of the same copy. */

@@ -15,7 +15,7 @@ import {
   wrongGroupKind,
 } from '../decisions.ts'
 import type { BatchSummary } from '../entry/batch-summary.ts'
-import { longRunLevel } from '../feature-level.ts'
+import { longRunLevel, timelinesLevel } from '../feature-level.ts'
 import { isShareGroupName } from '../group-kind.ts'
 import type { ProducerMachine } from '../producers/producer-machine.ts'
 import type { Producer } from '../producers/producers.ts'
@@ -127,6 +127,12 @@ export class TransactionMachine {
     if (!decision.ok) return decision
     this.fenced(Number(decision.result?.producerId), context)
     if (producers.get(before)?.recovery === 'replaced') this.remove(before, context)
+    const transaction = this.registry.get(before)
+    // A retry by the fenced client would otherwise get the new identity.
+    if (transaction?.former !== undefined && this.deps.level() >= timelinesLevel) {
+      transaction.former = undefined
+      this.registry.changed(transaction)
+    }
     return decision
   }
 

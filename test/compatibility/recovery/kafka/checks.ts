@@ -2,9 +2,9 @@
 
 import type { ClientContext, RecoveryEvent } from '../types.ts'
 
-/** False if the broker cannot tell the event from a crash. Kafka's clients, unlike the SDK, then cannot either. */
+/** False if the broker cannot tell the event from a lossless one. Kafka's clients then cannot either. */
 export function isKnownToBroker({ name }: RecoveryEvent): boolean {
-  return name !== 'disk-rollback'
+  return name !== 'disk-rollback' && name !== 'forced-primary'
 }
 
 /** The committed values of a topic. */

@@ -61,7 +61,7 @@ export class LossyLog {
   }
 
   private open(recovery?: Recovery): void {
-    const seed = ++this.timelines * 2 ** 20
+    const seed = ++this.timelines * 1_000_003
     this.session = this.machine.applied
     this.sequence = 0
     this.append(-1, 0, [

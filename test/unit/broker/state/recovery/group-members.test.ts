@@ -1,4 +1,4 @@
-// A recovery removes Kafka's clients from their groups, and fences their epochs.
+// A recovery fences the generations of all group members, and removes Kafka's clients.
 
 import { expect, it } from 'vitest'
 import type { Decision } from '../../../../../broker/state/commands.ts'
@@ -54,3 +54,19 @@ it('removes classic members at a recovery, but not at a restart', async () => {
   await log.restart()
   expect(commit(log, 'm', 1)).toMatchObject({ code: 'UNKNOWN_MEMBER' })
 })
+
+it.each(['has survived', 'was lost'])(
+  'gives an SDK member a new generation at each restore if its group %s',
+  async fate => {
+    const log = new LossyLog()
+    const generations = new Set<number | undefined>()
+    for (let restores = 0; restores < 3; restores++) {
+      join(log, 'sdk', false)
+      const [claim] = log.machine.groups.registry.byName.get(group)?.claims.values() ?? []
+      generations.add(claim?.generation)
+      log.recover('copy', log.start + (fate === 'was lost' ? 0 : 1))
+      await log.restart()
+    }
+    expect(generations.size).toBe(3)
+  },
+)
