@@ -140,7 +140,7 @@ export class StateMachine {
       topics,
       hash,
       () => this.level,
-      () => this.history.recoveryId,
+      () => this.history.findRecoveryId(topics.restores.size > 0),
     )
     const rules = (): readonly TopicRules[] => this.applications.rules
     const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level, rules)

@@ -46,7 +46,7 @@ export class GroupMachine {
   private readonly topics: TopicRegistry
   private readonly hash: StateHash
   private readonly level: () => number
-  /** The id of the last timeline that began with a recovery. */
+  /** See `History.findRecoveryId`. */
   private readonly recoveryId: () => number | undefined
   /** Groups to rebalance at the end of the entry; undefined if each command rebalances immediately. */
   private deferred: Set<BalancedGroup> | undefined

@@ -83,9 +83,10 @@ export class History {
     return this.row.recoveredAt
   }
 
-  /** The id of the last timeline whose predecessor may have lost entries. */
-  get recoveryId(): number | undefined {
-    return this.timelines.findLast(({ cause }) => cause !== undefined && cause !== 'promotion')?.id
+  /** A random number for the last recovery, if there was one. A snapshot is restored into a log with a new id. */
+  findRecoveryId(hasRestores: boolean): number | undefined {
+    const last = this.timelines.findLast(({ cause }) => cause === 'loss' || cause === 'copy')
+    return last?.id ?? (hasRestores && this.hasBegun ? this.logId : undefined)
   }
 
   /** Whether a broker has run on this copy before. */
