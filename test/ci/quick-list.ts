@@ -40,7 +40,7 @@ const slowTests = testFiles({
   'unit/broker/security': 'authorizer producer-limits state',
   'unit/broker/state': `batch-index checkpoints/faults checkpoints/incremental classic-groups-model entry-heads
     group-restarts groups-model index-cursor lanes large-commit long-row member-steps rows share-delays share-model
-    store-compaction store transactions-model`,
+    store-compaction store transactions-model recovery/producers-model`,
   'unit/broker/tlog': 'formats',
   'unit/client': 'reader/kafka-decoder schema/round-trip-property',
   'unit/loglets': `block/conformance block/cost block/disk-cache block/grouped block/read-ahead block/requests checksums

@@ -55,6 +55,7 @@ public class RecoveryDriver {
     if (producers.containsKey(name)) producers.get(name).close(Duration.ZERO);
     Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", bootstrap));
     config.put("enable.idempotence", !mode.equals("plain"));
+    config.putAll(Map.of("max.block.ms", 600_000, "delivery.timeout.ms", 600_000));
     boolean isTransactional = mode.equals("transactional");
     if (isTransactional) config.putAll(Map.of("transactional.id", name, "transaction.timeout.ms", 600_000));
     producers.put(name, new KafkaProducer<>(config, new StringSerializer(), new StringSerializer()));

@@ -1,5 +1,5 @@
 // Runs a Kafka library in one process, which all of its clients in an event share. The libraries have their defaults,
-// except that consumers start at `earliest` and transactions do not time out. Commands run concurrently:
+// except that consumers start at `earliest` and timeouts allow for a slow event. Commands run concurrently:
 //
 //   stdin    REQUEST open NAME plain|idempotent|transactional     NAME is also the transactional id
 //            REQUEST send NAME TOPIC VALUE
