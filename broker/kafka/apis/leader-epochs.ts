@@ -1,5 +1,6 @@
-// OffsetForLeaderEpoch (KIP-320), with which consumers detect log truncation after a leader change. Acknowledged
-// records are never truncated here, so each partition has a single epoch, 0, which ends at the end of the partition.
+// OffsetForLeaderEpoch (KIP-320), with which consumers detect log truncation after a leader change. Each partition
+// has a single epoch, 0, which ends at the end of the partition. A recovery does not raise it, because librdkafka
+// ignores a leader with a lower epoch than it has seen, as another log or an older copy would report.
 
 import { offsetForLeaderEpoch as api } from '../../../wire/kafka/messages/records.ts'
 import { defineHandler, reportError } from '../api-handler.ts'
