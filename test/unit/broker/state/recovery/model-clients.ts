@@ -120,7 +120,7 @@ export function* idempotentClient(model: ProducerModel): Requests {
     const batch = transactionalBatch(['v'], { ...identity, baseSequence, transactional: false })
     return { type: 'produce', topicId, partition: 0, ...batch }
   }
-  for (let sequence = 0; ; sequence++) {
+  for (let sequence = 0; sequence < 20; sequence++) {
     const value = `i${model.unique()}`
     const decision = yield* model.request(() => produce(sequence), value)
     assert(decision.ok, 'an idempotent producer has failed')

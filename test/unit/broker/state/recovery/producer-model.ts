@@ -26,6 +26,9 @@ export class ProducerModel {
   readonly log = new LossyLog()
   readonly rng: Rng
   recoveries = 0
+  /** Whether a client is about to end its transaction, and the position after the last end. Recoveries favor both. */
+  isEnding = false
+  lastEnd = this.log.start
   private batches: StoredBatch[] = []
   /** The first initializations of clients, and the producer ids that the log has issued. */
   private starts: { readonly lsn: number; readonly name: string; readonly client: number }[] = []
@@ -53,9 +56,11 @@ export class ProducerModel {
   /** Sends a request until its response is not lost. `value` names the record of a batch. */
   *request(create: () => Command, value = ''): Requests<Decision> {
     for (;;) {
+      this.isEnding = create().type === 'endTransaction'
       yield
       const command = create()
       const decision = this.log.propose(command)
+      if (command.type === 'endTransaction') this.lastEnd = this.log.machine.applied
       if (command.type === 'produce' && decision.ok && decision.duplicate !== true) {
         const {
           partition,

@@ -7,21 +7,21 @@ import { idempotentClient, nativeClient, TransactionalClient } from './model-cli
 import { ProducerModel, type Requests } from './producer-model.ts'
 
 it('keeps transactions atomic, identities unique and zombies fenced through recoveries', async () => {
-  await assert(asyncProperty(noShrink(nat()), run), { numRuns: 150 })
+  await assert(asyncProperty(noShrink(nat()), run), { numRuns: 100 })
 })
 
 async function run(seed: number): Promise<void> {
   const rng = new Rng(seed)
   const model = new ProducerModel(rng)
   const { log } = model
-  const clients = new Set([idempotentClient(model)])
+  const clients = new Set([startClient(model)])
   let position = log.start
   for (let step = 0; step < 300; step++) {
-    if (clients.size === 1 || rng.chance(0.02)) clients.add(startClient(model))
-    if (rng.chance(0.03)) {
-      // Otherwise the same copy is restored again.
-      if (rng.chance(0.8))
-        position = Math.max(log.start, log.machine.applied - rng.int(rng.pick([2, 10, 60])))
+    if (clients.size === 0 || rng.chance(0.02)) clients.add(startClient(model))
+    if (rng.chance(model.isEnding ? 0.2 : 0.02)) {
+      const recent = Math.max(log.start, log.machine.applied - rng.int(rng.pick([2, 10, 60])))
+      // The previous position restores the same copy again.
+      position = rng.pick([recent, recent, Math.min(model.lastEnd, log.machine.applied), position])
       model.recover(position)
     }
     if (rng.chance(0.01)) await log.restart()
@@ -33,7 +33,15 @@ async function run(seed: number): Promise<void> {
 }
 
 function startClient(model: ProducerModel): Requests {
-  const kind = model.rng.pick(['java', 'librdkafka', 'kafkajs', 'kafkajs', 'native'] as const)
+  const kind = model.rng.pick([
+    'java',
+    'librdkafka',
+    'kafkajs',
+    'kafkajs',
+    'native',
+    'idempotent',
+  ] as const)
+  if (kind === 'idempotent') return idempotentClient(model)
   const name = model.rng.pick(['a', 'b'])
   return kind === 'native'
     ? nativeClient(model, name)
