@@ -62,7 +62,7 @@ export function rejectLateAssumeLoss(
   throw invalidConfig(
     `the mirror was already promoted without a gap, at position ${promotion.position}`,
     'assumeLoss',
-    'start without --assume-loss; to make offsets jump now, start with it on a copy of the bucket',
+    'start without --assume-loss; to make offsets jump now, pass it once without --promote',
   )
 }
 

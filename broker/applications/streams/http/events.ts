@@ -9,6 +9,7 @@ import type { ApplicationRequest, TopicState } from '../../../application-api.ts
 import { contentTypeOf, isJson, isText } from '../content.ts'
 import { streamKeys } from '../state/stream-topics.ts'
 import { EventText } from './event-text.ts'
+import { formatOffset } from './offsets.ts'
 import {
   contentOf,
   nextCursor,
@@ -17,7 +18,6 @@ import {
   waitForChange,
   wholeCharacters,
 } from './pages.ts'
-import { formatOffset } from './protocol.ts'
 
 /** The `id` of the last event of a closed stream. */
 export const finalEventId = 'closed'
@@ -40,7 +40,7 @@ export async function sendEvents(
   const encoding = text !== undefined || isJson(contentType) ? 'utf8' : 'base64'
   const encode = ({ values }: Page): string =>
     values.length === 0 ? '' : contentOf(stream, values).toString(encoding)
-  const idField = (offset: number): string => `id:${formatOffset(stream.id, offset)}\n`
+  const idField = (offset: number): string => `id:${formatOffset(http, stream.id, offset)}\n`
   const cursor = nextCursor(http, previousCursor)
   const endsAt = clock.now() + connectionMs
   http.startEvents(`${idField(from)}\n`, {
@@ -54,7 +54,7 @@ export async function sendEvents(
       const id = idField(whole.next)
       const dataEvent = data === '' ? '' : id + (await runSliced(formatDataEvent(data)))
       const controlId = whole.isLast ? `id:${finalEventId}\n` : id
-      await http.write(dataEvent + controlId + formatControlEvent(stream, whole, cursor))
+      await http.write(dataEvent + controlId + formatControlEvent(http, stream, whole, cursor))
       at = whole.next
       const seen = page.isUpToDate ? page.next : at
       if (whole.isLast || !(await waitForMore(http, stream, seen, endsAt))) break
@@ -100,10 +100,15 @@ export function* formatDataEvent(text: string): Generator<void, string> {
   return `${event}\n\n`
 }
 
-function formatControlEvent(stream: TopicState, page: Page, streamCursor: string): string {
+function formatControlEvent(
+  http: ApplicationRequest,
+  stream: TopicState,
+  page: Page,
+  streamCursor: string,
+): string {
   const streamFailed = stream.config[streamKeys.reason]
   const control = {
-    streamNextOffset: formatOffset(stream.id, page.next),
+    streamNextOffset: formatOffset(http, stream.id, page.next),
     ...(page.isUpToDate && { upToDate: true }),
     ...(page.isLast ? { streamClosed: true, streamFailed } : { streamCursor }),
   }

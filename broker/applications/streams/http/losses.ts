@@ -6,18 +6,19 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { streamNameOf } from '../../../../wire/streams.ts'
 import type { ApplicationRequest, TopicState } from '../../../application-api.ts'
 import { partitionOfStream } from '../directory.ts'
-import { formatOffset } from './protocol.ts'
+import { formatOffset } from './offsets.ts'
 
 /** The offsets `[start, end)` from `from` on that precede the next jump. @throws OFFSET_TRIMMED */
 export function findReadableRange(
-  { context, query }: ApplicationRequest,
+  http: ApplicationRequest,
   stream: TopicState,
   from: number,
 ): { readonly start: number; readonly end: number } {
+  const { context, query } = http
   const jumps = context.broker.jumpsOf(partitionOfStream(stream)).filter(([, end]) => end > from)
   const [, lastEnd] = jumps.at(-1) ?? []
   if (lastEnd !== undefined && new URLSearchParams(query).get('lost') !== 'skip') {
-    const offset = formatOffset(stream.id, lastEnd)
+    const offset = formatOffset(http, stream.id, lastEnd)
     throw new LogloomError(
       'OFFSET_TRIMMED',
       `stream ${streamNameOf(stream.name)} was open when the log lost its latest writes, and may lack values`,

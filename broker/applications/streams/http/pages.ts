@@ -58,7 +58,12 @@ export async function readPage(
     else if (offset === end) return pageOf(stream, values, end)
     else if (values.length > 0)
       return { ...pageOf(stream, values, offset as number), isBeforeGap: true }
-    else throw gone(stream, `cannot be read at value ${from}, which is ${gap as string}`)
+    else
+      throw gone(
+        stream,
+        `cannot be read at value ${from}, which is ${gap as string}`,
+        'use offset=now to read only new values',
+      )
   }
   return pageOf(stream, values, reply['next'] as number)
 }

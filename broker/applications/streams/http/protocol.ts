@@ -12,6 +12,7 @@ import {
   type TopicState,
 } from '../../../application-api.ts'
 import { streamKeys, streamStateOf } from '../state/stream-topics.ts'
+import { formatOffset } from './offsets.ts'
 
 export const pathPrefix = '/v1/stream/'
 
@@ -55,21 +56,6 @@ export function uintHeader(
   )
 }
 
-export function formatOffset(topicId: number, offset: number): string {
-  return `${String(topicId).padStart(10, '0')}_${String(offset).padStart(16, '0')}`
-}
-
-/** @throws INVALID_REQUEST */
-export function parseOffset(text: string): { readonly topicId: number; readonly offset: number } {
-  const [, topicId, offset] = /^(\d{10})_(\d{16})$/.exec(text) ?? []
-  if (Number.isSafeInteger(Number(offset)))
-    return { topicId: Number(topicId), offset: Number(offset) }
-  throw badRequest(
-    `${JSON.stringify(text.slice(0, 60))} is not an offset`,
-    'use -1, now, or the Stream-Next-Offset of an earlier response',
-  )
-}
-
 /** The protocol cannot say that a stream has failed, so this is an extension. The value is percent-encoded. */
 export function closedHeaders(topic: TopicState): Headers {
   const reason = streamStateOf(topic) === 'failed' ? topic.config[streamKeys.reason] : undefined
@@ -90,14 +76,14 @@ export function sendStatus(
 }
 
 /** The content is gone for good, so a client must not retry. */
-export function gone({ name }: TopicState, problem: string): LogloomError {
+export function gone({ name }: TopicState, problem: string, hint: string): LogloomError {
   const message = `stream ${streamNameOf(name)} ${problem}`
-  return new LogloomError('OFFSET_TRIMMED', message, { topic: name }, { hint: '' })
+  return new LogloomError('OFFSET_TRIMMED', message, { topic: name }, { hint })
 }
 
 /** Sends an error for which the protocol has its own status or headers. @throws any other */
 export function sendProtocolError(http: ApplicationRequest, error: unknown): Promise<void> {
-  const mapped = error instanceof LogloomError ? statusOf(error) : undefined
+  const mapped = error instanceof LogloomError ? statusOf(http, error) : undefined
   if (mapped === undefined || http.response.headersSent) throw error
   const [status, headers = {}] = mapped
   const { context, message, response } = http
@@ -109,16 +95,15 @@ export function sendProtocolError(http: ApplicationRequest, error: unknown): Pro
   return sendError(context.broker.clock, message, response, error as LogloomError, status)
 }
 
-function statusOf({
-  code,
-  details,
-  retriable,
-}: LogloomError): readonly [number, Headers?] | undefined {
+function statusOf(
+  http: ApplicationRequest,
+  { code, details, retriable }: LogloomError,
+): readonly [number, Headers?] | undefined {
   const { actual, end, expected, producerEpoch, topicId } = details
   const gap = { 'producer-expected-seq': String(expected), 'producer-received-seq': String(actual) }
   switch (code) {
     case 'STREAM_CLOSED': {
-      const offset = formatOffset(Number(topicId), Number(end))
+      const offset = formatOffset(http, Number(topicId), Number(end))
       return [409, { 'stream-closed': 'true', 'stream-next-offset': offset }]
     }
     case 'PRODUCER_FENCED':

@@ -15,6 +15,7 @@ import { currentStream, partitionOfStream } from '../directory.ts'
 import { describeStream } from '../service.ts'
 import { catchUpEnd, sendCatchUp } from './catch-up.ts'
 import { finalEventId, sendEvents } from './events.ts'
+import { findCopySuffix, formatOffset, isReused, parseOffset } from './offsets.ts'
 import {
   contentOf,
   nextCursor,
@@ -24,18 +25,11 @@ import {
   waitForChange,
   wholeCharacters,
 } from './pages.ts'
-import {
-  closedHeaders,
-  formatOffset,
-  gone,
-  type Headers,
-  headerOf,
-  parseOffset,
-  sendStatus,
-} from './protocol.ts'
+import { closedHeaders, gone, type Headers, headerOf, sendStatus } from './protocol.ts'
 
 /** Below the idle timeout of common proxies. */
 const longPollMs = 15_000
+const startOver = 'discard what was read, and read again with offset=-1'
 /**
  * Browsers revalidate each time, so a deletion or a revoked permission applies at once. Shared caches store nothing.
  */
@@ -46,7 +40,7 @@ export async function head(http: ApplicationRequest, topic: string): Promise<voi
   const { contentType, endOffset, expiresAt, state, ttlMs } = describeStream(stream)
   sendStatus(http, 200, {
     'content-type': contentType,
-    'stream-next-offset': formatOffset(stream.id, endOffset),
+    'stream-next-offset': formatOffset(http, stream.id, endOffset),
     ...(ttlMs !== undefined && { 'stream-ttl': String(Math.ceil(ttlMs / 1000)) }),
     ...(expiresAt !== undefined && { 'stream-expires-at': new Date(expiresAt).toISOString() }),
     ...(state !== 'open' && closedHeaders(stream)),
@@ -78,7 +72,13 @@ async function read(
   const position = offset === '-1' || offset === 'now' ? undefined : parseOffset(offset)
   const stream = await find(http, topic, 'read')
   if (position !== undefined && position.topicId !== stream.id)
-    throw gone(stream, 'was deleted and recreated since it had this offset')
+    throw gone(stream, 'was deleted and recreated since it had this offset', startOver)
+  if (position !== undefined && isReused(http, position))
+    throw gone(
+      stream,
+      'was restored from a copy that lacks the values before this offset',
+      startOver,
+    )
   const end = partitionOfStream(stream).next
   const from = position?.offset ?? (offset === 'now' ? end : beginningOf(stream))
   // A live read restarts the TTL only when it gets values, because a reader that waits repeats its request forever.
@@ -97,14 +97,14 @@ async function read(
     live === undefined && page.values.length > 0 && !page.isUpToDate && page.isBeforeGap !== true
   const last = hasMore ? catchUpEnd(http, stream, page) : page
   const headers: Headers = {
-    'stream-next-offset': formatOffset(stream.id, last.next),
+    'stream-next-offset': formatOffset(http, stream.id, last.next),
     ...(last.isUpToDate && { 'stream-up-to-date': 'true' }),
     ...(last.isLast && closedHeaders(stream)),
     ...(live !== undefined && !last.isLast && { 'stream-cursor': nextCursor(http, cursor) }),
   }
   if (live !== undefined && page.values.length === 0) return sendStatus(http, 204, headers)
   if (offset !== 'now') {
-    const etag = etagOf(stream, from, last)
+    const etag = etagOf(stream, from, last, findCopySuffix(http, stream.id, last.next))
     Object.assign(headers, { etag, 'cache-control': cacheControl })
     const known = headerOf(http, 'if-none-match')?.split(',') ?? []
     if (known.some(each => each.trim().replace(/^W\//, '') === etag))
@@ -136,9 +136,9 @@ async function find(
 }
 
 /** A cached response that is up to date must not stand in for one that is not, nor an open one for a closed one. */
-function etagOf({ id, createdAt }: TopicState, from: number, page: Page): string {
+function etagOf({ id, createdAt }: TopicState, from: number, page: Page, copy: string): string {
   const suffix = page.isLast ? ':c' : page.isUpToDate ? '' : ':m'
-  return `"${id}.${createdAt}:${from}:${page.next}${suffix}"`
+  return `"${id}.${createdAt}:${from}:${page.next}${copy}${suffix}"`
 }
 
 /** The protocol requires that unknown parameters are ignored. @throws INVALID_REQUEST */

@@ -28,9 +28,10 @@ import {
 import type { AppendResult, Writer } from '../state/commands.ts'
 import { isClosedStream } from '../state/stream-topics.ts'
 import { readBody, splitBody } from './body.ts'
+import { formatOffset } from './offsets.ts'
 import type { ProducerOrder } from './producer-order.ts'
 import type { ProducerRetries } from './producer-retries.ts'
-import { formatOffset, headerOf, pathPrefix, sendStatus, uintHeader } from './protocol.ts'
+import { headerOf, pathPrefix, sendStatus, uintHeader } from './protocol.ts'
 
 /** What the requests of idempotent producers share. */
 export interface Producers {
@@ -75,7 +76,7 @@ export async function put(http: ApplicationRequest, topic: string): Promise<void
   sendStatus(http, created ? 201 : 200, {
     ...(created && { location: locationOf(http, topic) }),
     'content-type': contentTypeOf(stream),
-    'stream-next-offset': formatOffset(stream.id, partitionOfStream(stream).next),
+    'stream-next-offset': formatOffset(http, stream.id, partitionOfStream(stream).next),
     ...(isClosed && { 'stream-closed': 'true' }),
   })
 }
@@ -98,7 +99,7 @@ export async function post(
     ? await appendInOrder(http, { ...headers, writer }, producers)
     : await appendBody(http, headers, await readBody(http))
   sendStatus(http, writer !== undefined && hasBody && !duplicate ? 200 : 204, {
-    'stream-next-offset': formatOffset(topicId, endOffset),
+    'stream-next-offset': formatOffset(http, topicId, endOffset),
     ...(state !== 'open' && { 'stream-closed': 'true' }),
     ...(writer !== undefined &&
       sequence !== null && {

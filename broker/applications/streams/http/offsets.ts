@@ -1,0 +1,59 @@
+// The offsets of the Durable Streams protocol, which are opaque to clients and sort as text.
+//
+//   TOPIC_ID _ OFFSET [ _ TIMELINE ]
+//
+// A stream that continues on a copy of the log may reuse offsets. Those that follow the copy name its timeline, so that
+// a reader of the original cannot resume among other values.
+
+import { type ApplicationRequest, badRequest } from '../../../application-api.ts'
+
+export interface StreamOffset {
+  readonly topicId: number
+  readonly offset: number
+  /** Empty if it has no timeline. */
+  readonly suffix: string
+}
+
+export function formatOffset(http: ApplicationRequest, topicId: number, offset: number): string {
+  const digits = `${String(topicId).padStart(10, '0')}_${String(offset).padStart(16, '0')}`
+  return digits + findCopySuffix(http, topicId, offset)
+}
+
+/** @throws INVALID_REQUEST */
+export function parseOffset(text: string): StreamOffset {
+  const [, topicId, offset, suffix = ''] = /^(\d{10})_(\d{16})(_[0-9a-z]{1,10})?$/.exec(text) ?? []
+  if (Number.isSafeInteger(Number(offset))) {
+    return { topicId: Number(topicId), offset: Number(offset), suffix }
+  }
+  throw badRequest(
+    `${JSON.stringify(text.slice(0, 60))} is not an offset`,
+    'use -1, now, or the Stream-Next-Offset of an earlier response',
+  )
+}
+
+/** Whether the value before the offset is not the one that its client has read. */
+export function isReused(
+  http: ApplicationRequest,
+  { topicId, offset, suffix }: StreamOffset,
+): boolean {
+  const expected = findCopySuffix(http, topicId, offset)
+  // The log may have forgotten the timeline of an old copy.
+  return expected !== '' && expected !== suffix
+}
+
+/** Names the last copy between the stream's creation and the value before `offset`, if there is one. */
+export function findCopySuffix(
+  { context: { broker } }: ApplicationRequest,
+  topicId: number,
+  offset: number,
+): string {
+  const stream = broker.topicById(topicId)
+  const [state, created = 0] = [stream?.partitions[0], stream?.epochs[0]?.lsn]
+  if (state === undefined || offset <= state.start || broker.history.recoveredAt < created)
+    return ''
+  const [entry] = broker.entriesFrom(state, offset - 1)
+  const copy = broker.history.timelines.findLast(
+    ({ cause, start }) => cause === 'copy' && created < start && start < (entry?.effectLsn ?? 0),
+  )
+  return copy === undefined ? '' : `_${copy.id.toString(36)}`
+}
