@@ -24,7 +24,7 @@ export function parseResumedStart(frame: Frame): ResumedStart | undefined {
   return { offset: uint(from, 'offset'), token: timelineField(from), isStrict }
 }
 
-/** Checks the offset of a resume token. Its client detects another topic by the id. @throws HISTORY_CHANGED */
+/** Checks the offset of a resume token. Its client detects a recreated topic. @throws HISTORY_CHANGED, UNKNOWN_TOPIC */
 export async function checkStoredOffset(
   broker: Pick<BrokerCore, 'applied' | 'findDivergence' | 'findResumePoint' | 'fresh' | 'history'>,
   { offset, token }: Omit<ResumedStart, 'isStrict'>,
@@ -32,8 +32,14 @@ export async function checkStoredOffset(
   state: PartitionState,
   fresh: CatchUp = () => broker.fresh(),
 ): Promise<void> {
-  if (token.logId !== broker.history.logId || offset <= state.start) return
   if (token.start >= broker.applied || offset > state.next) await fresh()
+  if (token.logId !== broker.history.logId) {
+    const message = `topic ${topic.name} was deleted and recreated, or restored: the resume token is from another log`
+    const hint =
+      "read it with from: 'beginning'; after a restore, remove topicId from the parsed token"
+    throw new LogloomError('UNKNOWN_TOPIC', message, { topic: topic.name }, { hint })
+  }
+  if (offset <= state.start) return
   const { absentFrom } = findFork(broker.history, token)
   const isNewerTopic = (topic.epochs[0]?.lsn ?? 0) >= absentFrom
   if (isNewerTopic || absentFrom === Number.POSITIVE_INFINITY) return

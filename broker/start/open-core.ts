@@ -188,7 +188,8 @@ export async function openCore(
     nodeId,
     // With `storage`, the directory is only a cache.
     directoryCopyId: settings.storage === '' ? directory?.origin.copyId : undefined,
-    firstTopicId: randomInt(2 ** 14, 2 ** 20),
+    // Tests use brokers without a directory, and may expect the same ids in each run.
+    firstTopicId: directory === undefined ? 1 : randomInt(2 ** 14, 2 ** 20),
     settings: {
       ...settings,
       shared: cluster !== undefined,

@@ -233,7 +233,7 @@ export const listTopics: OpHandler<'listTopics'> = async (context, _request, { a
     partitions: topic.partitions.length,
     // Deleted records of the first batch are still stored in it.
     records: sum(topic, p =>
-      Math.min(p.records, context.broker.lagRecords(topic.id, p.partition, p.start)),
+      Math.min(p.records, p.next - p.start - context.broker.countSkipped(p, p.start, p.next)),
     ),
     bytes: sum(topic, p => p.bytes),
     ...impliedFields(context, topic, 'listTopics'),
