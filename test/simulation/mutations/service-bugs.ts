@@ -7,8 +7,8 @@ export const serviceBugs: readonly PlantedBug[] = [
     name: 'service: a position without a read barrier',
     file: 'broker/service/admin/log-admin.ts',
     find: `  await broker.fresh()
-  return { position: broker.applied }`,
-    replace: `  return { position: broker.applied }`,
+  return { position: broker.snapshotPosition }`,
+    replace: `  return { position: broker.snapshotPosition }`,
     scenario: 'records',
   },
   {

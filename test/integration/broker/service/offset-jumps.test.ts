@@ -137,9 +137,9 @@ it.each([5, 2 ** 32])(
       const admin = client.admin()
       const { offset } = await client.producer().send('t', { value: 'kept' })
       await admin.deleteRecords('t', 0, offset)
-      expect(await admin.describeGroup('q')).toMatchObject({ partitions: [{ expired: 1 }] })
+      expect(await admin.describeShareGroup('q')).toMatchObject({ partitions: [{ expired: 1 }] })
       await takeOne(client)
-      expect(await admin.describeGroup('q')).toMatchObject({ partitions: [{ expired: 1 }] })
+      expect(await admin.describeShareGroup('q')).toMatchObject({ partitions: [{ expired: 1 }] })
     })
   },
 )
