@@ -72,8 +72,9 @@ function requestsBothAcks({ acks, isPaused }: MirrorConfig): boolean {
   return acks === 'both' && isPaused !== true
 }
 
-function withoutEnforcement({ enforcedAfter: _, ...config }: MirrorConfig): MirrorConfig {
-  return config
+function withoutEnforcement(config: MirrorConfig): MirrorConfig {
+  const { enforcedAfter: _, ...asynchronous } = config
+  return asynchronous
 }
 
 function withMirror(

@@ -185,7 +185,8 @@ async function attach(
 async function remove(options: MirrorAdminOptions): Promise<void> {
   const { log } = options
   const id = (await log.refresh()).mirror?.id
-  while (id !== undefined && log.chain.mirror?.id === id) {
+  if (id === undefined) return
+  while (log.chain.mirror?.id === id) {
     await log.changeMirror(latest => {
       if (latest?.id !== id) return latest
       // A synchronous mirror is paused first, so that acks wait until it is notified.

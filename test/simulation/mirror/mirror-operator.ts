@@ -83,8 +83,8 @@ export class MirrorOperator {
       await driver.sleep(1000)
       this.seePositions()
     } else if (ending !== 'handover') {
-      const outage = ending === 'forced' && this.bucket.outage(driver, 5000)
-      await Promise.all([outage, this.change({ action: 'pause' })])
+      this.bucket.isPartitioned = ending === 'forced'
+      await this.change({ action: 'pause' })
     }
     reached(`ending: ${ending}`)
   }

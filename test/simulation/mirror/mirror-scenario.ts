@@ -168,7 +168,7 @@ class MirrorRun {
       const process = new Process(world)
       const registry = new LogletRegistry([bucketProvider(world, process, this.buckets)])
       const common = { registry, clock: process, random: rng }
-      const metaStore = bucket.openMetaStore(process)
+      const metaStore = bucket.openMetaStore(process, true)
       const readChain = async (): Promise<Chain> => {
         const chain = decodeChain((await metaStore.read()).value as Uint8Array)
         if (chain.mirrorOf?.previous !== undefined) this.count('promoted the previous copy')

@@ -31,6 +31,8 @@ export class SimBucket {
   readonly faults: StoreFaults
   metaStore = new SimMetaStore()
   requests = 0
+  /** Only a promotion can reach the metastore. */
+  isPartitioned = false
   private readonly world: World
   private readonly store = new SimBlockStore({ blockBytes: 20_000 })
   private usualRefusals: number
@@ -51,6 +53,7 @@ export class SimBucket {
 
   /** Ends all faults. */
   heal(): void {
+    this.isPartitioned = false
     this.usualRefusals = 0
     Object.assign(this.faults, { refused: 0, lost: 0, late: 0 })
   }
@@ -83,14 +86,14 @@ export class SimBucket {
   }
 
   /** The metastore, as one process sees it. A write takes effect even if its response is lost. */
-  openMetaStore(process: Process): MetaStore {
+  openMetaStore(process: Process, isPromotion = false): MetaStore {
     const { faults } = this
     const { rng } = this.world
     const request = async <T>(work: () => Promise<T>): Promise<T> => {
       const unavailable = new MetaStoreUnavailableError(`${this.spec} did not respond`)
       this.requests++
       await process.latency(2 * faults.delayMs)
-      if (rng.chance(faults.refused)) throw unavailable
+      if (rng.chance(faults.refused) || (this.isPartitioned && !isPromotion)) throw unavailable
       const result = await work()
       await process.latency(2 * faults.delayMs)
       if (rng.chance(faults.lost)) throw unavailable

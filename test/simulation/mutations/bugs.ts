@@ -302,9 +302,9 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'state: a lost range does not raise the offsets',
-    file: 'broker/state/state-machine.ts',
-    find: `span: lostOffsets,`,
-    replace: `span: 0,`,
+    file: 'broker/state/history/recover.ts',
+    find: 'appendJump(partition, span,',
+    replace: 'appendJump(partition, 0,',
     scenario: 'broker',
   },
   {

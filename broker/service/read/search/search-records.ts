@@ -92,7 +92,6 @@ export const searchRecords: OpHandler<'searchRecords'> = async (context, request
 
 const closingError = (): LogloomError =>
   new LogloomError('SHUTTING_DOWN', 'the connection is closing')
-const lengthOf = ({ from, to }: OffsetRange): number => to - from
 const isNotEmpty = ({ from, to }: OffsetRange): boolean => from < to
 const sum = <T>(items: readonly T[], of: (item: T) => number): number =>
   items.reduce((total, item) => total + of(item), 0)
