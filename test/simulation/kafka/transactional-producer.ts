@@ -51,6 +51,7 @@ export class TransactionalProducer {
   private readonly coordinator: KafkaClient
   private readonly groupId: string
   private identity: typeof noIdentity & { readonly transactionalId: string }
+  private readonly producerIds = new Set<number>()
   private sequencer: BatchSequencer
   private serial = 0
   private committedSerial = -1
@@ -235,7 +236,8 @@ export class TransactionalProducer {
   }
 
   private adopt({ producerId, producerEpoch }: typeof noIdentity): void {
-    const isNewId = isLowered('producers.epoch') && producerId > this.identity.producerId
+    const isNewId = isLowered('producers.epoch') && !this.producerIds.has(producerId)
+    this.producerIds.add(producerId)
     check(
       isNewId || producerEpoch > this.identity.producerEpoch,
       `epoch ${producerEpoch} was issued again`,

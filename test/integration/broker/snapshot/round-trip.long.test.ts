@@ -127,10 +127,20 @@ describe('a snapshot and its restore', () => {
       const reply = await connection.call('produce', { topic: 'plain', partition: 0, batch })
       expect(reply['offset']).toBe(end)
       const fresh = await connection.call('initProducer', { transactionalId: 'payments' })
-      expect(fresh['producerId']).toBe(old['producerId'])
-      expect(fresh['producerEpoch']).toBeGreaterThan(Number(old['producerEpoch']) + 1)
+      expect(fresh['producerId']).not.toBe(old['producerId'])
+      // The source may have issued this epoch after the snapshot.
+      const producer = {
+        id: old['producerId'],
+        epoch: Number(old['producerEpoch']) + 5,
+        sequence: 0,
+      }
+      const late = connection.call('publish', {
+        producer,
+        records: [{ topic: 'plain', value: 'late' }],
+      })
+      await expect(late).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
       const other = await connection.call('initProducer', {})
-      expect(other['producerId']).toBeGreaterThan(Number(old['producerId']))
+      expect(other['producerId']).not.toBe(old['producerId'])
       const joined = await connection.call('joinGroup', {
         group: 'readers',
         memberId: 'm',
