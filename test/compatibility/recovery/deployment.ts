@@ -118,6 +118,7 @@ export class Deployment {
   async launch(flags: readonly string[], node: BrokerNode = this.nodes[0]): Promise<void> {
     const args = [
       '--sql',
+      '--sql-timeout-ms=150000',
       `--advertised-url=${new URL(node.proxy.url).origin}`,
       `--zookeeper-port=${node.zookeeperPort}`,
       `--proof-key-file=${join(this.directory, 'proof.key')}`,

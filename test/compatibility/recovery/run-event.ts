@@ -58,15 +58,20 @@ async function runSteps(
   event: RecoveryEvent,
   cells: readonly RunningCell[],
 ): Promise<void> {
-  const runAll = (step: keyof RunningClient): Promise<unknown> => {
+  const runEach = async (step: string, work: (cell: RunningCell) => unknown): Promise<void> => {
     const passing = cells.filter(cell => cell.failure === undefined)
-    return Promise.all(passing.map(cell => runStep(cell, step, () => cell.running?.[step]?.())))
+    const first = step === 'resume' ? [] : passing.filter(({ client }) => client.goesFirst?.(event))
+    const runCell = (cell: RunningCell): Promise<void> => runStep(cell, step, () => work(cell))
+    for (const cell of first) await runCell(cell)
+    await Promise.all(passing.filter(cell => !first.includes(cell)).map(runCell))
   }
+  const runAll = (step: keyof RunningClient): Promise<void> =>
+    runEach(step, cell => cell.running?.[step]?.())
   const start = async (cell: RunningCell): Promise<void> => {
     cell.running = await cell.client.start(createContext(deployment, event, cell))
   }
   await deployment.start(event.flags?.(deployment))
-  await Promise.all(cells.map(cell => runStep(cell, 'start', () => start(cell))))
+  await runEach('start', start)
   const run = await event.prepare(deployment)
   await runAll('advance')
   const interrupted = event.isGraceful === true ? [] : deployment.proxies
@@ -81,16 +86,9 @@ async function runSteps(
   await runAll('overtake')
   for (const proxy of deployment.proxies) proxy.mend()
   await runAll('resume')
-  for (const cell of cells) {
-    const {
-      client: { kind },
-      warnings,
-      observations,
-    } = cell
-    await runStep(cell, 'the manual', () =>
-      checkDocumented({ event, kind, warnings }, observations),
-    )
-  }
+  await runEach('the manual', ({ client: { kind }, warnings, observations }) =>
+    checkDocumented({ event, kind, warnings }, observations),
+  )
 }
 
 function createContext(

@@ -42,6 +42,8 @@ export interface RecoveryClient {
   readonly covers?: readonly string[]
   /** False if the combination cannot exist. */
   readonly appliesTo?: (event: RecoveryEvent) => boolean
+  /** It runs each step before the others, so that its old and new ids collide if a counter is rolled back. */
+  readonly goesFirst?: (event: RecoveryEvent) => boolean
   /** Connects, and does the work that precedes the recovery point. */
   readonly start: (context: ClientContext) => Promise<RunningClient>
 }

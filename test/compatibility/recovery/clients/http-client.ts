@@ -24,7 +24,7 @@ export interface ServerEvent {
   readonly data: unknown
 }
 
-const backoffMs = 500
+const backoffMs = 1500
 const retriedStatuses = [429, 503, 504]
 const networkErrors = ['ECONNRESET', 'ECONNREFUSED', 'EPIPE']
 

@@ -112,6 +112,7 @@ export const readers: readonly Reader[] = [
       const options = {
         groupId: name,
         groupInstanceId: name,
+        sessionTimeoutMs: 300_000,
         topics: name,
         autoCommit: false,
         onGap,

@@ -7,6 +7,7 @@ import {
   collect,
   createLatch,
   createTable,
+  createTopic,
   knowsHistory,
   missesReuse,
   numbered,
@@ -32,7 +33,7 @@ export type Watch = (
 export type Update = (context: ClientContext, pause: () => Promise<void>) => Promise<unknown>
 
 /** It outlasts each event. */
-const ttlMs = 150_000
+const ttlMs = 600_000
 
 const watch: Watch = async (context, onRows) => {
   for await (const { rows } of (await connectClient(context)).table(context.name).watch()) {
@@ -237,6 +238,7 @@ async function startLock(context: ScenarioContext): Promise<RunningClient> {
     resume: async () => {
       assert(holder !== undefined)
       const { signal, token } = holder
+      await createTopic(await context.inspector(), `${name}.out`)
       const error = await settle(holder.write())
       if (error === undefined) {
         if (rival !== undefined && missesReuse(context)) return context.observe('stale writes')

@@ -26,6 +26,7 @@ export const writers: readonly Writer[] = [
     kind: 'SDK',
     covers: ['Client.producer', 'Producer.send'],
     lanes: producerCount,
+    goesFirst: () => true,
     open: withClient((client, { name }) => {
       const producers = Array.from({ length: producerCount }, () => client.producer())
       return { write: (value, lane) => (producers[lane] as Producer).send(name, { value }) }

@@ -32,6 +32,10 @@ export function inScenarios(
   return selected.map(scenario => ({
     ...client,
     name: `${client.name}.${scenario}`,
+    // Only this scenario's ids are issued first, both in the lost part and after the event.
+    goesFirst: event =>
+      client.goesFirst?.(event) === true &&
+      scenario === (event.loses === 'everything' ? 'overtaken' : 'new-overtaken'),
     start: async context => {
       const [isNew, isIdle] = [scenario.startsWith('new'), scenario.startsWith('idle')]
       const isOvertaken = scenario.endsWith('overtaken')
@@ -57,12 +61,16 @@ export function inScenarios(
 export const connectOptions = {
   brokerTimeoutMs: 30_000,
   connectTimeoutMs: 60_000,
+  requestTimeoutMs: 300_000,
+  deliveryTimeoutMs: 300_000,
+  // Otherwise the reconnects of all clients take half a core.
   retryBackoffMs: 500,
+  retryBackoffMaxMs: 5000,
 } as const
 
 /** Connects an SDK client that is closed after the event. */
 export async function connectClient(context: ClientContext): Promise<Client> {
-  const requestTimeoutMs = context.event.isLong === true ? 30_000 : 120_000
+  const requestTimeoutMs = context.event.isLong === true ? 30_000 : connectOptions.requestTimeoutMs
   const client = await context.sdk.connect(context.urls, {
     ...connectOptions,
     requestTimeoutMs,
