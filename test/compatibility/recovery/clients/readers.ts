@@ -7,6 +7,8 @@ import { allScenarios, connectClient, connectOptions } from '../oracle/scenarios
 
 /** A record whose delivery was in flight during the event is delivered again after this time. */
 const recordLockDurationMs = 5000
+/** It outlasts the time for which the test keeps a consumer away from a running broker. */
+const sessionTimeoutMs = 300_000
 const earliest = { autoOffsetReset: 'earliest' } as const
 
 export const streamSource: Source = {
@@ -112,7 +114,7 @@ export const readers: readonly Reader[] = [
       const options = {
         groupId: name,
         groupInstanceId: name,
-        sessionTimeoutMs: 300_000,
+        sessionTimeoutMs,
         topics: name,
         autoCommit: false,
         onGap,
@@ -136,7 +138,7 @@ export const readers: readonly Reader[] = [
     hasOutput: true,
     run: withClient((client, name, { handle }) =>
       client
-        .consumer({ groupId: name, topics: name, autoCommit: false, ...earliest })
+        .consumer({ groupId: name, topics: name, autoCommit: false, sessionTimeoutMs, ...earliest })
         .run(async record => {
           await client.transaction(async tx => {
             tx.send(`${name}.out`, { value: record.value })

@@ -41,7 +41,8 @@ export function checkError(context: ClientContext, error: LogloomError): void {
   const { code, message, hint } = error
   if (typeof hint !== 'string' || hint === '') throw error
   context.observe(code)
-  if (event.isLong === true && code === 'TIMEOUT' && /no connection|no response/.test(message)) return
+  if (event.isLong === true && code === 'TIMEOUT' && /no connection|no response/.test(message))
+    return
   assert(event.loses !== 'nothing', `nothing was lost, but it got ${code}: ${message}`)
   // A table writes its rows again if their records are lost, so their revisions do change.
   if (event.loses === 'records' && code === 'CONFLICT') return

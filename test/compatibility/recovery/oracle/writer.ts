@@ -63,11 +63,13 @@ async function start(writer: Writer, context: ScenarioContext): Promise<RunningC
     interrupt: () => {
       inFlight = numbered('in-flight', 2).map(prefix => attempt(session, prefix))
     },
-    // If a new writer gets the id of a running one, their sequence numbers overlap.
+    // If a new writer gets the id of a running one, their batches have the same sequence numbers and sizes.
     overtake: async () => {
       const other = await writer.open({ ...bypassProxies(context), instance: 'other' })
       await other.create?.()
-      await write(other, numbered('other', 4))
+      await write(other, numbered('other-before', 2))
+      await Promise.all(numbered('other-pair', 2).map(prefix => write(other, [prefix])))
+      await write(other, ['other-last'])
     },
     resume: async () => {
       const errors = (await Promise.all(inFlight))
