@@ -84,7 +84,10 @@ export class MirrorOperator {
       this.seePositions()
     } else if (ending !== 'handover') {
       this.bucket.isPartitioned = ending === 'forced'
-      await this.change({ action: 'pause' })
+      const paused = this.change({ action: 'pause' }).then(() => true)
+      // If all brokers have crashed, none can finish its start without the mirror.
+      if ((await Promise.race([paused, driver.sleep(10_000)])) !== true) this.bucket.heal()
+      await paused
     }
     reached(`ending: ${ending}`)
   }
