@@ -36,7 +36,13 @@ export class TimelineStarter {
     const position = this.machine.applied
     const cause = await this.findCause()
     const assumesLoss = cause === 'copy' && this.settings.assumeLoss
-    this.recovery = cause && { cause, position, ...(assumesLoss && { assumesLoss }) }
+    const lost = this.options.log.lostSegments().findLast(({ isTrimmed }) => isTrimmed !== true)
+    this.recovery = cause && {
+      cause,
+      position,
+      ...(assumesLoss && { assumesLoss }),
+      ...(lost && { lostSegment: [lost.start, lost.end ?? position] }),
+    }
     this.warnOfRisks()
   }
 

@@ -134,7 +134,8 @@ export class StateMachine {
     const { hash, touched } = this
     const statusOf = registered.find(application => application.statusOf)?.statusOf
     const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel, statusOf)
-    const producers = new Producers(store, () => this.history.recoveredAt)
+    this.history = new History(store)
+    const producers = new Producers(store, this.history)
     const groups = new GroupMachine(
       new GroupRegistry(store),
       topics,
@@ -161,7 +162,6 @@ export class StateMachine {
     this.shares = shares
     this.groupConfigs = new GroupConfigs(store, shares.registry, hash)
     this.meter = new LogMeter(store)
-    this.history = new History(store)
     this.sessions = new Sessions(store)
     this.time = new LogTime(this.sessions, topics.timeCorrections)
     this.sessions.onClose = session => groups.sessionClosed(session.id, this.time.now)

@@ -22,4 +22,6 @@ export interface Recovery {
   readonly position: number
   /** The operator has said that the copy lacks acknowledged writes. */
   readonly assumesLoss?: true
+  /** The last segment that is gone. The state may have applied it, and then knows of records that no longer exist. */
+  readonly lostSegment?: readonly [from: number, to: number]
 }

@@ -13,7 +13,7 @@ import { packFrame } from '../../../wire/frames/frame.ts'
 import { historyKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import type { BeginTimeline, RecoveryCause } from './commands.ts'
+import type { BeginTimeline, Recovery, RecoveryCause } from './commands.ts'
 
 export interface Timeline {
   readonly id: number
@@ -36,6 +36,7 @@ type HistoryRow = {
   losses: Loss[]
   needsRecovery: boolean
   recoveredAt: number
+  lostSegment?: Recovery['lostSegment']
 }
 
 const timelinesMax = new Knob('history.timelines', 1000)
@@ -100,7 +101,14 @@ export class History {
     this.isDirty = true
   }
 
-  markRecovered(lsn: number): void {
+  /** Whether the entry is in the last segment that a recovery has found missing. */
+  isLost(lsn: number): boolean {
+    const [from, to] = this.row.lostSegment ?? [0, 0]
+    return lsn >= from && lsn < to
+  }
+
+  markRecovered(lsn: number, lostSegment: Recovery['lostSegment']): void {
+    if (lostSegment !== undefined) this.row.lostSegment = lostSegment
     this.row.needsRecovery = false
     this.row.recoveredAt = lsn
     this.isDirty = true

@@ -83,7 +83,7 @@ export function beginTimeline(
     skipIds(parts, cause === 'loss' && mayRecur ? fewLostIds : lostIds, id)
   }
   if (cause === 'copy') applications.lost()
-  if (cause === 'copy' || cause === 'loss') fenceClients(parts, context)
+  if (cause === 'copy' || cause === 'loss') fenceClients(parts, command, context)
 }
 
 /**
@@ -104,9 +104,10 @@ function isExpected({ kind }: Loss): boolean {
 
 function fenceClients(
   { groups, history, transactions }: RecoveryParts,
+  { recovery }: BeginTimeline,
   context: ApplyContext,
 ): void {
-  history.markRecovered(context.effectLsn)
+  history.markRecovered(context.effectLsn, recovery?.lostSegment)
   transactions.interrupt(context)
   groups.fenceMembers(context)
 }

@@ -7,6 +7,7 @@
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import type { Decision } from '../commands.ts'
 import { type Rejection, rejectedUnstored } from '../decisions.ts'
+import { History } from '../history/history.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { prefixRange, producerKey } from '../store/keys.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
@@ -71,11 +72,10 @@ export class Producers {
   private readonly lanes: PartitionLanes
   private readonly dirtyProducers = new Set<Producer>()
   private deletions: StoreOp[] = []
-  private readonly recoveredAt: () => number
+  private readonly history: History
 
-  /** `recoveredAt` returns the LSN of the last recovery. */
-  constructor(store: StateStore, recoveredAt = (): number => -1) {
-    this.recoveredAt = recoveredAt
+  constructor(store: StateStore, history = new History(store)) {
+    this.history = history
     this.store = store
     this.lanes = new PartitionLanes(store)
   }
@@ -191,7 +191,7 @@ export class Producers {
   /** True if apply is certain to reject a Kafka batch that skips a sequence number. It only reads the cache. */
   enforcesSequence(id: number, epoch: number, { partition, topicId }: TopicIdPartition): boolean {
     const lane = this.lanes.peek(id, topicId, partition)
-    return lane?.epoch === epoch && lane.lastLsn > this.recoveredAt()
+    return lane?.epoch === epoch && lane.lastLsn > this.history.recoveredAt
   }
 
   /** Sets a new epoch, which fences earlier clients. Recreates the producer if it has expired. */
@@ -316,11 +316,12 @@ export class Producers {
       )
     const isNewEpoch = epoch > lane.epoch
     const expected = isNewEpoch ? 0 : lane.next
-    if (!isNew && sequence !== expected) {
+    const isLost = sequence !== expected && this.isLostFrom(lane, sequence, count)
+    if (!isNew && !isLost && sequence !== expected) {
       const recorded = isNewEpoch ? undefined : lane.find(sequence, count)
       if (recorded?.ok === true) return { ...recorded, duplicate: true }
       const isAhead = isNewEpoch || isSequenceAfter(sequence, expected)
-      if (!isAhead || lane.lastLsn >= this.recoveredAt()) {
+      if (!isAhead || lane.lastLsn >= this.history.recoveredAt) {
         return rejectedUnstored(
           'OUT_OF_ORDER_SEQUENCE',
           `sequence ${sequence} is neither the next one nor a recent duplicate`,
@@ -330,7 +331,7 @@ export class Producers {
     }
     const decision = decide()
     if (!decision.ok) return { ...decision, decided: false }
-    if (isNewEpoch) lane.reset(epoch)
+    if (isNewEpoch || isLost) lane.reset(epoch)
     lane.epoch = epoch
     lane.next = (sequence + count) % sequenceModulus
     lane.record(sequence, count, decision)
@@ -351,6 +352,12 @@ export class Producers {
     }
     this.dirtyProducers.clear()
     return this.lanes.takeChanges(ops, isCompact)
+  }
+
+  /** Whether the lane remembers this batch, but the log has lost it and all later ones. It is then appended again. */
+  private isLostFrom(lane: Lane, sequence: number, count: number): boolean {
+    const recorded = this.history.isLost(lane.lastLsn) ? lane.find(sequence, count) : undefined
+    return recorded?.ok === true && this.history.isLost(recorded.lsn)
   }
 
   private insert(

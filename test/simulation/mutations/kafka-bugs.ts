@@ -54,7 +54,7 @@ export const kafkaBugs: readonly PlantedBug[] = [
   {
     name: 'kafka recovery: an idempotent producer cannot continue',
     file: 'broker/state/producers/producers.ts',
-    find: `!isAhead || lane.lastLsn >= this.recoveredAt()`,
+    find: `!isAhead || lane.lastLsn >= this.history.recoveredAt`,
     replace: `true`,
     ...recoveryModel,
   },
