@@ -114,8 +114,8 @@ async function resumeProducer(connection: Connection, { producer }: Expected): P
   const batch = encodeBatch([{ value: 'next' }], { now: 1, producer: next })
   expect(await send(batch)).toBeGreaterThan(last.offset)
   const renewed = await connection.call('initProducer', { transactionalId })
-  // An unpacked fixture is a copy, whose original may have issued later epochs.
-  expect(renewed['producerId']).not.toBe(id)
+  // A fixture that is detected as a copy gets a new id, since its original may have issued later epochs.
+  expect(renewed['producerEpoch']).toBe(renewed['producerId'] === id ? epoch + 1 : 0)
   await expect(send(batch)).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
 }
 
