@@ -33,7 +33,7 @@ export const eventsByRow: Readonly<Record<string, readonly string[]>> = {
 export const levels = ['exact', 'notified', 'unsafe']
 
 /** Wrong results of which the application is not told. */
-const silentFaults = /^(skips|stale writes|two histories)/
+const silentFaults = /^(skips|stale|two histories)/
 
 const page = readFileSync(join(rootDirectory, 'docs/reference/guarantees.md'), 'utf8')
 const section = /^## Recovery$(.*?)^## /ms.exec(page)?.[1] ?? ''
@@ -57,7 +57,7 @@ export function checkDocumented(
   { event, kind, warnings }: Pick<ClientContext, 'event' | 'kind' | 'warnings'>,
   observations: ReadonlySet<string>,
 ): void {
-  const promised = findRow(event)[kind === 'ZooKeeper' ? 'SDK' : kind] ?? ''
+  const promised = findRow(event)[kind === 'ZooKeeper' ? 'Kafka' : kind] ?? ''
   for (const seen of [...observations, ...warnings.filter(isLossWarning)]) {
     const level = silentFaults.test(seen) ? 'unsafe' : 'notified'
     assert(

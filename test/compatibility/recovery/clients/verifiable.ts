@@ -1,7 +1,7 @@
 // An auditor that keeps a checkpoint of a verifiable topic. The broker never signs two histories with one origin.
 
 import assert from 'node:assert/strict'
-import { numbered, waitFor } from '../oracle/checks.ts'
+import { isKnownToBroker, numbered, waitFor } from '../oracle/checks.ts'
 import type { RecoveryClient } from '../types.ts'
 import { HttpClient } from './http-client.ts'
 
@@ -51,14 +51,11 @@ export const auditor: RecoveryClient = {
         leaves = await get('tile/0/000.p/4')
       },
       resume: async () => {
-        if ((await append('after')) !== origin) {
-          assert(
-            event.loses !== 'nothing' || deployment.s3.objects.size > 0,
-            'the origin changed without a promotion',
-          )
-          return
+        if ((await append('after')) !== origin) context.observe('new origin')
+        else if ((await get('tile/0/000.p/4')) !== leaves) {
+          assert(!isKnownToBroker(event), `${origin} has two histories`)
+          context.observe('two histories')
         }
-        assert((await get('tile/0/000.p/4')) === leaves, `${origin} has two histories`)
       },
     }
   },

@@ -8,7 +8,7 @@ import {
   ZooKeeperClient,
 } from '../../../support/broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../../../support/broker/applications/zookeeper/requests.ts'
-import { numbered, waitFor } from '../oracle/checks.ts'
+import { isKnownToBroker, numbered, waitFor } from '../oracle/checks.ts'
 import { inScenarios, type ScenarioContext } from '../oracle/scenarios.ts'
 import type { RecoveryClient, RunningClient } from '../types.ts'
 
@@ -62,6 +62,7 @@ async function start(context: ScenarioContext): Promise<RunningClient> {
       }
       await waitFor(reconnect, () => 'the broker neither resumes nor expires the session')
       if (hasExpired) context.observe('SessionExpired')
+      else if (!isKnownToBroker(event)) return context.observe('stale session')
       assert(!hasExpired || event.loses !== 'nothing', 'nothing was lost, but the session expired')
       assert.equal(
         await exists('lock'),
@@ -74,7 +75,8 @@ async function start(context: ScenarioContext): Promise<RunningClient> {
         'a znode from before the recovery point is missing',
       )
       await client.call(op.create(path('after')))
-      assert(event.loses === 'everything' || client.lastZxid > token, 'the zxid did not rise')
+      const mayRestart = event.loses === 'everything' || !isKnownToBroker(event)
+      assert(mayRestart || client.lastZxid > token, 'the zxid did not rise')
     },
   }
 }

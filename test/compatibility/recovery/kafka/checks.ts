@@ -1,11 +1,6 @@
 // What the Kafka clients of the recovery test share.
 
-import type { ClientContext, RecoveryEvent } from '../types.ts'
-
-/** False if the broker cannot tell the event from a lossless one. Kafka's clients then cannot either. */
-export function isKnownToBroker({ name }: RecoveryEvent): boolean {
-  return name !== 'disk-rollback' && name !== 'forced-primary'
-}
+import type { ClientContext } from '../types.ts'
 
 /** The committed values of a topic. */
 export async function readValues({ inspector }: ClientContext, topic: string): Promise<string[]> {

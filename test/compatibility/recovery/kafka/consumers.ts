@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { until } from '../../../support/until.ts'
+import { isKnownToBroker } from '../oracle/checks.ts'
 import type { RecoveryClient } from '../types.ts'
-import { isKnownToBroker } from './checks.ts'
 import { Driver, type Library } from './driver.ts'
 
 export type ConsumerMode = 'classic' | 'consumer' | 'share' | 'assign'

@@ -1,8 +1,9 @@
 // Plain and idempotent producers continue without an error. An idempotent one's records are stored once, in order.
 
 import assert from 'node:assert/strict'
+import { isKnownToBroker } from '../oracle/checks.ts'
 import type { RecoveryClient } from '../types.ts'
-import { isKnownToBroker, readValues } from './checks.ts'
+import { readValues } from './checks.ts'
 import { Driver, type Library } from './driver.ts'
 
 export function producerClient(library: Library, mode: 'plain' | 'idempotent'): RecoveryClient {

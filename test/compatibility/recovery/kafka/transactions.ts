@@ -5,8 +5,9 @@
 // https://github.com/confluentinc/librdkafka/issues/5511
 
 import assert from 'node:assert/strict'
+import { isKnownToBroker } from '../oracle/checks.ts'
 import type { ClientContext, RecoveryClient, RunningClient } from '../types.ts'
-import { isKnownToBroker, readValues } from './checks.ts'
+import { readValues } from './checks.ts'
 import { Driver, type DriverResponse, type Library } from './driver.ts'
 
 interface TransactionCase {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, LogloomError } from '../../../../client/index.ts'
-import type { ClientContext } from '../types.ts'
+import type { ClientContext, RecoveryEvent } from '../types.ts'
 
 /** Only detects hangs. */
 const progressTimeoutMs = 60_000
@@ -54,6 +54,11 @@ export function checkError(context: ClientContext, error: LogloomError): void {
 
 export function isLossWarning(code: string): boolean {
   return code === 'LOGLOOM_HISTORY_CHANGED' || code === 'LOGLOOM_RECORDS_LOST'
+}
+
+/** False if the broker cannot tell the event from a lossless one. Clients that keep no history then cannot either. */
+export function isKnownToBroker({ name }: RecoveryEvent): boolean {
+  return name !== 'disk-rollback' && name !== 'forced-primary'
 }
 
 export function knowsHistory({ kind }: ClientContext): boolean {
