@@ -5,8 +5,8 @@ import { checkError, collect, readStream, readTopic, settle } from '../oracle/ch
 import type { Reader, Sink, Source } from '../oracle/reader.ts'
 import { allScenarios, connectClient, connectOptions } from '../oracle/scenarios.ts'
 
-/** A record whose delivery was in flight during the event is delivered again after this time. */
-const recordLockDurationMs = 5000
+/** Locks must not expire from load: the SDK isolates such records, which delays all queues of the process. */
+const recordLockDurationMs = 30_000
 /** It outlasts the time for which the test keeps a consumer away from a running broker. */
 const sessionTimeoutMs = 300_000
 const earliest = { autoOffsetReset: 'earliest' } as const

@@ -6,7 +6,7 @@ import type { Client, LogloomError } from '../../../../client/index.ts'
 import type { ClientContext, RecoveryEvent } from '../types.ts'
 
 /** Only detects hangs. */
-const progressTimeoutMs = 60_000
+const progressTimeoutMs = 100_000
 /** Hundreds of clients poll at once, so `until` would take too much CPU time. */
 const pollMsMax = 1000
 
