@@ -1,5 +1,6 @@
 // Read access to the applied state and to the records of topics. A read is linearizable if it follows `fresh`.
 
+import { missingEndOf } from '../../loglets/chain.ts'
 import { isInternalTopicName } from '../../wire/topic-name.ts'
 import { deleteBatchesMax } from '../engine/checkpoints/log-trimmer.ts'
 import { lagRecords, oldestUnread } from '../engine/group-lag.ts'
@@ -75,6 +76,17 @@ export class StateView {
     offset: number,
   ): ResumePoint {
     return findResumePoint(this.machine, token, topic, state, offset)
+  }
+
+  /** The end of the last range of the log that this broker knows to be lost or corrupt; 0 if there is none. */
+  findLostEnd(): number {
+    const { corruptRanges, options } = this.engine
+    const lost = options.log.lostSegments().findLast(({ isTrimmed }) => isTrimmed !== true)
+    return Math.max(
+      lost?.end ?? 0,
+      missingEndOf(options.log.chain),
+      Math.max(-1, ...corruptRanges.keys()) + 1,
+    )
   }
 
   get liveSessions(): number {

@@ -11,7 +11,7 @@ export interface ConsumerListener {
   readonly revoked: (partitions: readonly OwnedPartition[]) => void
   /** Partitions were reassigned to another member before this one released them. */
   readonly lost: (partitions: readonly OwnedPartition[]) => void
-  /** A partition's lag in records, reported after each batch. */
+  /** A partition's lag in records, after each batch. It includes an offset jump only if that is below 2³². */
   readonly lag: (lag: TopicPartition & { readonly records: number }) => void
   /** A partition has records after `position` but has delivered none for `stalledAfterMs`. */
   readonly stalled: (
@@ -52,7 +52,7 @@ export class ConsumerEvents {
   }
 
   lag({ topic, partition }: OwnedPartition, records: number): void {
-    this.#emit('lag', { topic, partition, records: Math.max(0, records) })
+    this.#emit('lag', { topic, partition, records: Math.max(0, records) % 2 ** 32 })
   }
 
   stalled({ topic, partition }: OwnedPartition, position: number, end: number): void {

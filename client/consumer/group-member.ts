@@ -7,6 +7,7 @@
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
+import { hasCode } from '../../wire/errors.ts'
 import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
@@ -79,6 +80,8 @@ export class GroupMember {
   /** Why the previous ID was given up. */
   #replacedBy: LogloomError | undefined
   #stopPushes: () => void = () => {}
+  /** The join on the latest link. */
+  #joining: Promise<void> | undefined
   #sequence = 0
   readonly #committing = new SerialQueue()
   /** Commits queued for the next request, to which more can still be added. */
@@ -92,7 +95,7 @@ export class GroupMember {
     this.#events = events
     this.#stopListening = connection.onLink(link => {
       if (link?.divergence) this.#replaceMember(link, link.divergence)
-      if (link) void this.#join(link)
+      if (link) this.#joining = this.#join(link)
       else this.#fail(connection.closedBy as LogloomError)
     })
     if (connection.link) void this.#join(connection.link)
@@ -195,6 +198,10 @@ export class GroupMember {
       memberId,
       sequence: ++this.#sequence,
       offsets: offsets.map(({ memberId: _, ...entry }) => entry),
+    }).catch(async (error: unknown) => {
+      // After a reconnect, the rejection can precede the assignment that aborts the partition's handlers.
+      if (hasCode(error, ['STALE_GENERATION', 'UNKNOWN_MEMBER'])) await this.#joining
+      throw error
     })
     if (memberId === this.#id) this.#events.onCommitted(offsets)
     return result

@@ -145,9 +145,24 @@ export async function appendToStream(
   const decision = await appendRecords(context, {
     action: { command, batches, appended: ({ duplicate }) => (duplicate ? [] : batches) },
   })
-  if (decision.ok) return decision.result as AppendResult
+  if (decision.ok) {
+    const result = decision.result as AppendResult
+    if (result.duplicate && built.length > 0) rejectLostDuplicate(context, topic, result)
+    return result
+  }
   if (decision.code === 'STREAM_CLOSED') throw streamClosed(topic)
   throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
+}
+
+/** The state can outlive a segment, and then remembers appends whose values are gone. @throws LOG_LOST */
+function rejectLostDuplicate(
+  { broker }: ApplicationContext,
+  topic: TopicState,
+  { offset }: AppendResult,
+): void {
+  const [entry] = broker.entriesFrom(partitionOfStream(topic), offset)
+  if (entry !== undefined && entry.length > 0 && broker.history.isLost(entry.lsn))
+    throw valueLost(topic, offset)
 }
 
 /** @throws LOG_LOST unless the stream still has the value that was acknowledged at `offset` */
@@ -159,7 +174,11 @@ export async function requireValue(
   const state = partitionOfStream(topic)
   if (offset >= state.next) await broker.fresh()
   if (offset < state.next && broker.countSkipped(state, offset, offset + 1) === 0) return
-  throw new LogloomError(
+  throw valueLost(topic, offset)
+}
+
+function valueLost(topic: TopicState, offset: number): LogloomError {
+  return new LogloomError(
     'LOG_LOST',
     `the log has lost its latest writes, including value ${offset} of stream ${streamNameOf(topic.name)}`,
     { topic: topic.name, offset },

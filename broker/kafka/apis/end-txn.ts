@@ -2,6 +2,7 @@
 // the finished transaction (KIP-890).
 
 import { endTxn as api } from '../../../wire/kafka/messages/transactions.ts'
+import { abortIfLost } from '../../service/lost-transactions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { isOpen } from '../../state/transactions/transaction.ts'
 import { defineHandler } from '../api-handler.ts'
@@ -21,6 +22,8 @@ export const endTxn = defineHandler({
       // Other brokers may have handled earlier requests of this transaction.
       await broker.fresh()
       const current = broker.transactions.get(producer.producerId)
+      const lostEnd = request.committed ? broker.findLostEnd() : 0
+      if (lostEnd > 0 && isOpen(current)) await abortIfLost(ctx.context, [current], lostEnd)
       const { result } = await proposeOrThrow(ctx.context, {
         type: 'endTransaction',
         ...producer,

@@ -9,6 +9,7 @@ import { operatorError } from '../../engine/log-operations.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
+import { abortIfLost } from '../lost-transactions.ts'
 import type { ServiceRules } from '../topic-hooks.ts'
 
 /** Bounded so that the response fits in a frame. */
@@ -146,6 +147,10 @@ export const describeDrain: OpHandler<'describeDrain'> = async (context, { node 
 
 export const removeNode: OpHandler<'removeNode'> = async (context, { node, force = false }) => {
   const losses = await onCluster(context, cluster => cluster.removeNode(node, force))
+  if (losses.some(({ loses }) => loses === 'records')) {
+    await context.broker.fresh()
+    await abortIfLost(context, [...context.broker.transactions.open()], context.broker.applied)
+  }
   return force ? { node, losses: losses.map(loss => ({ ...loss })) } : { node }
 }
 

@@ -21,7 +21,7 @@ export interface ResumePoint {
 }
 
 const events = {
-  loss: 'the log has lost its end in a power failure, a promotion or an accepted loss',
+  loss: 'the log has lost its end in a power failure, a promotion or the loss of a segment',
   copy: 'the log was restored from a copy',
   promotion: 'a mirror that lacked the last writes was promoted',
   unknown: 'the log was restored to an earlier state',
@@ -46,7 +46,8 @@ export function findDivergence(
     return historyChanged(own.some(Boolean) ? 'snapshot' : 'replaced', position)
   }
   const { sharedBelow, absentFrom } = findFork(history, token)
-  if (seen <= sharedBelow) return undefined
+  // The state can outlive a segment, so that the histories are equal except for its records.
+  if (seen <= sharedBelow && !history.isLost(seen - 1)) return undefined
   const recovery = history.timelines.find(({ start, cause }) => start >= sharedBelow && cause)
   return historyChanged(recovery?.cause ?? 'unknown', absentFrom)
 }

@@ -108,7 +108,7 @@ function fenceClients(
   context: ApplyContext,
 ): void {
   history.markRecovered(context.effectLsn, recovery?.lostSegment)
-  transactions.interrupt(context)
+  transactions.interrupt(context, recovery?.lostSegment !== undefined)
   groups.fenceMembers(context)
 }
 

@@ -18,6 +18,7 @@ import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 import { PartitionLanes } from './partition-lanes.ts'
 import {
   abortedByRecovery,
+  appliedButLost,
   fencedAfterRecovery,
   mustAbort,
   type RecoveryState,
@@ -265,6 +266,8 @@ export class Producers {
     if (lane.epoch < identity.epoch) lane.reset(identity.epoch)
     if (identity.sequence !== lane.next) {
       const recorded = lane.find(identity.sequence, count)
+      const hasRecords = recorded?.ok === true && (recorded.offsets?.length ?? 0) > 0
+      if (hasRecords && this.history.isLost(recorded.lsn)) return appliedButLost()
       if (recorded !== undefined) return recorded.ok ? { ...recorded, duplicate: true } : recorded
       return rejectedUnstored(
         'OUT_OF_ORDER_SEQUENCE',

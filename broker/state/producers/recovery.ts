@@ -8,7 +8,7 @@
 //
 // A protocol 1 abort cannot return an identity, and kafkajs never requests another. Such a client keeps its own.
 
-import { type Rejection, rejectedUnstored } from '../decisions.ts'
+import { type Rejection, rejected, rejectedUnstored } from '../decisions.ts'
 
 export type RecoveryState = 'interrupted' | 'resumed' | 'replaced'
 
@@ -39,6 +39,15 @@ export function unknownAfterRecovery(): Rejection {
     'the log was recovered after a loss or from a backup, and the transaction is either committed or absent: ' +
       'create a new producer, and continue from the committed offsets or records',
     { outcome: 'unknown' },
+  )
+}
+
+/** The rejection for the retry of a write whose other effects have survived, so that it cannot be applied again. */
+export function appliedButLost(): Rejection {
+  return rejected(
+    'OUTCOME_UNKNOWN',
+    'the write was applied, but the log has lost the segment with its records: check them, and write them again',
+    {},
   )
 }
 

@@ -148,8 +148,14 @@ export class TransactionMachine {
   }
 
   /** Fences the transactions that a recovery may have touched (producers/recovery.ts). */
-  interrupt(context: ApplyContext): void {
+  interrupt(context: ApplyContext, hasLostSegment: boolean): void {
     this.abortAll(context)
+    // The last commit may have survived without its records, so its retry must not succeed.
+    for (const transaction of hasLostSegment ? this.registry.all() : []) {
+      if (transaction.state !== 'committed') continue
+      transaction.former = undefined
+      this.registry.changed(transaction)
+    }
     this.deps.producers.interrupt()
   }
 
