@@ -26,7 +26,7 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
   ],
   'belongs to an operator task that affects all clients, like an event': [
     'Admin.switchLog.checkSwitch.sealLog.moveSegment.drainLogDir.trimLog.verifyLog.confirmTime',
-    'Admin.mirrorLog.pauseMirror.resumeMirror.removeMirror',
+    'Admin.mirrorLog.pauseMirror.resumeMirror.removeMirror.handOverToMirror.forgetMirrors',
     'Admin.describeCluster.addNode.removeNode.drainNode.describeDrain.cancelDrain',
     'Admin.closeConnection.abortTransaction',
   ],
@@ -41,7 +41,7 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
 
 /** Code that ends a segment with a loss, discards replicas, replaces the log's content or starts a recovery. */
 const lossPattern =
-  /\blostSpan\b|\b(acceptLoss|applyLoss|jumpOffsets|findLosses|machine\.(lose|discard))\(|\bassumesLoss\b|class RestoreMachine/
+  /lostSpan|\b(acceptLoss|applyLoss|jumpOffsets|findLosses|machine\.(lose|discard))\(|assumesLoss|class RestoreMachine/
 
 /** For each file with such code, the event of its kind of loss. */
 const lossPaths: Readonly<Record<string, string>> = {
