@@ -102,8 +102,9 @@ export class HttpClient {
 
   private async backOff(error: unknown): Promise<void> {
     const { code = '', status = 0 } = error as { readonly code?: string; readonly status?: number }
-    if (this.isClosed || !(networkErrors.includes(code) || retriedStatuses.includes(status)))
-      throw error
+    const isTransient = networkErrors.includes(code) || retriedStatuses.includes(status)
+    // A loss has the status 503, but a retry cannot fix it.
+    if (this.isClosed || !isTransient || code === 'LOG_LOST') throw error
     await sleep(backoffMs)
   }
 }

@@ -1,7 +1,7 @@
 // An auditor that keeps a checkpoint of a verifiable topic. The broker never signs two histories with one origin.
 
 import assert from 'node:assert/strict'
-import { isKnownToBroker, numbered, waitFor } from '../oracle/checks.ts'
+import { checkError, isKnownToBroker, numbered, settle, waitFor } from '../oracle/checks.ts'
 import type { RecoveryClient } from '../types.ts'
 import { HttpClient } from './http-client.ts'
 
@@ -51,8 +51,14 @@ export const auditor: RecoveryClient = {
         leaves = await get('tile/0/000.p/4')
       },
       resume: async () => {
-        if ((await append('after')) !== origin) context.observe('new origin')
-        else if ((await get('tile/0/000.p/4')) !== leaves) {
+        const hasForked = append('after').then(async current => {
+          if (current !== origin) context.observe('new origin')
+          return current === origin && (await get('tile/0/000.p/4')) !== leaves
+        })
+        // The tree's own hashes may have been in the lost segment.
+        const error = await settle(hasForked)
+        if (error?.code === 'LOG_LOST' && event.loses === 'records') checkError(context, error)
+        else if (await hasForked) {
           assert(!isKnownToBroker(event), `${origin} has two histories`)
           context.observe('two histories')
         }
