@@ -73,6 +73,8 @@ export interface CoreOptions {
   readonly isMoving?: boolean
   /** See the same option of `ClusterNodeOptions`. */
   readonly previousIncarnation?: string | undefined
+  /** See the same option of `StartBrokerOptions`. */
+  readonly randomTopicIds?: boolean
   /** Additional findings for `health`. */
   readonly findings?: () => readonly Finding[]
   /** Called before the node waits for its log. */
@@ -188,8 +190,7 @@ export async function openCore(
     nodeId,
     // With `storage`, the directory is only a cache.
     directoryCopyId: settings.storage === '' ? directory?.origin.copyId : undefined,
-    // Tests use brokers without a directory, and may expect the same ids in each run.
-    firstTopicId: directory === undefined ? 1 : randomInt(2 ** 14, 2 ** 20),
+    firstTopicId: more.randomTopicIds === true ? randomInt(2 ** 14, 2 ** 20) : 1,
     settings: {
       ...settings,
       shared: cluster !== undefined,

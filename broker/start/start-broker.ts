@@ -54,6 +54,11 @@ export interface StartBrokerOptions extends Partial<Settings> {
   readonly onRemoved?: () => void
   /** Receives `reloadCertificates` as soon as the certificates are loaded: a node may wait long for its cluster. */
   readonly onCertificates?: (reload: () => void) => void
+  /**
+   * Starts a new log's topic ids at a random number, as `logloom start` does, so that older SDKs and HTTP clients can
+   * tell its topics from those of an earlier log. By default they start at 1, which tests may rely on.
+   */
+  readonly randomTopicIds?: boolean
 }
 
 const otherOptions: Record<Exclude<keyof StartBrokerOptions, keyof Settings>, true> = {
@@ -62,6 +67,7 @@ const otherOptions: Record<Exclude<keyof StartBrokerOptions, keyof Settings>, tr
   onFatal: true,
   onRemoved: true,
   onCertificates: true,
+  randomTopicIds: true,
 }
 
 export interface RunningBroker {
@@ -143,6 +149,7 @@ async function startOnce(
     onFatal: report,
     onCertificates = () => {},
     onRemoved = () => {},
+    randomTopicIds = false,
     ...flags
   } = options
   const onFatal = (error: Error): void => report(toLogloomError(error) as Error)
@@ -183,7 +190,16 @@ async function startOnce(
       else if (settings.storage !== '') await prepareStorage(options)
       else if (settings.fromStorage !== '') await leaveStorage(options)
     }
-    const callbacks = { onRemoved, logger, onFatal, onCertificates, prepare, applications, lastRun }
+    const callbacks = {
+      onRemoved,
+      logger,
+      onFatal,
+      onCertificates,
+      prepare,
+      applications,
+      lastRun,
+      randomTopicIds,
+    }
     return await start(settings, config, directory, backends, modules, callbacks, cleanups).catch(
       async (error: unknown) => {
         const bucket =
@@ -213,7 +229,10 @@ function ownerOf({ storage, readOnly }: Settings, config: ClusterConfig | undefi
 
 interface Callbacks
   extends Required<
-    Pick<StartBrokerOptions, 'logger' | 'onFatal' | 'onRemoved' | 'onCertificates'>
+    Pick<
+      StartBrokerOptions,
+      'logger' | 'onFatal' | 'onRemoved' | 'onCertificates' | 'randomTopicIds'
+    >
   > {
   /** Prepares the data directory and the bucket, once the secrets and certificates are known to be valid. */
   readonly prepare: () => Promise<void>
@@ -227,7 +246,16 @@ async function start(
   directory: DataDirectory | undefined,
   backends: OpenBackends,
   modules: LogletModules,
-  { logger, onFatal, onRemoved, onCertificates, prepare, applications, lastRun }: Callbacks,
+  {
+    logger,
+    onFatal,
+    onRemoved,
+    onCertificates,
+    prepare,
+    applications,
+    lastRun,
+    randomTopicIds,
+  }: Callbacks,
   /** Cleanup functions to run if startup fails. */
   cleanups: (() => Promise<void>)[],
 ): Promise<RunningBroker> {
@@ -261,6 +289,7 @@ async function start(
   const core = await openCore(
     {
       settings,
+      randomTopicIds,
       config: settings.readOnly ? undefined : config,
       directory,
       backends,

@@ -115,7 +115,7 @@ export class StateMachine {
   readonly touched = new TouchedPartitions()
   /** Called with each state hash sample in the log. It must not affect the state. */
   onHashSample: ((sample: HashSample, session: number) => void) | undefined
-  /** The end of the last applied entry that a client can have noticed. A synchronous mirror may lack later heartbeats. */
+  /** The end of the last applied entry that clients can notice. A synchronous mirror may lack later heartbeats. */
   visiblePosition = 0
   private readonly appendMachine: AppendMachine
   private readonly topicMachine: TopicMachine

@@ -10,7 +10,7 @@ import { Notifier } from '../base/notifier.ts'
 /**
  * The status of a client's connection. `recovering` carries the error that broke the connection; the client reconnects
  * automatically. `throttled` and `waiting` are notifications that leave the connection open, and `open` follows when
- * the last of them has ended. `recovering` with HISTORY_CHANGED precedes `open` if the log has lost what the client saw.
+ * the last of them has ended. `recovering` with HISTORY_CHANGED precedes `open` if the log lacks what it saw.
  */
 export type ClientStatus =
   | { readonly type: 'connecting'; readonly url: string; readonly attempt: number }

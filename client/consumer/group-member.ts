@@ -189,8 +189,13 @@ export class GroupMember {
       const { topic, partition, generation: actual } = stale
       const cause = this.#replacedBy
       const message = `${topic}[${partition}] was read before this consumer rejoined its group: ${cause?.message}`
-      const options = { cause, hint: featureHints.STALE_GENERATION }
-      throw new LogloomError('STALE_GENERATION', message, { topic, partition, actual }, options)
+      const hint = featureHints.STALE_GENERATION
+      throw new LogloomError(
+        'STALE_GENERATION',
+        message,
+        { topic, partition, actual },
+        { cause, hint },
+      )
     }
     const memberId = this.#id
     const result = await send({

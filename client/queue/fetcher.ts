@@ -108,7 +108,7 @@ export class Fetcher {
     this.#woken.notify()
   }
 
-  /** The release makes the next fetch wait for the pending acknowledgments, which could otherwise settle its records. */
+  /** The release makes the next fetch wait for pending acknowledgments, which could settle its records. */
   onDivergence({ details }: LogloomError): void {
     this.#options.records.needsRelease = true
     if (details['event'] === 'replaced') this.#topics.markLate()

@@ -61,6 +61,7 @@ export async function start(
   }
   const starting = startBroker({
     ...settings,
+    randomTopicIds: true,
     onCertificates: reloadCertificates => reloadWith({ reloadCertificates }),
     // A memory loglet uses a data directory only if one was set explicitly.
     ...(hasExplicitData ? { data } : {}),

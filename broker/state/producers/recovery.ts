@@ -4,7 +4,7 @@
 // further epoch is issued for the producer id, and nothing is added to a Kafka transaction until the client aborts.
 //
 //   recovery ──► interrupted ── a protocol 1 abort ──► resumed
-//                     └────────── a new epoch is due ─────┴──► replaced, and the transactional id gets a new producer id
+//                     └────────── a new epoch is due ─────┴──► replaced by a new producer id
 //
 // A protocol 1 abort cannot return an identity, and kafkajs never requests another. Such a client keeps its own.
 

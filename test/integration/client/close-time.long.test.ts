@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
-import { BreakableProxy } from './breakable-proxy.ts'
+import { BreakableProxy } from '../../support/breakable-proxy.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()

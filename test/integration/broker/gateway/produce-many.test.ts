@@ -101,7 +101,8 @@ describe('produceMany', () => {
             await client.request('deleteTopic', { topic })
             await client.call('createTopic', { topic, partitions: 2, config })
           }
-          producerId = Number((await client.call('initProducer'))['producerId'])
+          // Two logs never issue the same id, so both get one that is new to them.
+          producerId = Number((await client.call('initProducer'))['producerId']) + 2 ** 20
         }
         const sequences = new Map<string, number>()
         for (const steps of rounds) {

@@ -7,10 +7,10 @@ import {
   type SearchOptions,
   type SearchPage,
 } from '../../../../client/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { framings, invalidLz4, topicWith } from '../../../support/client/reader/kafka-batches.ts'
-import { BreakableProxy } from '../../client/breakable-proxy.ts'
 import { type KafkaTestBroker, startKafkaBroker } from '../kafka/start-kafka-broker.ts'
 
 let kafka: KafkaTestBroker

@@ -16,6 +16,7 @@ import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { ZooKeeperError } from '../../../../loglets/zookeeper/zookeeper.ts'
 import { ZooKeeperLogletProvider } from '../../../../loglets/zookeeper/zookeeper-provider.ts'
 import { SimZooKeeper } from '../../../simulation/sim-zookeeper.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { clusterSecret } from '../../../support/broker/cluster/storage-brokers.ts'
 import { read, write } from '../../../support/broker/start/bucket.ts'
 import { takeOver } from '../../../support/broker/start/take-over.ts'
@@ -23,7 +24,6 @@ import { withDirectory } from '../../../support/broker-process.ts'
 import { FakeEtcd } from '../../../support/loglets/etcd/fake-etcd.ts'
 import { FakeKafka } from '../../../support/loglets/kafka/fake-kafka.ts'
 import { realTime } from '../../../support/loglets/zookeeper/sim-loglets.ts'
-import { BreakableProxy } from '../../client/breakable-proxy.ts'
 
 const failuresPerOutage = 6
 /** The number of requests between the points at which an outage begins. */

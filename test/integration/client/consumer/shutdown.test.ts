@@ -3,8 +3,8 @@
 
 import { describe, expect, it, vi } from 'vitest'
 import { type Client, connect, connectReader, type QueueRecord } from '../../../../client/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()

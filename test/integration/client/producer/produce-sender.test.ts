@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
 import { type Ack, type Client, connect } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/transport/channel.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 async function start(options: StartBrokerOptions = {}) {

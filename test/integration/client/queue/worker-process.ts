@@ -4,7 +4,7 @@
 import { onTestFinished } from 'vitest'
 import { type ClientClock, systemClock } from '../../../../client/base/clock.ts'
 import { type Client, connect } from '../../../../client/index.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 
 export interface WorkerProcess {
   readonly client: Client

@@ -15,9 +15,9 @@ import {
   useRows,
   useStatus,
 } from '../../../../client/react/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { withDirectory } from '../../../support/broker-process.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { mount, newContainer, newName, options, probe, strict, World } from './setup.ts'
 
 const world = new World()

@@ -4,12 +4,12 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { Client, ReadFilter, ReadOptions } from '../../../../client/index.ts'
 import { connect } from '../../../../client/index.ts'
 import { compressBatch, encodeBatch } from '../../../../wire/batches/batch.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { eventsOf, openEventStream } from '../../../support/broker/gateway/event-stream.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 import { testSeed } from '../../../support/seed.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()

@@ -4,8 +4,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../../client/base/clock.ts'
 import { Connection } from '../../../../client/connection/connection.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()

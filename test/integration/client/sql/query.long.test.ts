@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/transport/channel.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { FakeBroker } from '../fake-broker.ts'
 import { collectWarnings } from '../warnings.ts'
 

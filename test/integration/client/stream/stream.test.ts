@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished
 import { z } from 'zod'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect, connectReader, topic } from '../../../../client/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { testSeed } from '../../../support/seed.ts'
 import { until } from '../../../support/until.ts'
 import {
@@ -14,7 +15,6 @@ import {
   readAll,
   stalledSource,
 } from '../../broker/applications/streams/helpers.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { CuttingProxy } from '../cutting-proxy.ts'
 
 let broker: RunningBroker

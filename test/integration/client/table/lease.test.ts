@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { proposeLeaseCommand } from '../../../../broker/applications/leases/propose.ts'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { connectForTest, errorWith, keysOf, numbers } from '../../../support/client/table/setup.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { JumpingClock } from './jumping-clock.ts'
 

@@ -5,6 +5,7 @@ import { leaseState } from '../../../../broker/applications/leases/state/lease-m
 import { tableBatch } from '../../../../broker/applications/tables/build-batch.ts'
 import { WaitQueues } from '../../../../broker/applications/tables/watch/wait-queues.ts'
 import type { Lock, LockOptions, Table } from '../../../../client/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import {
   connectForTest,
@@ -14,7 +15,6 @@ import {
   valuesIn,
 } from '../../../support/client/table/setup.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { JumpingClock } from './jumping-clock.ts'
 

@@ -2,6 +2,7 @@
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Client } from '../../../../client/index.ts'
+import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import {
   connectForTest,
   keysOf,
@@ -10,7 +11,6 @@ import {
   valuesIn,
 } from '../../../support/client/table/setup.ts'
 import { until } from '../../../support/until.ts'
-import { BreakableProxy } from '../breakable-proxy.ts'
 import { CuttingProxy } from '../cutting-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 

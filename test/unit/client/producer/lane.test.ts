@@ -20,7 +20,11 @@ it('counts the wait for earlier writes toward retryAfterMs', async () => {
     },
   }
   const retries = new RetryBudget({ baseMs: 1, maxMs: 1 }, clock)
-  const connection = { clock, retries, link: { limits: { producerInFlightMax: 5 } } }
+  const connection = {
+    clock,
+    retries,
+    link: { channel: { seen: 0 }, limits: { producerInFlightMax: 5 } },
+  }
   const lane = new Lane(connection as unknown as Connection, undefined, 't')
   const responders: ((response: Frame | Promise<Frame>) => void)[] = []
   const transmit = (): Promise<Frame> => new Promise(resolve => responders.push(resolve))

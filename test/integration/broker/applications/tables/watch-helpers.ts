@@ -16,9 +16,9 @@ import {
   type Table,
   type WatchOptions,
 } from '../../../../../client/index.ts'
+import { BreakableProxy } from '../../../../support/breakable-proxy.ts'
 import { storedBroker } from '../../../../support/broker/data-copies.ts'
 import { until } from '../../../../support/until.ts'
-import { BreakableProxy } from '../../../client/breakable-proxy.ts'
 
 export interface World {
   readonly broker: RunningBroker
