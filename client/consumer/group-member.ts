@@ -202,7 +202,7 @@ export class GroupMember {
       group: this.#settings.groupId,
       memberId,
       sequence: ++this.#sequence,
-      offsets: offsets.map(({ memberId: _, ...entry }) => entry),
+      offsets: offsets.map(({ memberId: _memberId, ...entry }) => entry),
     }).catch(async (error: unknown) => {
       // After a reconnect, the rejection can precede the assignment that aborts the partition's handlers.
       if (hasCode(error, ['STALE_GENERATION', 'UNKNOWN_MEMBER'])) await this.#joining

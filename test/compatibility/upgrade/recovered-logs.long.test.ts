@@ -36,7 +36,7 @@ async function start(
 async function useIds(broker: current.RunningBroker, value: string): Promise<void> {
   await send(broker, value)
   await withClient(broker, async client => {
-    await client.transaction(tx => void tx.send(value, { value }), { transactionalId: 'tx' })
+    await client.transaction(tx => tx.send(value, { value }), { transactionalId: 'tx' })
     for await (const record of client.consumer({
       groupId: 'g',
       topics: value,

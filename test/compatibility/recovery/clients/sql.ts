@@ -1,7 +1,7 @@
 // SQL in the broker. One client uses all its protocols, because each concurrent statement costs a process.
 
 import assert from 'node:assert/strict'
-import pg from 'pg'
+import { Client as PostgresClient } from 'pg'
 import { checkError, collect, readTopic, settle } from '../oracle/checks.ts'
 import { connectClient } from '../oracle/scenarios.ts'
 import type { ClientContext, RecoveryClient } from '../types.ts'
@@ -78,7 +78,11 @@ async function selectWithPostgres(
   { deployment, defer }: ClientContext,
   select: string,
 ): Promise<unknown> {
-  const client = new pg.Client({ host: '127.0.0.1', port: deployment.liveNode.port, user: 'ann' })
+  const client = new PostgresClient({
+    host: '127.0.0.1',
+    port: deployment.liveNode.port,
+    user: 'ann',
+  })
   await client.connect()
   defer(() => client.end())
   return (await client.query(select)).rows

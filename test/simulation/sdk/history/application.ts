@@ -115,7 +115,7 @@ export class Application {
       try {
         await table.update('head', async (before = '') => {
           await process.sleep(this.#simulation.rng.int(1500))
-          return `${name}${n}<${String(before).split('<')[0]}`
+          return `${name}${n}<${before.split('<')[0]}`
         })
       } catch (error) {
         if (!hasCode(error, ['OUTCOME_UNKNOWN', 'UNKNOWN_TOPIC'])) throw error
@@ -128,7 +128,7 @@ export class Application {
     for (;;) {
       try {
         for await (const { rows } of client.table('chain').watch()) {
-          this.watched = new Map([...rows].map(([key, { value }]) => [key, String(value)]))
+          this.watched = new Map([...rows].map(([key, { value }]) => [key, value]))
         }
       } catch (error) {
         // Only the operator creates the table again.
