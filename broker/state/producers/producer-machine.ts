@@ -110,7 +110,7 @@ export class ProducerMachine {
     const { epoch, id } =
       named.recovery === undefined
         ? this.producers.bump(named.id, named.epoch + 1, context.time)
-        : this.producers.renew(named, context.time)
+        : this.producers.skipLostEpochs(named, context.time)
     this.hash.number(epoch)
     return accepted(context, {
       producerId: id,

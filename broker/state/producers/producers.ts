@@ -41,6 +41,8 @@ export const transactionalIdExpirationMs = 7 * 86_400_000
 
 /** Each timeline issues ids from a random point in the 2⁴⁸ ids from here. No sequential id is this large. */
 const randomIdsFrom = 2 ** 48
+/** It exceeds all of Kafka's epochs. */
+const lostEpochs = 2 ** 16
 
 export interface Producer {
   readonly id: number
@@ -203,6 +205,15 @@ export class Producers {
     if (producer.recovery === 'resumed') producer.recovery = 'interrupted'
     this.touch(producer, logTime)
     return producer
+  }
+
+  /** Continues beyond the epochs that lost entries may have issued. Only the native protocol's epochs have the bits. */
+  skipLostEpochs(producer: Producer, logTime: number): Producer {
+    if (producer.epoch >= 2 ** 30) return this.renew(producer, logTime)
+    delete producer.recovery
+    // The random part separates two restores of the same copy.
+    const skipped = lostEpochs + ((this.nextRandomId ?? 0) % (16 * lostEpochs))
+    return this.bump(producer.id, producer.epoch + skipped, logTime)
   }
 
   /** Gives the transactional id a new producer id, because the old one can issue no more epochs. */

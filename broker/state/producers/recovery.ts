@@ -7,6 +7,7 @@
 //                     └────────── a new epoch is due ─────┴──► replaced by a new producer id
 //
 // A protocol 1 abort cannot return an identity, and kafkajs never requests another. Such a client keeps its own.
+// The native `initProducer` promises the same id, and has 32-bit epochs, so it skips the lost ones instead.
 
 import { type Rejection, rejected, rejectedUnstored } from '../decisions.ts'
 

@@ -93,9 +93,11 @@ describe.each(formats)('data of %s', format => {
       expect(await contentsOf(url)).toEqual(contents)
       await expectKafkaState(url, expected)
       const { transactionalId, id, epoch } = producer
-      await connection.call('initProducer', { transactionalId })
-      const fenced = connection.call('initProducer', { producerId: id, producerEpoch: epoch })
-      await expect(fenced).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
+      const { producerId, producerEpoch } = await connection.call('initProducer', {
+        transactionalId,
+      })
+      expect(producerId).toBe(id)
+      expect(producerEpoch).toBeGreaterThan(epoch)
     })
   })
 })
@@ -114,19 +116,20 @@ async function resumeProducer(connection: Connection, { producer }: Expected): P
   const batch = encodeBatch([{ value: 'next' }], { now: 1, producer: next })
   expect(await send(batch)).toBeGreaterThan(last.offset)
   const renewed = await connection.call('initProducer', { transactionalId })
-  // A fixture that is detected as a copy gets a new id, since its original may have issued later epochs.
-  expect(renewed['producerEpoch']).toBe(renewed['producerId'] === id ? epoch + 1 : 0)
+  // The fixture is a copy, whose original may have issued later epochs.
+  expect(renewed['producerId']).toBe(id)
+  expect(renewed['producerEpoch']).toBeGreaterThan(epoch)
   await expect(send(batch)).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
 }
 
-/** Locks and delays have expired; finished records are not redelivered. */
+/** Locks and delays have expired; finished records are not redelivered. From format 18, the topic starts at 2³². */
 async function resumeQueue(connection: Connection): Promise<void> {
   const found: number[][] = []
   while (found.length < deliveries.length) {
     const fetched = await connection.call('shareFetch', { group: 'workers', memberId: 'm2' })
     for (const { acquired } of fetched['records'] as { acquired: [number, number, number][] }[])
       for (const [offset, count, delivery] of acquired)
-        for (let i = 0; i < count; i++) found.push([offset + i, delivery])
+        for (let i = 0; i < count; i++) found.push([(offset % 2 ** 32) + i, delivery])
   }
   expect(found.sort(([a = 0], [b = 0]) => a - b)).toEqual(deliveries)
 }

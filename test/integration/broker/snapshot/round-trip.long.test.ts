@@ -127,7 +127,7 @@ describe('a snapshot and its restore', () => {
       const reply = await connection.call('produce', { topic: 'plain', partition: 0, batch })
       expect(reply['offset']).toBe(end)
       const fresh = await connection.call('initProducer', { transactionalId: 'payments' })
-      expect(fresh['producerId']).not.toBe(old['producerId'])
+      expect(fresh['producerId']).toBe(old['producerId'])
       // The source may have issued this epoch after the snapshot.
       const producer = {
         id: old['producerId'],
