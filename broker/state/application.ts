@@ -110,6 +110,8 @@ export interface ApplicationMachine {
   limits?(): readonly LimitUsage[]
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
   lost?(): void
+  /** The log is a copy, whose original may or may not have continued. */
+  copied?(): void
   /** Log time has stepped forward or back. */
   timeCorrected?(correction: TimeCorrection): void
   /** For state that is not derived from topics. Undefined if there is none. It runs outside apply. */

@@ -264,6 +264,11 @@ export class Applications {
         this.machineOf(application).lost?.()
   }
 
+  copied(): void {
+    this.hasChanges = true
+    for (const application of this.list) this.machineOf(application).copied?.()
+  }
+
   timeCorrected(correction: TimeCorrection): void {
     this.hasChanges = true
     for (const application of this.list) this.machineOf(application).timeCorrected?.(correction)

@@ -33,8 +33,7 @@ export async function negotiate(
 ): Promise<SessionRequest | undefined> {
   const reader = new JuteReader(bytes)
   reader.int()
-  // The last zxid needs no check: attaching catches up with the log, and losing a part of that ends all sessions.
-  reader.safeLong()
+  const lastZxid = reader.safeLong()
   const [requestedMs, session, given] = [reader.int(), reader.safeLong(), reader.buffer()]
   await requireLevel(broker)
   const isNew = session === 0
@@ -47,9 +46,12 @@ export async function negotiate(
   }
   if (!Number.isSafeInteger(session) || session < 0) return undefined
   const { sessions } = broker.machineOf(zookeeperState)
-  if (sessions.get(session) === undefined) await broker.fresh()
+  const cached = sessions.get(session)
+  if (cached === undefined || cached.copiedZxid !== undefined) await broker.fresh()
   const known = sessions.get(session)
   if (known?.passwordHash !== passwordHash) return undefined
+  // Only a copy needs this check: attaching catches up with the log, and a known loss ends all sessions.
+  if (lastZxid > (known.copiedZxid ?? lastZxid)) return undefined
   return { session, isNew, password, passwordHash, timeoutMs: known.timeoutMs }
 }
 

@@ -82,7 +82,8 @@ export function beginTimeline(
     const mayRecur = losses.every(({ kind }) => kind === 'power-cut' || kind === 'unreadable')
     skipIds(parts, cause === 'loss' && mayRecur ? fewLostIds : lostIds, id)
   }
-  if (cause === 'copy') applications.lost()
+  if (assumesLoss) applications.lost()
+  else if (cause === 'copy') applications.copied()
   if (cause === 'copy' || cause === 'loss') fenceClients(parts, command, context)
 }
 

@@ -45,7 +45,10 @@ export type Writes = readonly [
 
 export type ZooKeeperCommand =
   /** Creates a session, or moves one to a new connection. The result has its `epoch`, unless it has expired. */
-  | ({ type: 'zkAttach'; session: number; isNew: boolean } & Omit<Session, 'epoch'>)
+  | ({ type: 'zkAttach'; session: number; isNew: boolean } & Pick<
+      Session,
+      'passwordHash' | 'timeoutMs'
+    >)
   | { type: 'zkWrite'; time: number; bytesMax: number; writes: readonly Writes[] }
   /** Deletes one page of emptied containers. */
   | { type: 'zkSweep' }
@@ -160,6 +163,13 @@ export class ZooKeeperMachine implements ApplicationMachine {
     this.save()
   }
 
+  copied(): void {
+    for (const id of this.sessionIds())
+      this.sessions.put(id, { copiedZxid: this.zxid, ...(this.sessions.get(id) as Session) })
+    this.meta.zxid += zxidJump
+    this.save()
+  }
+
   snapshot(): ApplicationSnapshot | undefined {
     if (this.meta.totals.nodes === 0 || this.unfinishedRestore !== undefined) return undefined
     return snapshotOf(this.nodes, this.zxid)
@@ -268,8 +278,11 @@ export class ZooKeeperMachine implements ApplicationMachine {
   }
 
   private endAllSessions(): void {
-    for (const name of this.nodes.keys(sessionPrefix))
-      this.leases.apply({ type: 'endLease', id: leaseOf(Number.parseInt(name, 16)) })
+    for (const id of this.sessionIds()) this.leases.apply({ type: 'endLease', id: leaseOf(id) })
+  }
+
+  private sessionIds(): number[] {
+    return Array.from(this.nodes.keys(sessionPrefix), name => Number.parseInt(name, 16))
   }
 
   /** With the stats that they have in ZooKeeper. */

@@ -10,6 +10,8 @@ export type Session = {
   readonly timeoutMs: number
   /** The zxid at which its current connection attached. Writes of earlier connections are ignored. */
   readonly epoch: number
+  /** The last zxid of a copied log, until the session attaches. A client that has seen a later one has lost writes. */
+  readonly copiedZxid?: number
 }
 
 const leasePrefix = 'zookeeper/'
