@@ -33,6 +33,7 @@ const tools = [
   /(^|\/)((ci|upgrade\/programs)\/main|fuzz\/run|reliability\/(soak|suite)|acceptance\/options)$/,
   // Child processes of other tests.
   /\/(broker\/cli\/one-file|broker\/cluster\/echo-node|reliability\/bystander|kafka\/compare\/run)$/,
+  /\/recovery\/kafka\/kafkajs-driver$/,
   // Writers of fixtures and pictures.
   /\/(upgrade\/write-.*|browser\/screenshots)$/,
 ]

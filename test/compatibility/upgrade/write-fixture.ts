@@ -29,6 +29,8 @@ const small = 'file,segment.bytes=65536'
 const quick = ['--log-cleaner-backoff-ms', '20', '--retention-check-interval-ms', '20']
 const quickCleaning = [...quick, '--log-cleaner-tail-bytes', '0']
 const quickTrim = [...quick, '--reclaim-bytes-min', '10000']
+/** Where the topics start that are created after the loss. */
+const firstOffset = 2 ** 32
 const hourMs = 3_600_000
 const centuryMs = 100 * 365 * 24 * hourMs
 
@@ -132,7 +134,7 @@ async function fill(release: Release, url: string): Promise<Omit<Expected, 'cont
       await producer.send('trimmed', { value: `${i} `.repeat(3000), timestamp: writtenAt + i })
     await admin.switchLog(spec)
   }
-  await admin.deleteRecords('trimmed', 0, 25)
+  await admin.deleteRecords('trimmed', 0, firstOffset + 25)
   await admin.createTopic('deleted')
   await sdk.producer().send('deleted', { value: 'gone', timestamp: writtenAt })
   await admin.deleteTopic('deleted')
@@ -217,7 +219,7 @@ async function compact(sdk: Sdk, url: string) {
 /** Trims the log: live data is relocated to the tail, and the trimmed commands survive only in a checkpoint. */
 async function trimLog({ client }: Release, url: string): Promise<void> {
   const sdk = await client.connect(url)
-  await sdk.admin().deleteRecords('trimmed', 0, 38)
+  await sdk.admin().deleteRecords('trimmed', 0, firstOffset + 38)
   // A lost range cannot be relocated, and blocks trimming until it is deleted.
   await sdk.admin().deleteRecords('lost', 0, 2)
   while ((await sdk.admin().describeLog()).trim === 0)
@@ -228,7 +230,12 @@ async function trimLog({ client }: Release, url: string): Promise<void> {
 
 async function commit(connection: Connection): Promise<void> {
   const offsets = [0, 1, 2, 3].map(partition => {
-    return { topic: 'orders', partition, offset: 3 + partition, metadata: `here ${partition}` }
+    return {
+      topic: 'orders',
+      partition,
+      offset: firstOffset + 3 + partition,
+      metadata: `here ${partition}`,
+    }
   })
   await connection.call('commitOffsets', { group: 'readers', offsets })
 }
@@ -245,7 +252,7 @@ async function work({ wire }: Release, connection: Connection): Promise<void> {
   const take = (maxRecords: number) =>
     connection.call('shareFetch', { ...group, maxRecords, recordLockDurationMs: 600_000 })
   const say = (type: string, offset: number, count = 1, more = {}) => {
-    const ack = { topic: 'jobs', partition: 0, offset, count, type, ...more }
+    const ack = { topic: 'jobs', partition: 0, offset: firstOffset + offset, count, type, ...more }
     return connection.call('shareAcknowledge', { ...group, records: [ack] })
   }
   await take(7)

@@ -4,7 +4,6 @@ import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { saslAuthenticate, saslHandshake } from '../../../../wire/kafka/messages/security.ts'
-import { initProducerId } from '../../../../wire/kafka/messages/transactions.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
 import { type Frame, RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
 import { requestOnce, sideOf } from '../../../support/broker/kafka/side-of.ts'
@@ -41,6 +40,7 @@ interface Result {
 type Protocol = (
   broker: SecureBroker,
   token: string,
+  ownId: number,
 ) => Promise<(batches: readonly Batch[]) => Promise<readonly Result[]>>
 
 const topics = {
@@ -59,9 +59,8 @@ async function dial(broker: SecureBroker, token: string): Promise<RawClient> {
   return client
 }
 
-const native: Protocol = async (broker, token) => {
+const native: Protocol = async (broker, token, ownId) => {
   const client = await dial(broker, token)
-  const ownId = Number((await client.call('initProducer'))['producerId'])
   const encode = ({ kind, baseSequence, time }: Batch): Uint8Array => {
     const value = 'v'.repeat(kind === 'large' ? 5000 : 1)
     const producerId = kind === 'stranger' ? strangerId : ownId
@@ -91,16 +90,14 @@ const native: Protocol = async (broker, token) => {
   }
 }
 
-const kafka: Protocol = async (broker, token) => {
+const kafka: Protocol = async (broker, token, ownId) => {
   const side = sideOf({ broker: { port: Number(new URL(broker.url).port) } })
   onTestFinished(() => side.close())
   await side.prepare(saslHandshake, { mechanism: 'PLAIN' }, 1)
   await side.prepare(saslAuthenticate, { authBytes: Buffer.from(`\0token\0${token}`) }, 2)
-  const init = { transactionalId: null, transactionTimeoutMs: 0 }
-  const { producerId } = await side.prepare(initProducerId, init, 1)
   const encode = ({ kind, baseSequence, time }: Batch): Uint8Array =>
     batchOf({
-      producerId: kind === 'stranger' ? strangerId : producerId,
+      producerId: kind === 'stranger' ? strangerId : ownId,
       baseSequence,
       time,
       count: kind === 'large' ? 300 : 1,
@@ -177,8 +174,10 @@ it.each([
   const errors = new Set<string>()
   const requests = fc.array(fc.array(step, { minLength: 2, maxLength: 12 }), { minLength: 8 })
   for (const [run, rounds] of fc.sample(requests, 12).entries()) {
-    const sendSingle = await protocol(single.broker, single.token)
-    const sendJoined = await protocol(joined.broker, joined.token)
+    // The brokers would issue different ids, but both accept one from the range of random ids.
+    const ownId = 2 ** 48 + run
+    const sendSingle = await protocol(single.broker, single.token, ownId)
+    const sendJoined = await protocol(joined.broker, joined.token, ownId)
     const sequences = new Map<string, number>()
     for (const steps of rounds) {
       const batches: Batch[] = []

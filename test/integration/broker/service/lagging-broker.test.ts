@@ -55,16 +55,13 @@ describe('a lagging broker', () => {
   })
 
   it('returns the first response to a retried publish to the recreated topic', async () => {
-    const producer = { id: 1, epoch: 0, sequence: 0 }
+    // An id that may have been issued is accepted at sequence 0.
+    const producer = { id: 2 ** 48, epoch: 0, sequence: 0 }
     const publish: Request = [
       'publish',
       { records: [{ topic, partition: 0, value: 'v' }], producer },
     ]
-    const response = await respond(
-      [create, ['initProducer', {}]],
-      [remove, create, publish],
-      publish,
-    )
+    const response = await respond([create], [remove, create, publish], publish)
     expect(response).toMatchObject({ offsets: [{ topic, partition: 0, offset: 0 }] })
   })
 
