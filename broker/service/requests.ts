@@ -194,6 +194,7 @@ export interface RecordRun extends PartitionRef {
 export interface Acknowledgement extends RecordRun {
   readonly type: string
   readonly delayMs?: number | undefined
+  readonly deliveryCount?: number | undefined
   readonly recordLockDurationMs?: number | undefined
 }
 

@@ -240,6 +240,8 @@ function groupLevel(named: { readonly group: string } | undefined): number {
 
 function ackLevel(ack: ShareAck | undefined): number {
   if (ack === undefined) return firstFeatureLevel
+  if (ack.acks.some(([, , , , , , deliveryCount]) => deliveryCount !== undefined))
+    return timelinesLevel
   const highestType = ack.acks.reduce((found, [, , , , type]) => max(found, type), 0)
   if (highestType >= deferAckType) return shareLimitsLevel
   if (highestType >= isolationAckTypes.start) return actionsLevel

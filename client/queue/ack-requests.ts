@@ -33,6 +33,8 @@ export interface OffsetAck extends PartitionOffset {
   readonly type: AckKind
   /** The redelivery delay of a release, or the lock duration of a renewal, in ms. */
   readonly ms: number
+  /** Of a release, which must not end the next delivery if it arrives late. */
+  readonly deliveryCount?: number | undefined
   /** If it settles a record: when the lock may expire, in monotonic ms. */
   readonly lockedUntilMs?: number | undefined
   /** An action of `commitJobs` that is atomic with it. */
@@ -171,20 +173,23 @@ export function rangesOf(acks: readonly OffsetAck[]): readonly Frame[] {
       last.ack.partition === ack.partition &&
       last.ack.offset + last.count === ack.offset &&
       last.ack.type === ack.type &&
+      last.ack.deliveryCount === ack.deliveryCount &&
       last.ack.ms === ack.ms
     if (isNext) last.count++
     else ranges.push({ ack, count: 1 })
   }
-  return ranges.map(({ ack: { topic, topicId, partition, offset, type, ms }, count }) => ({
-    topic,
-    ...(topicId === undefined ? {} : { topicId }),
-    partition,
-    offset,
-    type,
-    ...(count === 1 ? {} : { count }),
-    ...(type !== 'renew' && ms > 0 ? { delayMs: ms } : {}),
-    ...(type === 'renew' ? { recordLockDurationMs: ms } : {}),
-  }))
+  return ranges.map(
+    ({ ack: { topic, topicId, partition, offset, type, ms, deliveryCount }, count }) => ({
+      topic,
+      ...withoutUndefined({ topicId, deliveryCount }),
+      partition,
+      offset,
+      type,
+      ...(count === 1 ? {} : { count }),
+      ...(type !== 'renew' && ms > 0 ? { delayMs: ms } : {}),
+      ...(type === 'renew' ? { recordLockDurationMs: ms } : {}),
+    }),
+  )
 }
 
 export function ackOf(held: HeldRecord, type: AckKind, ms = 0): OffsetAck {
@@ -198,6 +203,7 @@ export function ackOf(held: HeldRecord, type: AckKind, ms = 0): OffsetAck {
     offset,
     type,
     ms,
+    deliveryCount: type === 'release' ? held.deliveryCount : undefined,
     lockedUntilMs,
     action,
   }

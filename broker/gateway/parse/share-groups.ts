@@ -62,6 +62,7 @@ export function acknowledge(frame: Frame): AcknowledgeRequest {
       count: optUint(row, 'count'),
       type: str(row, 'type'),
       delayMs: optUint(row, 'delayMs'),
+      deliveryCount: optUint(row, 'deliveryCount'),
       recordLockDurationMs: optUint(row, 'recordLockDurationMs'),
     })),
     producer: producerOf(frame),

@@ -2,6 +2,7 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import type { RejectedRange } from '../../../wire/responses/groups.ts'
+import { timelinesLevel } from '../../state/feature-level.ts'
 import { topicsPerMemberMax } from '../../state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
 import {
@@ -165,7 +166,10 @@ export async function shareAckOf(
         { field: 'type' },
       )
     const ms = name === 'renew' ? lockMsOf(row) : checkRange(row, 'delayMs', 0, releaseDelayMsMax)
-    acks.push([topic.id, partition, row.offset, runLength(row), type, ms])
+    const ack = [topic.id, partition, row.offset, runLength(row), type, ms] as const
+    const { deliveryCount } = row
+    const isChecked = deliveryCount !== undefined && context.broker.levels.has(timelinesLevel)
+    acks.push(isChecked ? [...ack, deliveryCount] : ack)
   }
   checkAckCount(acks)
   return { group: checkGroupName(request.group), memberId: checkMemberId(request.memberId), acks }

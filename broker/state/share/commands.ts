@@ -48,8 +48,11 @@ export interface KafkaAcquireOptions {
 /** A range of consecutive offsets. */
 export type OffsetRun = readonly [topicId: number, partition: number, first: number, count: number]
 
-/** `ms` is the redelivery delay for a release, and the new lock duration for a renew. */
-export type AckRun = readonly [...OffsetRun, type: number, ms: number]
+/**
+ * `ms` is the redelivery delay for a release, and the new lock duration for a renew. A release with `deliveryCount`
+ * does not end a later delivery. That requires `timelinesLevel`.
+ */
+export type AckRun = readonly [...OffsetRun, type: number, ms: number, deliveryCount?: number]
 
 /** A member's acknowledgment of records that it has locked. */
 export interface ShareAck {

@@ -102,10 +102,10 @@ export class ShareMachine {
     const group = this.registry.byName.get(name)
     if (group === undefined) return unknownGroup(name)
     for (const ack of acks) {
-      const [topicId, number] = ack
+      const [topicId, number, , , , , deliveryCount] = ack
       const partition = group.partitions.get(topicPartitionKey(topicId, number))
       for (const offset of offsetsOf(ack)) {
-        if (partition?.isHeldBy(offset, memberId) === true) continue
+        if (partition?.isHeldBy(offset, memberId, deliveryCount) === true) continue
         const topic = this.topics.byId.get(topicId)?.name ?? topicId
         return rejected(
           'INVALID_RECORD_STATE',
@@ -275,10 +275,10 @@ export class ShareMachine {
   private acknowledge(group: ShareGroup, { memberId, acks }: ShareAck, time: number): Outcome {
     const rejectedRuns: [number, number, number, number][] = []
     for (const ack of acks) {
-      const [topicId, number] = ack
+      const [topicId, number, , , , , deliveryCount] = ack
       const partition = group.partitions.get(topicPartitionKey(topicId, number))
       for (const offset of offsetsOf(ack)) {
-        if (partition?.isHeldBy(offset, memberId) === true) {
+        if (partition?.isHeldBy(offset, memberId, deliveryCount) === true) {
           this.acknowledgeOne(group, partition, offset, ack, time)
           continue
         }

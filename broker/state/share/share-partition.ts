@@ -467,8 +467,9 @@ export class SharePartition {
     this.touchedPages.add(pageOf(offset))
   }
 
-  isHeldBy(offset: number, memberId: string): boolean {
-    return this.records.get(offset)?.holder === memberId
+  isHeldBy(offset: number, memberId: string, deliveryCountMax = Infinity): boolean {
+    const delivery = this.records.get(offset)
+    return delivery?.holder === memberId && delivery.count <= deliveryCountMax
   }
 
   /** Finishes a locked record. */
