@@ -58,6 +58,8 @@ export function kafkaScenario(seed: number): Promise<RunResult> {
   const removesAborted = seed % seedsPerAbortedRemoval === 1
   return simulateServices(seed, {
     settings,
+    // A fenced producer no longer has the current id once the epochs of its own are used up.
+    logLines: { 'rejected a Kafka transaction': [] },
     workload: cluster => recordsWorkload(cluster, removesAborted),
   })
 }
