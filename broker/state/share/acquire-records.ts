@@ -158,7 +158,9 @@ function* refreshedSources(
     if (!countsExpired) partition.trim(state.start)
     const hasExpired = partition.expire(time, group, now)
     const isBehind = partition.end < state.start
-    const range = countsExpired ? partition.expireBelow(state.start, state.listedJumps) : undefined
+    const range = countsExpired
+      ? partition.expireBelow(state.start, state.listedJumps ?? [])
+      : undefined
     if (range !== undefined) {
       expired.push([topicId, number, ...range])
       hash.number(partition.expired)

@@ -269,7 +269,10 @@ export class TopicRegistry {
     if (entry.length > 0) return
     this.jumpCache.delete(partition)
     if (isShortJump(entry)) {
-      partition.listedJumps = mergeJumps([...partition.listedJumps, [entry.base, endOf(entry)]])
+      partition.listedJumps = mergeJumps([
+        ...(partition.listedJumps ?? []),
+        [entry.base, endOf(entry)],
+      ])
     }
   }
 
@@ -288,10 +291,11 @@ export class TopicRegistry {
 
   /** The partition's jumps, in order. The first ones may be below its start. */
   jumpsOf(partition: PartitionState): readonly Jump[] {
-    if (!mayHaveLongJumps(partition)) return partition.listedJumps
+    const { listedJumps = [] } = partition
+    if (!mayHaveLongJumps(partition)) return listedJumps
     let jumps = this.jumpCache.get(partition)
     if (jumps === undefined) {
-      jumps = mergeJumps([...partition.listedJumps, ...findLongJumps(this.index, partition)])
+      jumps = mergeJumps([...listedJumps, ...findLongJumps(this.index, partition)])
       this.jumpCache.set(partition, jumps)
     }
     return jumps

@@ -98,6 +98,6 @@ export function encodePartition(p: PartitionState): Uint8Array {
     ...(p.transactions === undefined ? {} : { x: p.transactions.abortedTo }),
     ...(p.compacting === undefined ? {} : { k: [p.compacting.to, p.compacting.lsn] }),
     ...(p.historyFrom === 0 ? {} : { h: p.historyFrom }),
-    ...(p.listedJumps.length === 0 ? {} : { j: p.listedJumps }),
+    ...(p.listedJumps?.length ? { j: p.listedJumps } : {}),
   })
 }

@@ -89,7 +89,7 @@ export interface PartitionState extends TopicIdPartition {
   /** Effect LSN of the last advance of `start`; 0 if it never advanced. */
   trimmedAt: number
   /** The short jumps and the latest trimmed ones, in order. `TopicRegistry.jumpsOf` adds the others. */
-  listedJumps: readonly Jump[]
+  listedJumps?: readonly Jump[]
   /** Undefined if no transaction ever wrote to it. */
   transactions?: PartitionTransactions
   /** Increases whenever an index entry is removed or changed. Not part of the replicated state. */
@@ -177,7 +177,6 @@ const uncompacted: CompactionState = {
   horizon: 0,
   horizonTime: 0,
 }
-const noJumps: readonly Jump[] = []
 export const unchanged: ReadonlyMap<number, IndexEntry | undefined> = new Map()
 
 /** Empty partitions with the numbers `[from, to)`. */
@@ -192,7 +191,6 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     maxTimestamp: 0,
     movedTo: 0,
     trimmedAt: 0,
-    listedJumps: noJumps,
     changes: 0,
     compaction: uncompacted,
     compacting: undefined,

@@ -1,4 +1,4 @@
-// The position of a watch: `TOPIC_ID-CREATED_AT-TIMELINE-OFFSET`, opaque to clients. The creation time tells tables
+// The position of a watch: `TOPIC_ID-CREATED_AT.TIMELINE-OFFSET`, opaque to clients. The creation time tells tables
 // apart that have the same id in different logs, and the timeline those of a log and its restored copy.
 
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
@@ -17,7 +17,7 @@ export function positionOf(
   offset: number,
 ): string {
   const token = formatTimelineToken(history, 0)
-  return `${id}-${createdAt}-${token === undefined ? '' : `${token}-`}${offset}`
+  return `${id}-${createdAt}${token === undefined ? '' : `.${token}`}-${offset}`
 }
 
 /** The broker must have caught up with the log. @returns the offset, or the reason why a watch cannot resume there */
@@ -28,7 +28,7 @@ export function offsetAt(
 ): number | LogloomError {
   const { id, createdAt, name, partitions } = topic
   const [, table, timeline = '', digits] =
-    /^(\d+-\d+)-(?:([\w.]+)-)?(\d{1,16})$/.exec(position) ?? []
+    /^(\d+-\d+)(?:\.([\w.]+))?-(\d{1,16})$/.exec(position) ?? []
   const [actual, end] = [Number(digits), partitions[0]?.next ?? 0]
   const hint = 'start a new watch'
   if (digits === undefined)
