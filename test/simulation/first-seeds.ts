@@ -206,7 +206,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   watermark: {
-    seeds: 4,
+    seeds: 5,
     states: [
       'one directory',
       'several directories',

@@ -86,6 +86,18 @@ const from091: readonly AcceptedDifference[] = [
   },
 ]
 
+const randomProducerIds: AcceptedDifference = {
+  reason:
+    'Two logs no longer issue the same producer ids. The test uses the id from one broker on another.',
+  checks: [
+    [
+      'test/integration/broker/gateway/produce-many.test.ts: produceMany has the results and metrics of the same batches sent one by one',
+      'Property failed',
+    ],
+  ],
+}
+
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
+  '0.15.0': [randomProducerIds],
 }

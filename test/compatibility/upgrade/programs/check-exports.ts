@@ -38,7 +38,7 @@ export function checkExports(folders: Folders): readonly Result[] {
 
 /** A module that compiles only if the export has no breaks. The compiler's error lists them. */
 function generateCheck(
-  { specifier, name, module, isValue, nodes: [node] }: Export & Declaration,
+  { specifier, name, localName, module, isValue, nodes: [node] }: Export & Declaration,
   isInput: boolean,
 ): string {
   const isClass = node?.type === 'ClassDeclaration'
@@ -59,7 +59,7 @@ function generateCheck(
   }
   if (isValue) breaks.push(`${isClass ? 'Class' : 'Output'}Breaks<typeof Old, typeof New>`)
   return `import { ${name} as New } from '${specifier}'
-import type { Released${name} as Old } from './release/${module}'
+import type { Released${localName} as Old } from './release/${module}'
 import type { ClassBreaks, InputBreaks, OutputBreaks, Unbranded } from './type-breaks.ts'
 declare const breaks: \`\${${breaks.join(' | ')}};\`
 export const none: 'none' = breaks

@@ -35,9 +35,9 @@ export class Declarations {
   private constructor(files: ReadonlyMap<string, SourceFile>, exports: readonly Export[]) {
     this.#files = files
     this.exports = exports.map(each => {
-      const declaration = this.resolve(each.module, each.name)
+      const declaration = this.resolve(each.module, each.localName)
       if (declaration === undefined) throw new Error(`cannot find the declaration of ${each.name}`)
-      return { ...each, ...declaration }
+      return { ...each, ...declaration, name: each.name, localName: declaration.name }
     })
   }
 
@@ -79,9 +79,7 @@ export class Declarations {
       )
     for (const [module, { text, statements }] of this.#files) {
       const exported = new Map(
-        this.exports
-          .filter(each => each.module === module)
-          .map(({ name, specifier }) => [name, specifier]),
+        this.exports.filter(each => each.module === module).map(each => [each.localName, each]),
       )
       const edits = statements.map(unwrapExport).flatMap((node): readonly Edit[] => {
         const [name = ''] = listDeclared(node)
@@ -97,7 +95,8 @@ export class Declarations {
         return [{ start: node.start, end: node.end, text: `type ${name}${parameters} = any;` }]
       })
       const imports = [...exported].map(
-        ([name, from]) => `import { ${name} } from '${from}'; export { ${name} };\n`,
+        ([local, { name, specifier }]) =>
+          `import { ${name} as ${local} } from '${specifier}'; export { ${local} };\n`,
       )
       const path = join(folder, declarationPath(module))
       mkdirSync(dirname(path), { recursive: true })

@@ -15,6 +15,8 @@ export interface EntryPoint {
 export interface Export {
   readonly specifier: string
   readonly name: string
+  /** Its name in `module`. */
+  readonly localName: string
   /** The source file that the entry point takes it from. */
   readonly module: string
   readonly isValue: boolean
@@ -39,12 +41,19 @@ export function readExports(checkout: string): readonly Export[] {
       if (statement.type !== 'ExportNamedDeclaration') return []
       const isValue = statement.exportKind !== 'type'
       if (statement.source === null) {
-        return listDeclared(statement).map(name => ({ specifier, name, module: source, isValue }))
+        return listDeclared(statement).map(name => ({
+          specifier,
+          name,
+          localName: name,
+          module: source,
+          isValue,
+        }))
       }
       const module = join(dirname(source), statement.source.value)
-      return statement.specifiers.map(({ exported, exportKind }) => ({
+      return statement.specifiers.map(({ exported, exportKind, local }) => ({
         specifier,
         name: listNames(exported).join(),
+        localName: listNames(local).join(),
         module,
         isValue: isValue && exportKind !== 'type',
       }))
