@@ -206,11 +206,12 @@ const fixedParts: TestList = {
     ],
   },
   recovery: {
+    workers: 1,
     programs: recoveries(
       1,
       `long-outage restart crash switch handover failback promotion-small-jump forced-primary
       forced-primary-assume-loss power-cut accept-loss memory-segment lost-log-dirs corruption snapshot-jump
-      copy-assume-loss disk-rollback disk-rollback-assume-loss bucket-copy wipe`,
+      copy-assume-loss disk-rollback disk-rollback-assume-loss bucket-copy wipe snapshot other-log`,
     ),
   },
   'recovery-cluster': {
@@ -219,7 +220,7 @@ const fixedParts: TestList = {
       3,
       `long-outage restart crash switch promotion-sync handover promotion-async promotion-small-jump forced-primary
       forced-primary-assume-loss power-cut forced-removal corruption snapshot snapshot-jump copy copy-assume-loss
-      disk-rollback disk-rollback-assume-loss wipe other-log`,
+      disk-rollback disk-rollback-assume-loss wipe other-log failover`,
     ),
   },
   // Curator's tests mostly wait.

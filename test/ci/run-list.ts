@@ -62,12 +62,6 @@ export const runList: TestList = {
   compatibility: {
     programs: [clients('kafka', 'compare', 'kcat', 'java'), clients('zookeeper', 'kazoo')],
   },
-  recovery: {
-    programs: [
-      ...recoveries(3, 'failover'),
-      ...recoveries(1, 'promotion-sync promotion-async snapshot copy other-log'),
-    ],
-  },
   'newer-node': {
     onNode: {
       majors: [22, 24],
@@ -83,6 +77,12 @@ export const runList: TestList = {
         'test/unit/broker/cli/loads',
       ],
     },
+  },
+  // The heartbeats and polls of its clients saturate a broker that gets only a tenth of a core.
+  recovery: {
+    schedule: 'exclusive',
+    workers: 1,
+    programs: recoveries(1, 'promotion-sync promotion-async copy'),
   },
   // These assert on latency or memory.
   timing: {
