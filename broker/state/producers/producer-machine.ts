@@ -13,6 +13,7 @@ import {
   transactionalIdsMax,
   transactionalIdsPerOwnerMax,
 } from './producers.ts'
+import { fencedAfterRecovery } from './recovery.ts'
 import { minterOwnerIn } from './subject-owner.ts'
 
 type Of<T extends ParsedCommand['type']> = ParsedCommand & { readonly type: T }
@@ -96,6 +97,8 @@ export class ProducerMachine {
       )
     const replaced = this.producers.checkReplaced(producerId)
     if (replaced !== undefined) return replaced
+    if (known !== undefined && this.producers.isFromLostJump(known, producerEpoch))
+      return fencedAfterRecovery(producerId)
     if (known?.recovery !== undefined) return this.nextEpoch(known, context)
     const epoch = producerEpoch + 1
     this.producers.bump(producerId, epoch, context.time, owner)

@@ -43,6 +43,8 @@ export const transactionalIdExpirationMs = 7 * 86_400_000
 const randomIdsFrom = 2 ** 48
 /** It exceeds all of Kafka's epochs. */
 const lostEpochs = 2 ** 16
+/** How far a client's epoch may be ahead of one that has jumped. */
+const epochsAheadMax = 256
 
 export interface Producer {
   readonly id: number
@@ -191,6 +193,15 @@ export class Producers {
     return this.producers.get(id)?.recovery === 'replaced' ? fencedAfterRecovery(id) : undefined
   }
 
+  /** Whether the epoch is from the jump of another recovery, which was lost. That jump may have been the larger one. */
+  isFromLostJump(producer: Producer, epoch: number): boolean {
+    return this.hasJumped(producer) && epoch > producer.epoch + epochsAheadMax
+  }
+
+  private hasJumped({ epoch, transactionalId }: Producer): boolean {
+    return this.nextRandomId !== undefined && transactionalId !== undefined && epoch >= lostEpochs
+  }
+
   /** True if apply is certain to reject a Kafka batch that skips a sequence number. It only reads the cache. */
   enforcesSequence(id: number, epoch: number, { partition, topicId }: TopicIdPartition): boolean {
     const lane = this.lanes.peek(id, topicId, partition)
@@ -212,7 +223,7 @@ export class Producers {
     if (producer.epoch >= 2 ** 30) return this.renew(producer, logTime)
     delete producer.recovery
     // The random part separates two restores of the same copy.
-    const skipped = lostEpochs + ((this.nextRandomId ?? 0) % (16 * lostEpochs))
+    const skipped = lostEpochs + ((this.nextRandomId ?? 0) % (256 * lostEpochs))
     return this.bump(producer.id, producer.epoch + skipped, logTime)
   }
 
@@ -221,7 +232,7 @@ export class Producers {
     const { epoch, id, owner, recovery, transactionalId } = producer
     this.expire([producer])
     // A client whose id is merely unknown would initialize again, and fence its successor.
-    if (recovery !== undefined) this.insert(id, epoch, logTime).recovery = 'replaced'
+    if (recovery !== undefined || this.hasJumped(producer)) this.insert(id, epoch, logTime).recovery = 'replaced'
     return this.allocate(logTime, transactionalId, owner)
   }
 
@@ -256,6 +267,8 @@ export class Producers {
     let producer = this.producers.get(identity.id)
     if (producer?.recovery === 'replaced') return fencedAfterRecovery(identity.id)
     if (producer === undefined || identity.epoch > producer.epoch) {
+      if (producer !== undefined && this.isFromLostJump(producer, identity.epoch))
+        return fencedAfterRecovery(identity.id)
       if (identity.sequence !== 0 || !this.mayBeIssued(identity.id))
         return rejectedUnstored(
           'UNKNOWN_PRODUCER',

@@ -52,7 +52,7 @@ export function appliedButLost(): Rejection {
   )
 }
 
-/** The rejection for each epoch of a `replaced` producer id. */
+/** The rejection for each epoch of a `replaced` producer id, and for that of a lost jump. */
 export function fencedAfterRecovery(producerId: number): Rejection {
   return rejectedUnstored(
     'PRODUCER_FENCED',

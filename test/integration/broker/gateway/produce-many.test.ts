@@ -14,6 +14,7 @@ import {
   rawBatch,
   type WireError,
 } from '../../../support/broker/gateway/raw-client.ts'
+import { useSameProducerIds } from '../../../support/broker/same-producer-ids.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { metric, scrape } from '../../../support/metrics-page.ts'
 import { stopSliceClock } from '../../../support/time-slice.ts'
@@ -78,6 +79,7 @@ describe('produceMany', () => {
   })
 
   it('has the results and metrics of the same batches sent one by one', async () => {
+    useSameProducerIds()
     const settings = { autoCreateTopicsEnable: false }
     const [[one, oneBroker], [many, manyBroker]] = [await start(settings), await start(settings)]
     const mostly = <T>(usual: T, ...others: T[]) =>
@@ -101,8 +103,7 @@ describe('produceMany', () => {
             await client.request('deleteTopic', { topic })
             await client.call('createTopic', { topic, partitions: 2, config })
           }
-          // Two logs never issue the same id, so both get one that is new to them.
-          producerId = Number((await client.call('initProducer'))['producerId']) + 2 ** 20
+          producerId = Number((await client.call('initProducer'))['producerId'])
         }
         const sequences = new Map<string, number>()
         for (const steps of rounds) {

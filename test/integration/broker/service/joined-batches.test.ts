@@ -4,9 +4,11 @@ import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { saslAuthenticate, saslHandshake } from '../../../../wire/kafka/messages/security.ts'
+import { initProducerId } from '../../../../wire/kafka/messages/transactions.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
 import { type Frame, RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
 import { requestOnce, sideOf } from '../../../support/broker/kafka/side-of.ts'
+import { useSameProducerIds } from '../../../support/broker/same-producer-ids.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { batchOf } from '../../../support/kafka/batches.ts'
 import { codecs } from '../../../support/kafka/codecs.ts'
@@ -40,7 +42,6 @@ interface Result {
 type Protocol = (
   broker: SecureBroker,
   token: string,
-  ownId: number,
 ) => Promise<(batches: readonly Batch[]) => Promise<readonly Result[]>>
 
 const topics = {
@@ -59,8 +60,9 @@ async function dial(broker: SecureBroker, token: string): Promise<RawClient> {
   return client
 }
 
-const native: Protocol = async (broker, token, ownId) => {
+const native: Protocol = async (broker, token) => {
   const client = await dial(broker, token)
+  const ownId = Number((await client.call('initProducer'))['producerId'])
   const encode = ({ kind, baseSequence, time }: Batch): Uint8Array => {
     const value = 'v'.repeat(kind === 'large' ? 5000 : 1)
     const producerId = kind === 'stranger' ? strangerId : ownId
@@ -90,14 +92,16 @@ const native: Protocol = async (broker, token, ownId) => {
   }
 }
 
-const kafka: Protocol = async (broker, token, ownId) => {
+const kafka: Protocol = async (broker, token) => {
   const side = sideOf({ broker: { port: Number(new URL(broker.url).port) } })
   onTestFinished(() => side.close())
   await side.prepare(saslHandshake, { mechanism: 'PLAIN' }, 1)
   await side.prepare(saslAuthenticate, { authBytes: Buffer.from(`\0token\0${token}`) }, 2)
+  const init = { transactionalId: null, transactionTimeoutMs: 0 }
+  const { producerId } = await side.prepare(initProducerId, init, 1)
   const encode = ({ kind, baseSequence, time }: Batch): Uint8Array =>
     batchOf({
-      producerId: kind === 'stranger' ? strangerId : ownId,
+      producerId: kind === 'stranger' ? strangerId : producerId,
       baseSequence,
       time,
       count: kind === 'large' ? 300 : 1,
@@ -168,16 +172,15 @@ it.each([
   { name: 'produceMany', protocol: native, largeCount: 1 },
   { name: "Kafka's Produce", protocol: kafka, largeCount: 300 },
 ])('$name treats each batch as if it were alone', async ({ protocol, largeCount }) => {
+  useSameProducerIds()
   const [single, joined] = [await start(), await start()]
   let time = 1_700_000_000_000
   let appended = 0
   const errors = new Set<string>()
   const requests = fc.array(fc.array(step, { minLength: 2, maxLength: 12 }), { minLength: 8 })
   for (const [run, rounds] of fc.sample(requests, 12).entries()) {
-    // The brokers would issue different ids, but both accept one from the range of random ids.
-    const ownId = 2 ** 48 + run
-    const sendSingle = await protocol(single.broker, single.token, ownId)
-    const sendJoined = await protocol(joined.broker, joined.token, ownId)
+    const sendSingle = await protocol(single.broker, single.token)
+    const sendJoined = await protocol(joined.broker, joined.token)
     const sequences = new Map<string, number>()
     for (const steps of rounds) {
       const batches: Batch[] = []
