@@ -1,7 +1,9 @@
 // An auditor that keeps a checkpoint of a verifiable topic. The broker never signs two histories with one origin.
 
 import assert from 'node:assert/strict'
+import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { checkError, isKnownToBroker, numbered, settle, waitFor } from '../oracle/checks.ts'
+import { connectOptions } from '../oracle/scenarios.ts'
 import type { RecoveryClient } from '../types.ts'
 import { HttpClient } from './http-client.ts'
 
@@ -34,8 +36,11 @@ export const auditor: RecoveryClient = {
         if (mayReset && (await isHashingStopped())) {
           mayReset = false
           context.observe('proof reset')
-          const discard = event.loses === 'records' ? ['--discard'] : []
-          await deployment.command('proof', 'reset', name, '--partition', '0', '--yes', ...discard)
+          // The CLI's connect timeout is too short while all other clients reconnect.
+          const connection = await openConnection(deployment.directUrl, connectOptions)
+          context.defer(() => connection.close())
+          const discard = event.loses === 'records'
+          await connection.call('resetOrigin', { topic: name, partition: 0, discard })
         }
         ;[origin = '', size = ''] = (await get('checkpoint')).split('\n')
         return acks.every(({ offset }) => offset < Number(origin.split('@')[1] ?? 0) + Number(size))
