@@ -232,7 +232,8 @@ export class Producers {
     const { epoch, id, owner, recovery, transactionalId } = producer
     this.expire([producer])
     // A client whose id is merely unknown would initialize again, and fence its successor.
-    if (recovery !== undefined || this.hasJumped(producer)) this.insert(id, epoch, logTime).recovery = 'replaced'
+    if (recovery !== undefined || this.hasJumped(producer))
+      this.insert(id, epoch, logTime).recovery = 'replaced'
     return this.allocate(logTime, transactionalId, owner)
   }
 
