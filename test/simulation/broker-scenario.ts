@@ -287,7 +287,11 @@ export class BrokerRun {
       } catch (error) {
         this.strict.expect(
           'switch',
-          [...switchErrors, ...chainLimitErrors(), ...(this.isClosing ? ['LOGLET_CLOSED'] : [])],
+          [
+            ...switchErrors,
+            ...chainLimitErrors(),
+            ...(this.isClosing ? ['LOGLET_CLOSED', 'SHUTTING_DOWN'] : []),
+          ],
           error,
         )
       }

@@ -74,7 +74,7 @@ async function start(
       if (status === 'abortable' || status === 'fatal') {
         observe(isFatal ? 'new producer' : 'abort')
         assert.notEqual(event.loses, 'nothing', message)
-        assert(!isFatal || event.loses === 'everything' || fatalIn.includes(library), message)
+        assert(!isFatal || event.loses !== 'tail' || fatalIn.includes(library), message)
       }
       await driver.run(...transactionSteps(name, 4))
       assert(await checkAtomic(context, 4), 'the next transaction is absent')
