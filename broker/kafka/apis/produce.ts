@@ -16,7 +16,7 @@ import { WritePolicy } from '../../service/write/write-policy.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
-import { kafkaCodeOf, kafkaError } from '../errors.ts'
+import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ensureProducerOwner } from '../expired-producer.ts'
 import { BatchValidator, InvalidRecordsError, type ProducedBatch } from '../produced-batch.ts'
 import { reportRecovery } from '../transactional.ts'
@@ -258,6 +258,12 @@ function outcomeResult(
 ): PartitionResult {
   if (!isDecision(outcome)) return appendFailure(ctx, batch, outcome)
   if (!outcome.ok) return appendFailure(ctx, batch, rejectionError(outcome))
+  // The state still remembers the batches of a sealed segment that was lost later.
+  if (outcome.duplicate === true && outcome.lsn < ctx.context.broker.findLostEnd()) {
+    const message =
+      'the batch was appended, but the log may have lost its segment: check, and send it again'
+    return appendFailure(ctx, batch, new ApiError(kafkaError.invalidRecord, message))
+  }
   const { command, logAppendTimeMs, start } = batch
   const baseOffset = outcome.offsets?.[0]?.offset ?? 0
   return {
