@@ -9,6 +9,7 @@ import type { PlannedReads } from '../engine/read/planned-reads.ts'
 import type { GapItem, OffsetSpec, Reader, ReadOptions, ReadResult } from '../engine/read/reader.ts'
 import type { TimedOffset } from '../engine/read/time-search.ts'
 import type { ApplicationMachine, StateApplication } from '../state/application.ts'
+import type { PartitionOffset } from '../state/commands.ts'
 import { coordinatorOf } from '../state/coordinator.ts'
 import type { Claim } from '../state/groups/claim.ts'
 import type { Group } from '../state/groups/group.ts'
@@ -81,12 +82,23 @@ export class StateView {
   /** The end of the last range of the log that this broker knows to be lost or corrupt; 0 if there is none. */
   findLostEnd(): number {
     const { corruptRanges, options } = this.engine
-    const lost = options.log.lostSegments().findLast(({ isTrimmed }) => isTrimmed !== true)
     return Math.max(
-      lost?.end ?? 0,
+      options.log.lastLostSegment()?.end ?? 0,
       missingEndOf(options.log.chain),
       Math.max(-1, ...corruptRanges.keys()) + 1,
     )
+  }
+
+  /** See {@link Reader.isLost}. A batch that is only unavailable is still durable, so it does not count as lost. */
+  async isLost({ topicId, partition, offset }: PartitionOffset): Promise<boolean> {
+    const state = this.machine.topics.partition(topicId, partition)
+    try {
+      return state !== undefined && (await this.reader.isLost(state, offset))
+    } catch (error) {
+      const fields = { err: error, topicId, partition, offset }
+      this.engine.options.logger?.warn(fields, 'could not read the original of a retried batch')
+      return false
+    }
   }
 
   get liveSessions(): number {

@@ -36,7 +36,7 @@ export class TimelineStarter {
     const position = this.machine.applied
     const cause = await this.findCause()
     const assumesLoss = cause === 'copy' && this.settings.assumeLoss
-    const lost = this.options.log.lostSegments().findLast(({ isTrimmed }) => isTrimmed !== true)
+    const lost = this.options.log.lastLostSegment()
     this.recovery = cause && {
       cause,
       position,

@@ -29,6 +29,7 @@ type StateMember =
   | 'shiftOffset'
   | 'snapshotPosition'
   | 'onAppend'
+  | 'isLost'
   | 'history'
   | 'findDivergence'
   | 'findResumePoint'

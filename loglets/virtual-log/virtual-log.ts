@@ -493,6 +493,11 @@ export class VirtualLog {
     return this.chain.segments.filter(s => this.view.readerOf(s).loglet === undefined)
   }
 
+  /** The last of {@link lostSegments} that is not trimmed. */
+  lastLostSegment(): Segment | undefined {
+    return this.lostSegments().findLast(({ isTrimmed }) => isTrimmed !== true)
+  }
+
   /** The kind of the loglet that serves segment `index`, for labels; undefined when it is lost or not in the chain. */
   kindOf(index: number): string | undefined {
     const segment = this.chain.segments.find(s => s.index === index)

@@ -147,22 +147,16 @@ export async function appendToStream(
   })
   if (decision.ok) {
     const result = decision.result as AppendResult
-    if (result.duplicate && built.length > 0) rejectLostDuplicate(context, topic, result)
+    const { duplicate, offset } = result
+    // The state can outlive a segment, and then remembers appends whose values are gone.
+    const original = { topicId, partition: 0, offset }
+    if (duplicate && built.length > 0 && (await context.broker.isLost(original))) {
+      throw valueLost(topic, offset)
+    }
     return result
   }
   if (decision.code === 'STREAM_CLOSED') throw streamClosed(topic)
   throw decision.code === 'UNKNOWN_TOPIC' ? unknownStream(name) : rejectionError(decision)
-}
-
-/** The state can outlive a segment, and then remembers appends whose values are gone. @throws LOG_LOST */
-function rejectLostDuplicate(
-  { broker }: ApplicationContext,
-  topic: TopicState,
-  { offset }: AppendResult,
-): void {
-  const [entry] = broker.entriesFrom(partitionOfStream(topic), offset)
-  if (entry !== undefined && entry.length > 0 && broker.history.isLost(entry.lsn))
-    throw valueLost(topic, offset)
 }
 
 /** @throws LOG_LOST unless the stream still has the value that was acknowledged at `offset` */

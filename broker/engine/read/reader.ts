@@ -4,7 +4,7 @@
 // Batches read from the log are verified against their CRC. A corrupt batch is reported as a `lost` gap, never skipped
 // silently.
 
-import type { Chain } from '../../../loglets/chain.ts'
+import { type Chain, lastSegment } from '../../../loglets/chain.ts'
 import { Knob } from '../../../loglets/knob.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -259,6 +259,20 @@ export class Reader {
       if (entry.length === 0) addLoss(gaps, entry, state.start, log.chain)
     }
     return gaps
+  }
+
+  /**
+   * Whether the log has lost the batch at this offset. A deleted batch is not lost. The cache can outlive a sealed
+   * segment, so it is trusted only for the open one.
+   * @throws the log's error if the batch is unavailable
+   */
+  async isLost(state: PartitionState, offset: number): Promise<boolean> {
+    const { log, topics } = this.options
+    const [entry] = topics.entriesFrom(state, offset)
+    if (entry === undefined || entry.base > offset || entry.length === 0) return false
+    if (entry.lsn >= lastSegment(log.chain).start && this.cached(entry) !== undefined) return false
+    const { batches, gone } = await this.readCold(state, [entry])
+    return !batches.has(entry) && !gone.has(entry)
   }
 
   /** The first batch from this offset on, unless it is in the tail cache. */

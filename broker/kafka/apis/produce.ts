@@ -257,13 +257,12 @@ function outcomeResult(
   outcome: ProposalOutcome,
 ): PartitionResult {
   if (!isDecision(outcome)) return appendFailure(ctx, batch, outcome)
-  if (!outcome.ok) return appendFailure(ctx, batch, rejectionError(outcome))
-  // The state still remembers the batches of a sealed segment that was lost later.
-  if (outcome.duplicate === true && outcome.lsn < ctx.context.broker.findLostEnd()) {
-    const message =
-      'the batch was appended, but the log may have lost its segment: check, and send it again'
+  if (!outcome.ok && outcome.code === 'OUTCOME_UNKNOWN') {
+    // The usual code is retriable, but each retry of a lost batch would fail again.
+    const message = 'the batch was appended, but the log has lost it: send it with a new producer'
     return appendFailure(ctx, batch, new ApiError(kafkaError.invalidRecord, message))
   }
+  if (!outcome.ok) return appendFailure(ctx, batch, rejectionError(outcome))
   const { command, logAppendTimeMs, start } = batch
   const baseOffset = outcome.offsets?.[0]?.offset ?? 0
   return {

@@ -12,6 +12,7 @@ import type {
 import type { Rejection } from '../../state/decisions.ts'
 import type { ApplicationContext } from '../application-context.ts'
 import type { ServiceContext } from '../context.ts'
+import { confirmDuplicate } from './lost-duplicates.ts'
 
 /** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
 export type Mutable<T> = { -readonly [K in keyof T]: T[K] }
@@ -66,17 +67,15 @@ export function proposeRecords(
   command: ProduceCommand | PublishCommand,
   write?: AtomicWrite,
 ): Promise<ProposalResult> {
-  const proposed = broker.propose(command)
-  if (stats === undefined || write?.isMaintenance === true) return proposed
-  const count = (decision: ProposalResult): void => {
-    if (!decision.ok || decision.duplicate === true) return
+  return broker.propose(command).then(decision => {
+    if (!decision.ok) return decision
+    if (decision.duplicate === true) return confirmDuplicate(broker, decision)
+    if (stats === undefined || write?.isMaintenance === true) return decision
     const all = command.type === 'produce' ? [command] : command.batches
     const appended = write?.action?.appended?.(decision.result ?? {}).concat(write.batches ?? [])
     for (const batch of appended ?? all) countBatch(broker, stats, batch)
-  }
-  // The caller handles the error. It awaits the proposal itself, so counting does not delay its response.
-  proposed.then(count, () => {})
-  return proposed
+    return decision
+  })
 }
 
 /** Like {@link proposeRecords} for each command, with one promise. An error is its command's outcome. */
@@ -85,11 +84,15 @@ export async function proposeBatches(
   commands: readonly ProduceCommand[],
 ): Promise<readonly ProposalOutcome[]> {
   const outcomes = await broker.proposeBatches(commands)
+  let confirmed: Promise<ProposalOutcome>[] | undefined
   outcomes.forEach((outcome, i) => {
-    const isAppended = isDecision(outcome) && outcome.ok && outcome.duplicate !== true
-    if (isAppended) countBatch(broker, stats, commands[i] as ProduceCommand)
+    if (!isDecision(outcome) || !outcome.ok) return
+    if (outcome.duplicate === true) {
+      confirmed ??= outcomes.map(each => Promise.resolve(each))
+      confirmed[i] = confirmDuplicate(broker, outcome)
+    } else countBatch(broker, stats, commands[i] as ProduceCommand)
   })
-  return outcomes
+  return confirmed === undefined ? outcomes : Promise.all(confirmed)
 }
 
 function countBatch(

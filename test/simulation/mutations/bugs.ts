@@ -638,8 +638,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'queues: a member acknowledges a record that it does not hold',
     file: 'broker/state/share/share-partition.ts',
-    find: `    return this.records.get(offset)?.holder === memberId`,
-    replace: `    return memberId !== '' && this.records.get(offset)?.holder !== undefined`,
+    find: `return delivery?.holder === memberId &&`,
+    replace: `return memberId !== '' && delivery?.holder !== undefined &&`,
     scenario: 'brokers',
     test: 'test/unit/broker/state/share-model.test.ts',
   },

@@ -47,8 +47,8 @@ export const kafkaBugs: readonly PlantedBug[] = [
   {
     name: 'kafka recovery: a replaced producer is not fenced',
     file: 'broker/state/producers/producers.ts',
-    find: `if (recovery !== undefined) this.insert`,
-    replace: `if (false) this.insert`,
+    find: `if (recovery !== undefined || this.hasJumped(producer))`,
+    replace: `if (false)`,
     ...recoveryModel,
   },
   {

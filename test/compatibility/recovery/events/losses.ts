@@ -7,8 +7,8 @@ import type { Deployment } from '../deployment.ts'
 import { settle } from '../oracle/checks.ts'
 import type { RecoveryEvent } from '../types.ts'
 
-/** The loss is in a sealed segment, whose writes were all acknowledged before it. */
-const sealedLoss = { loses: 'records', offsets: 'continue', isGraceful: true } as const
+/** The loss is in a sealed segment, which the state has applied. */
+const sealedLoss = { loses: 'records', offsets: 'continue' } as const
 
 export const losses: readonly RecoveryEvent[] = [
   {
@@ -120,15 +120,15 @@ async function forcedRemoval(deployment: Deployment): Promise<Run> {
   }
 }
 
-/** Each replica of the records that contain `at-risk` is corrupt. */
+/** Each replica of the records that contain `at-risk` or `in-flight` is corrupt. */
 async function corruption(deployment: Deployment): Promise<Run> {
   return async () => {
     await deployment.command('log', 'seal')
     await deployment.stop('SIGTERM')
     for (const file of deployment.nodes.flatMap(({ data }) => listFiles(join(data, 'loglets')))) {
       const content = readFileSync(file, 'latin1')
-      if (content.includes('at-risk'))
-        writeFileSync(file, content.replaceAll('at-risk', 'corrupt'), 'latin1')
+      const corrupt = content.replaceAll(/at-risk|in-flight/g, text => text.toUpperCase())
+      if (corrupt !== content) writeFileSync(file, corrupt, 'latin1')
     }
     await deployment.start()
   }

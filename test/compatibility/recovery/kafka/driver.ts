@@ -29,6 +29,9 @@ export interface DriverResponse {
   readonly message: string
 }
 
+/** An error that only looks like a disconnect must fail its cell with its message. */
+const repeatsMax = 50
+
 const running = new Map<string, Driver>()
 
 export class Driver {
@@ -90,12 +93,20 @@ export class Driver {
     return { status: 'ok', message: '' }
   }
 
-  /** Like {@link attempt}, but repeats a command after a disconnect, and throws after another failure. */
+  /** Like {@link attempt}, but repeats the command after a disconnect. */
+  async attemptConnected(command: string): Promise<DriverResponse> {
+    let response = await this.attempt(command)
+    for (let i = 0; i < repeatsMax && response.status === 'disconnected'; i++) {
+      response = await this.attempt(command)
+    }
+    return response
+  }
+
+  /** Like {@link attemptConnected} for each command, but throws after a failure. */
   async run(...commands: readonly string[]): Promise<void> {
     for (const command of commands) {
-      let response = await this.attempt(command)
-      while (response.status === 'disconnected') response = await this.attempt(command)
-      assert.equal(response.status, 'ok', response.message)
+      const { status, message } = await this.attemptConnected(command)
+      assert.equal(status, 'ok', message)
     }
   }
 }

@@ -1,10 +1,11 @@
-// Plain and idempotent producers continue without an error. An idempotent one's records are stored once, in order.
+// Plain and idempotent producers continue, unless they retry a batch of a sealed segment that is lost. An idempotent
+// one's records are stored once, in order.
 
 import assert from 'node:assert/strict'
 import { isKnownToBroker } from '../oracle/checks.ts'
 import type { RecoveryClient } from '../types.ts'
 import { readValues } from './checks.ts'
-import { Driver, type Library } from './driver.ts'
+import { Driver, type DriverResponse, type Library } from './driver.ts'
 
 export function producerClient(library: Library, mode: 'plain' | 'idempotent'): RecoveryClient {
   return {
@@ -17,25 +18,25 @@ export function producerClient(library: Library, mode: 'plain' | 'idempotent'): 
       const send = (value: string): Promise<void> => driver.run(`send ${name} ${name} ${value}`)
       await driver.run(`open ${name} ${mode}`)
       await send('before')
-      let inFlight: Promise<void> | undefined
+      let inFlight: Promise<DriverResponse> | undefined
       return {
         advance: () => send('at-risk'),
         interrupt: () => {
-          inFlight = send('in-flight')
+          inFlight = driver.attemptConnected(`send ${name} ${name} in-flight`)
         },
         resume: async () => {
-          await inFlight
+          const { status, message } = (await inFlight) ?? assert.fail()
+          if (status !== 'ok') {
+            const isSealedLoss = event.loses === 'records' && event.offsets === 'continue'
+            assert(mode === 'idempotent' && isSealedLoss, message)
+            context.observe('new producer')
+            await driver.run(`open ${name} ${mode}`)
+            await send('in-flight')
+          }
           await send('after')
           const stored = await readValues(context, name)
           const kept = { nothing: 2, tail: 1, records: 1, everything: 0 }[event.loses]
-          // In a graceful event, it was acked before its segment was lost.
-          const isLost =
-            event.isGraceful === true && event.loses === 'records' && !stored.includes('in-flight')
-          const expected = [
-            ...['before', 'at-risk'].slice(0, kept),
-            ...(isLost ? [] : ['in-flight']),
-            'after',
-          ]
+          const expected = [...['before', 'at-risk'].slice(0, kept), 'in-flight', 'after']
           assert.deepEqual(mode === 'plain' ? [...new Set(stored)] : stored, expected)
         },
       }
