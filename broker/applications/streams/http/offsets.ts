@@ -2,8 +2,8 @@
 //
 //   TOPIC_ID _ OFFSET [ _ TIMELINE ]
 //
-// A stream that continues on a copy of the log may reuse offsets. Those that follow the copy name its timeline, so that
-// a reader of the original cannot resume among other values.
+// A stream that continues on an older state of the log may reuse offsets, and the broker cannot always tell that from a
+// restart. So an offset names the timeline in which it was written, unless the stream was created in that one.
 
 import { type ApplicationRequest, badRequest } from '../../../application-api.ts'
 
@@ -16,7 +16,7 @@ export interface StreamOffset {
 
 export function formatOffset(http: ApplicationRequest, topicId: number, offset: number): string {
   const digits = `${String(topicId).padStart(10, '0')}_${String(offset).padStart(16, '0')}`
-  return digits + findCopySuffix(http, topicId, offset)
+  return digits + findTimelineSuffix(http, topicId, offset)
 }
 
 /** @throws INVALID_REQUEST */
@@ -36,24 +36,24 @@ export function isReused(
   http: ApplicationRequest,
   { topicId, offset, suffix }: StreamOffset,
 ): boolean {
-  const expected = findCopySuffix(http, topicId, offset)
-  // The log may have forgotten the timeline of an old copy.
+  const expected = findTimelineSuffix(http, topicId, offset)
+  // The log may have forgotten an old timeline.
   return expected !== '' && expected !== suffix
 }
 
-/** Names the last copy between the stream's creation and the value before `offset`, if there is one. */
-export function findCopySuffix(
+/** Names the timeline of the value before `offset`, if it began after the stream's creation. */
+export function findTimelineSuffix(
   { context: { broker } }: ApplicationRequest,
   topicId: number,
   offset: number,
 ): string {
   const stream = broker.topicById(topicId)
   const [state, created = 0] = [stream?.partitions[0], stream?.epochs[0]?.lsn]
-  if (state === undefined || offset <= state.start || broker.history.recoveredAt < created)
+  const { timelines } = broker.history
+  if (state === undefined || offset <= state.start || (timelines.at(-1)?.start ?? 0) <= created) {
     return ''
+  }
   const [entry] = broker.entriesFrom(state, offset - 1)
-  const copy = broker.history.timelines.findLast(
-    ({ cause, start }) => cause === 'copy' && created < start && start < (entry?.effectLsn ?? 0),
-  )
-  return copy === undefined ? '' : `_${copy.id.toString(36)}`
+  const timeline = timelines.findLast(({ start }) => start < (entry?.effectLsn ?? 0))
+  return timeline === undefined || timeline.start <= created ? '' : `_${timeline.id.toString(36)}`
 }

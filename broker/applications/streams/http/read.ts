@@ -15,7 +15,7 @@ import { currentStream, partitionOfStream } from '../directory.ts'
 import { describeStream } from '../service.ts'
 import { catchUpEnd, sendCatchUp } from './catch-up.ts'
 import { finalEventId, sendEvents } from './events.ts'
-import { findCopySuffix, formatOffset, isReused, parseOffset } from './offsets.ts'
+import { findTimelineSuffix, formatOffset, isReused, parseOffset } from './offsets.ts'
 import {
   contentOf,
   nextCursor,
@@ -104,7 +104,7 @@ async function read(
   }
   if (live !== undefined && page.values.length === 0) return sendStatus(http, 204, headers)
   if (offset !== 'now') {
-    const etag = etagOf(stream, from, last, findCopySuffix(http, stream.id, last.next))
+    const etag = etagOf(stream, from, last, findTimelineSuffix(http, stream.id, last.next))
     Object.assign(headers, { etag, 'cache-control': cacheControl })
     const known = headerOf(http, 'if-none-match')?.split(',') ?? []
     if (known.some(each => each.trim().replace(/^W\//, '') === etag))
