@@ -130,7 +130,7 @@ export class Deployment {
     this.launched.push(broker)
   }
 
-  /** Clients cannot reach these nodes again until their proxies are mended. */
+  /** Clients cannot reach these nodes again until {@link admitClients}. */
   async stop(
     signal: NodeJS.Signals = 'SIGKILL',
     nodes: readonly BrokerNode[] = this.nodes,
@@ -144,6 +144,16 @@ export class Deployment {
       node.proxy.cut()
       node.zookeeperProxy.cut()
     }
+  }
+
+  /**
+   * Lets clients reach the running nodes. The others refuse connections, as a dead broker does: kafkajs keeps its
+   * metadata and coordinator for as long as their address accepts connections.
+   */
+  async admitClients(): Promise<void> {
+    for (const proxy of this.proxies) proxy.mend()
+    const down = this.nodes.filter(node => !this.running.has(node))
+    await Promise.all(down.flatMap(node => [node.proxy.stop(), node.zookeeperProxy.stop()]))
   }
 
   /** Kills the brokers, and deletes their data directories. */

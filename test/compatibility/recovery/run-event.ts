@@ -84,7 +84,7 @@ async function runSteps(
   await withTimeout(run)
   for (const cell of cells) cell.isRecovered = true
   await runAll('overtake')
-  for (const proxy of deployment.proxies) proxy.mend()
+  await deployment.admitClients()
   await runAll('resume')
   await runEach('the manual', ({ client: { kind }, warnings, observations }) =>
     checkDocumented({ event, kind, warnings }, observations),
