@@ -42,6 +42,20 @@ const fixedParts: TestList = {
     programs: [['simulation/aging/run']],
     files: longFiles({ simulation: 'limits', 'simulation/aging': 'planted-leaks' }),
   },
+  integration: {
+    files: longFiles({
+      'chaos/reliability': 'supply-chain',
+      'compatibility/upgrade': 'grouped-blocks',
+      'integration/backends': 'kafka-loglet one-partition zookeeper-session',
+      'integration/broker/applications': 'zookeeper/differential',
+      'integration/broker/cli': 'sql/file-columns',
+      'integration/browser': 'chat',
+      'integration/import': 'records',
+      'integration/sql': 'read/times read/types write-model',
+      'unit/broker/cluster': 'repair/generated',
+      'unit/loglets': 'crash-points',
+    }),
+  },
   cli: {
     files: longFiles({
       'integration/broker/cli': `admin/acl admin/connection admin/group admin/log-mirror admin/log-try admin/profile

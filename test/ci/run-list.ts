@@ -15,12 +15,11 @@ export const runList: TestList = {
   integration: {
     files: longFiles({
       'chaos/acceptance': 'applications',
-      'chaos/reliability': 'supply-chain',
       'integration/backends':
-        'etcd-store kafka-loglet one-partition s3-store versions zookeeper-session',
+        'etcd-store s3-store versions',
       'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
-        verifiable/proof zookeeper/differential`,
-      'integration/broker/cli': 'admin/health sql/file-columns',
+        verifiable/proof`,
+      'integration/broker/cli': 'admin/health',
       'integration/broker/cluster': 'five-nodes labels members storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
       'integration/broker/gateway': 'bad-input',
@@ -30,18 +29,18 @@ export const runList: TestList = {
       'integration/broker/schemas': 'decoder-process',
       'integration/broker/security': 'authentication tls',
       'integration/broker/snapshot': 'round-trip',
-      'integration/browser': 'browser chat console samples',
+      'integration/browser': 'browser console samples',
       'integration/client': 'package producer/retries reader/as-of stream/dead-writer',
       'integration/deployment': 'turbopack',
       'integration/docs': 'python samples',
       'integration/examples': 'postgres-loglet',
-      'integration/import': 'guide records',
-      'integration/sql': `clients/node-postgres differential/round-trip postgres/translation read/schemas read/times
-        read/types write-model write-values`,
+      'integration/import': 'guide',
+      'integration/sql': `clients/node-postgres differential/round-trip postgres/translation read/schemas
+        write-values`,
       'simulation/mutations': 'mutations',
       'unit/broker/applications': 'tables/table-model',
-      'unit/broker/cluster': 'repair/generated repair/repair',
-      'unit/loglets': 'crash-points file/crash-points',
+      'unit/broker/cluster': 'repair/repair',
+      'unit/loglets': 'file/crash-points',
     }),
   },
   chaos: {
@@ -54,7 +53,7 @@ export const runList: TestList = {
   upgrade: {
     workers: 1,
     files: longFiles({
-      'compatibility/upgrade': `grouped-blocks recovered-logs resume-tokens rolling-upgrade stored-buckets
+      'compatibility/upgrade': `recovered-logs resume-tokens rolling-upgrade stored-buckets
         stored-layouts stored-loglets stored-mirrors stored-recovery`,
     }),
   },
