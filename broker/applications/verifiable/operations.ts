@@ -67,7 +67,9 @@ export function verifiableOperations(
     // A reset may have replaced the tree meanwhile, and the new origin must not sign the old root.
     if (context.broker.internalTopic(tree.store.name) !== tree.store) return sign(context, request)
     requireDurableLog(context.broker)
-    return { ...signing.sign(tree, frontier), end: lastStableOffset(state) }
+    const end = lastStableOffset(state)
+    const skipped = context.broker.countSkipped(state, tree.first + frontier.size, end)
+    return { ...signing.sign(tree, frontier), end, ...(skipped > 0 && { skipped }) }
   }
   return {
     fetchCheckpoint: {

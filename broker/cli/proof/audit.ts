@@ -84,7 +84,7 @@ export function audit(topic: string, o: AuditOptions): Promise<void> {
           throw proofInvalid(problem, 'if you expect that, audit without --fail-on-deletion')
         warn(`${problem}; --fail-on-deletion makes that an error`, o.format)
       }
-      const pending = Math.max(0, tree.end - first - size)
+      const pending = Math.max(0, tree.end - tree.skipped - first - size)
       results.push({
         partition,
         origin,

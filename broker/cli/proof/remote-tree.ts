@@ -2,7 +2,7 @@
 
 import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { array, bin, str, uint } from '../../../wire/frames/fields.ts'
+import { array, bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { type Checkpoint, parseCheckpoint } from '../../applications/verifiable/tlog/checkpoint.ts'
 import type { SourceItem } from '../../applications/verifiable/tlog/entries.ts'
@@ -39,12 +39,15 @@ export class RemoteTree {
   readonly signed: SignedTree
   /** The partition's end offset, which may be beyond the tree's. */
   readonly end: number
+  /** The number of offsets between the tree's end and `end` that are in a jump. */
+  readonly skipped: number
   private readonly connection: Connection
 
-  private constructor(connection: Connection, signed: SignedTree, end: number) {
+  private constructor(connection: Connection, signed: SignedTree, end: number, skipped = 0) {
     this.connection = connection
     this.signed = signed
     this.end = end
+    this.skipped = skipped
   }
 
   /** Fetches the checkpoint of the current tree, or of the last one that starts at or before `offset`. */
@@ -58,7 +61,7 @@ export class RemoteTree {
       throw proofInvalid(
         `the broker sent the checkpoint of ${signed.origin} for ${target.topic}[${target.partition}]`,
       )
-    return new RemoteTree(connection, signed, uint(response, 'end'))
+    return new RemoteTree(connection, signed, uint(response, 'end'), optUint(response, 'skipped'))
   }
 
   get name(): string {

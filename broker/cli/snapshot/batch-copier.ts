@@ -11,7 +11,8 @@ import type { ArchiveWriter } from '../../snapshot/archive-writer.ts'
 import type { Totals } from '../../snapshot/check-archive.ts'
 import { PartitionChunks } from '../../snapshot/partition-chunks.ts'
 import type { TopicRow } from '../../snapshot/rows.ts'
-import { hasUnreadableBatches } from '../../state/topics/lost-ranges.ts'
+import { countUnreadable } from '../../state/topics/lost-ranges.ts'
+import { lostOffsets } from '../../state/topics/topics.ts'
 import { PageSpool } from './page-spool.ts'
 
 export interface BatchSource {
@@ -54,6 +55,7 @@ export class BatchCopier {
   /** In offsets. */
   private completed = 0
   private total = 0
+  private unreadable = 0
 
   /** Adds what it copies to `totals`. */
   constructor(source: BatchSource, writer: ArchiveWriter, totals: Totals, options: CopyOptions) {
@@ -63,7 +65,8 @@ export class BatchCopier {
     this.options = options
   }
 
-  async copy(topics: readonly TopicRow[]): Promise<void> {
+  /** Resolves with the number of offsets whose batches are unreadable. A jump has no batches. */
+  async copy(topics: readonly TopicRow[]): Promise<number> {
     const byTopic = topics.map(({ config, createdAt, ranges, topic }, index) => {
       const needsAllBatches = this.options.force !== true && tableConfigKey in config
       const shared = { createdAt, index, topic, needsAllBatches }
@@ -87,6 +90,7 @@ export class BatchCopier {
         await this.copyRanges(ranges, spool)
       }
       await this.copyRanges(small.flat(), spool)
+      return this.unreadable
     } finally {
       await spool.close()
     }
@@ -151,7 +155,9 @@ export class BatchCopier {
       if (isLast) chunks.endAt(to)
       for (const pieces of chunks.take(isLast)) await this.writer.chunk('batches', pieces)
     }
-    if (range.needsAllBatches && hasUnreadableBatches(unexplainedOffsets))
+    const unreadable = countUnreadable(unexplainedOffsets)
+    this.unreadable += unreadable
+    if (range.needsAllBatches && unreadable > 0)
       throw new LogloomError(
         'LOG_LOST',
         `records of table ${range.topic} are unreadable, so the snapshot would lack rows`,
@@ -183,7 +189,7 @@ export class BatchCopier {
   }
 
   private advance(offsets: number): void {
-    this.completed += offsets
+    this.completed += offsets % lostOffsets
     this.options.onProgress?.(this.completed, this.total)
   }
 
@@ -218,6 +224,7 @@ export class BatchCopier {
   }
 }
 
+/** For the progress. It skips jumps of the default size: the others are known only once they are read. */
 function countOffsets(ranges: readonly PartitionRange[]): number {
-  return ranges.reduce((sum, { start, to }) => sum + to - start, 0)
+  return ranges.reduce((sum, { start, to }) => sum + ((to - start) % lostOffsets), 0)
 }

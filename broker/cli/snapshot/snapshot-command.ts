@@ -119,7 +119,7 @@ async function create(path: string, o: CreateFlags): Promise<void> {
       ...(o.holdMs === undefined ? {} : { holdMs: o.holdMs }),
       onProgress: (done, all) => bar.show('reading', { done, total: all, unit: 'records' }),
     }).finally(() => bar.end())
-    const { bytes, openForMs, position, sha256, time, totals, ...rest } = created
+    const { bytes, openForMs, position, sha256, time, totals, unreadable, ...rest } = created
     if (openForMs > 0) {
       const seconds = Math.floor(openForMs / 1000)
       const warning =
@@ -127,8 +127,8 @@ async function create(path: string, o: CreateFlags): Promise<void> {
         'snapshot, even committed ones: upgrade all brokers, or see `logloom transaction list`'
       warn(warning, o.format)
     }
-    if (totals.lostOffsets > 0) {
-      const lost = pluralize(totals.lostOffsets, 'unreadable offset')
+    if (unreadable > 0) {
+      const lost = pluralize(unreadable, 'unreadable offset')
       const warning = `the snapshot is missing ${lost}: see \`logloom log verify\``
       warn(warning, o.format)
     }

@@ -50,6 +50,8 @@ export interface CreatedSnapshot {
   readonly applications: ApplicationTotals
   /** Age in ms of the oldest open transaction that cut a partition short (below feature level 12 only), or 0. */
   readonly openForMs: number
+  /** The part of `totals.lostOffsets` that is not in a jump. */
+  readonly unreadable: number
 }
 
 const holdMsDefault = 60_000
@@ -102,14 +104,24 @@ async function attemptSnapshot(
     const copier = new StateCopier(connection, writer, head)
     const topics = await copier.readPages(uint(opened, 'pages'))
     const source = { connection, asOf: head.position, checkHold: () => hold.check() }
-    await new BatchCopier(source, writer, copier.totals, o).copy(topics)
+    const unreadable = await new BatchCopier(source, writer, copier.totals, o).copy(topics)
     // If the hold can still be renewed, nothing was deleted.
     await hold.renew()
     const { bytes, sha256 } = await writer.finish({ ...copier.totals })
     const { position, time } = head
     const openForMs = optUint(opened, 'openForMs') ?? 0
     const { totals, applications } = copier
-    return { path: target, position, time, bytes, sha256, totals, applications, openForMs }
+    return {
+      path: target,
+      position,
+      time,
+      bytes,
+      sha256,
+      totals,
+      applications,
+      openForMs,
+      unreadable,
+    }
   } catch (error) {
     await writer?.abandon()
     throw hold.error ?? error

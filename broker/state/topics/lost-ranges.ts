@@ -68,9 +68,9 @@ export function archivedLoss(
 }
 
 /**
- * Whether a partition has batches that were applied and then became unreadable. `offsets` is the total of its `lost`
+ * The offsets of a partition's batches that were applied and then became unreadable. `offsets` is the total of its `lost`
  * gaps without a cause, except for short jumps. The other jumps account for a multiple of `lostOffsets`.
  */
-export function hasUnreadableBatches(offsets: number): boolean {
-  return offsets % lostOffsets !== 0
+export function countUnreadable(offsets: number): number {
+  return offsets % lostOffsets
 }

@@ -20,6 +20,7 @@ const jumpSizes = [1, 3, 1000, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32]
 async function cli({ url }: StoredBroker, ...args: readonly string[]): Promise<string> {
   const result = await run([...args, '--url', url])
   expect(result.code, result.stderr).toBe(0)
+  expect(result.stderr).not.toContain('unreadable')
   return result.stdout
 }
 
