@@ -90,10 +90,13 @@ export class StateView {
   }
 
   /** See {@link Reader.isLost}. A batch that is only unavailable is still durable, so it does not count as lost. */
-  async isLost({ topicId, partition, offset }: PartitionOffset): Promise<boolean> {
+  async isLost(
+    { topicId, partition, offset }: PartitionOffset,
+    scope: 'batch' | 'entry' = 'batch',
+  ): Promise<boolean> {
     const state = this.machine.topics.partition(topicId, partition)
     try {
-      return state !== undefined && (await this.reader.isLost(state, offset))
+      return state !== undefined && (await this.reader.isLost(state, offset, scope))
     } catch (error) {
       const fields = { err: error, topicId, partition, offset }
       this.engine.options.logger?.warn(fields, 'could not read the original of a retried batch')

@@ -5,6 +5,7 @@
 // silently.
 
 import { type Chain, lastSegment } from '../../../loglets/chain.ts'
+import { lsn } from '../../../loglets/contract.ts'
 import { Knob } from '../../../loglets/knob.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -28,6 +29,7 @@ import { isMissing, type MissingBatch } from './batch-reads.ts'
 import { JoinedReads } from './joined-reads.ts'
 import { PlannedReads } from './planned-reads.ts'
 import type { PlanSources } from './read-plan.ts'
+import { readWithRefresh } from './read-with-refresh.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
 export type ReadItem =
@@ -263,14 +265,19 @@ export class Reader {
 
   /**
    * Whether the log has lost the batch at this offset. A deleted batch is not lost. The cache can outlive a sealed
-   * segment, so it is trusted only for the open one.
+   * segment, so it is trusted only for the open one. The scope `entry` includes all batches of its log entry.
    * @throws the log's error if the batch is unavailable
    */
-  async isLost(state: PartitionState, offset: number): Promise<boolean> {
+  async isLost(state: PartitionState, offset: number, scope: 'batch' | 'entry'): Promise<boolean> {
     const { log, topics } = this.options
     const [entry] = topics.entriesFrom(state, offset)
     if (entry === undefined || entry.base > offset || entry.length === 0) return false
     if (entry.lsn >= lastSegment(log.chain).start && this.cached(entry) !== undefined) return false
+    if (scope === 'entry') {
+      const read = () => log.readNext(lsn(entry.lsn), lsn(entry.lsn + 1), 1)
+      const [item] = await readWithRefresh(log, read)
+      return item?.kind === 'gap' && item.gap === 'lost'
+    }
     const { batches, gone } = await this.readCold(state, [entry])
     return !batches.has(entry) && !gone.has(entry)
   }

@@ -35,14 +35,17 @@ const keyCharactersMax = 255
 const readBytes = 1 << 20
 
 interface KeyEntry {
+  /** The marker's offset. */
+  readonly offset: number
   readonly bodyHash: string
   readonly topic: string | undefined
   /** The response, if this process did the write. */
   readonly reply: Frame | undefined
 }
 
-/** A marker as it is read. A gap has none of these fields. */
+/** A marker as it is read. A gap has only an offset. */
 interface StoredMarker {
+  readonly offset?: number
   readonly key?: Uint8Array | null
   readonly value?: Uint8Array | null
   readonly headers?: { readonly topic?: Uint8Array }
@@ -76,7 +79,8 @@ export class IdempotentPublisher {
   /**
    * Like `publish`, but at most once per principal, subject and key. `replayed` means that the write had already taken
    * effect; the response then has no offsets if that was on another broker or before a restart.
-   * @throws IDEMPOTENCY_KEY_REUSED if the key was used with a different body or topic
+   * @throws IDEMPOTENCY_KEY_REUSED if the key was used with a different body or topic; LOG_LOST if the log has lost
+   * a part of the entry with that write
    */
   async publish(
     request: PublishRequest,
@@ -112,8 +116,11 @@ export class IdempotentPublisher {
       const before = markers.keys.get(id)
       if (before !== undefined) {
         const isSameTopic = (before.topic ?? target) === target
-        if (isSameTopic && before.bodyHash === bodyHash)
+        if (isSameTopic && before.bodyHash === bodyHash) {
+          const marker = { topicId: topic.id, partition, offset: before.offset }
+          if (await this.context.broker.isLost(marker, 'entry')) throw writeLost(target)
           return { reply: before.reply, replayed: true }
+        }
         throw new LogloomError(
           'IDEMPOTENCY_KEY_REUSED',
           'the Idempotency-Key was used for a request ' +
@@ -135,7 +142,7 @@ export class IdempotentPublisher {
         )
         const offsets = (reply['offsets'] as readonly unknown[]).slice(0, -1)
         const response = { ...reply, offsets }
-        this.cache(markers, id, { bodyHash, topic: target, reply: response })
+        this.cache(markers, id, { offset: next, bodyHash, topic: target, reply: response })
         markers.next = next + 1
         return { reply: response, replayed: false }
       } catch (error) {
@@ -162,10 +169,15 @@ export class IdempotentPublisher {
       const result = await readPage(broker, { ...range, uncommitted: true })
       const { items, next } = await formatItems(result, markers.next, format)
       for (const item of items) {
-        const { key, value, headers } = item as StoredMarker
+        const { offset = 0, key, value, headers } = item as StoredMarker
         if (!key || !value) continue
         const target = headers?.topic && text(headers.topic)
-        this.cache(markers, text(key), { bodyHash: text(value), topic: target, reply: undefined })
+        this.cache(markers, text(key), {
+          offset,
+          bodyHash: text(value),
+          topic: target,
+          reply: undefined,
+        })
       }
       markers.next = next
     }
@@ -196,6 +208,15 @@ export class IdempotentPublisher {
     })
     return topics.find(keyTopic)
   }
+}
+
+function writeLost(topic: string): LogloomError {
+  return new LogloomError(
+    'LOG_LOST',
+    'the write with this Idempotency-Key was applied, but its log entry is now lost or corrupt',
+    { topic, outcome: 'unknown' },
+    { hint: 'check for its records, and send the missing ones with a new key' },
+  )
 }
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()

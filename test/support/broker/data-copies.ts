@@ -1,6 +1,6 @@
 // Brokers on data directories that a test takes through a power failure or an upgrade.
 
-import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -48,6 +48,20 @@ export async function cutPower(broker: StoredBroker): Promise<string> {
   copyAfterPowerCut(broker.data, copy)
   await broker.close()
   return copy
+}
+
+/** Flips a bit in the first occurrence of `text` in the log. */
+export function corrupt(data: string, text: string): void {
+  const entries = readdirSync(join(data, 'loglets'), { recursive: true, withFileTypes: true })
+  for (const entry of entries.filter(each => each.isFile())) {
+    const path = join(entry.parentPath, entry.name)
+    const bytes = readFileSync(path)
+    const at = bytes.indexOf(text, 0, 'latin1')
+    if (at < 0) continue
+    bytes[at] = (bytes[at] as number) ^ 1
+    return writeFileSync(path, bytes)
+  }
+  throw new Error('the text is not in the log')
 }
 
 /** Copies the data directory of a running broker as {@link cutPower} describes. */

@@ -84,7 +84,9 @@ async function start(writer: Writer, context: ScenarioContext): Promise<RunningC
   }
 }
 
-function expectAfter({ code, details }: LogloomError): Expectation {
+function expectAfter({ code, details, message }: LogloomError): Expectation {
+  // The other batches of a corrupt entry can still be read.
+  if (code === 'LOG_LOST' && message.includes('Idempotency-Key')) return 'either'
   return unknownOutcomes.includes(code) && details?.['outcome'] !== 'not-written'
     ? 'either'
     : 'absent'

@@ -28,7 +28,7 @@ import {
   numbered,
   startLedger,
 } from '../../../../support/broker/applications/verifiable/ledger.ts'
-import { temporaryDirectory } from '../../../../support/broker/data-copies.ts'
+import { corrupt, temporaryDirectory } from '../../../../support/broker/data-copies.ts'
 
 const reset = ({ connection }: Ledger, discard = false): Promise<unknown> =>
   connection.call('resetOrigin', { topic: 'audit', partition: 0, discard })
@@ -39,18 +39,6 @@ const filesIn = (directory: string): string[] =>
   readdirSync(directory, { recursive: true, withFileTypes: true }).flatMap(entry =>
     entry.isFile() ? join(entry.parentPath, entry.name) : [],
   )
-
-/** Changes one byte of `text` in the log of a stopped broker. */
-function corrupt(data: string, text: string): void {
-  for (const path of filesIn(join(data, 'loglets'))) {
-    const bytes = readFileSync(path)
-    const at = bytes.indexOf(text, 0, 'latin1')
-    if (at < 0) continue
-    bytes[at] = (bytes[at] as number) ^ 1
-    return writeFileSync(path, bytes)
-  }
-  throw new Error('the text is not in the log')
-}
 
 describe('a restore', () => {
   it('keeps the hashes of deleted records, under a new origin each time', async () => {
@@ -194,6 +182,7 @@ describe('after a loss', () => {
     await ledger.write(numbered(0, 5))
     await ledger.hash()
     expect(await ledger.signed()).toEqual(before)
+    expect(await ledger.tree()).toMatchObject({ end: 2 + 2 ** 32 + 5, skipped: 2 ** 32 })
     expect(ledger.problems()).toContain('logloom proof reset audit --partition 0')
     await expectError(ledger.audit(signedThenLost), 'PROOF_INVALID', 'shrunk from 4 to 2')
     await reset(ledger)
