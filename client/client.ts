@@ -44,6 +44,7 @@ import { StreamWrites } from './stream/stream-writes.ts'
 import { retryOnConflict } from './table/attempt.ts'
 import type { TableClient } from './table/context.ts'
 import { type Lease, type LeaseOptions, Leases, leaseOptions } from './table/lease.ts'
+import { RevisionTracker } from './table/revision-tracker.ts'
 import { RowCodec } from './table/row.ts'
 import { Table } from './table/table.ts'
 import { type TableOptions, tableOptions } from './table/table-options.ts'
@@ -95,6 +96,7 @@ export class Client {
     this.#tables = {
       connection,
       committer: new Committer(connection, deliveryTimeoutMs),
+      revisions: new RevisionTracker(connection),
       waiters: new UpdateQueue(connection.clock, Infinity),
       leases: new Leases(connection),
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),

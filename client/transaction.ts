@@ -25,7 +25,7 @@ import { checkRecord } from './producer/record-fields.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
 import type { Attempt } from './table/attempt.ts'
-import { requirements, type TableContext, tableContexts } from './table/context.ts'
+import { decodeRow, requirements, type TableContext, tableContexts } from './table/context.ts'
 import type { Lock } from './table/lock.ts'
 import { type RowRange, rowRangeOptions, scanOf } from './table/lookup.ts'
 import { encodeKey } from './table/row.ts'
@@ -92,7 +92,7 @@ export class Transaction {
     for await (const row of view.list(scanOf(range))) {
       this.#attempt.assertOpen()
       context.topicId = view.topicId
-      yield context.codec.decode(row)
+      yield decodeRow(context, row)
     }
   }
 

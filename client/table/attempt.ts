@@ -10,7 +10,7 @@ import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import type { CommitRequest, Write } from '../commit/commit-request.ts'
 import { findOutdatedError } from '../connection/divergence.ts'
-import type { Requirement, TableClient, TableContext } from './context.ts'
+import { decodeRow, type Requirement, type TableClient, type TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'
 import { toBytes } from './row.ts'
 import { TableView, type TransactionRow } from './table-view.ts'
@@ -82,7 +82,7 @@ export class Attempt {
     const view = this.view(context.name)
     const row = await view.get(key)
     context.topicId = view.topicId ?? context.topicId
-    return row && context.codec.decode(row)
+    return row && decodeRow(context, row)
   }
 
   /** @throws INVALID_REQUEST if the attempt has ended */
@@ -130,8 +130,12 @@ export class Attempt {
 
   #findOutdatedError(): LogloomError | undefined {
     const { divergence } = this.client.connection
-    if (divergence === undefined || divergence === this.#divergence) return undefined
-    return findOutdatedError(this.#request(false) ?? {}, divergence)
+    if (divergence === undefined) return undefined
+    if (divergence !== this.#divergence) {
+      return findOutdatedError(this.#request(false) ?? {}, divergence)
+    }
+    const required = [...this.#views.values()].flatMap(view => view.requirements)
+    return required.find(({ outdatedError }) => outdatedError)?.outdatedError
   }
 
   #request(withWrites: boolean): CommitRequest | undefined {

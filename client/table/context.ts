@@ -1,9 +1,11 @@
 // What a table handle shares with transactions, watches and locks, and hides from applications.
 
+import type { LogloomError } from '../../wire/errors.ts'
 import type { Committer } from '../commit/committer.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Leases } from './lease.ts'
-import type { RowCodec } from './row.ts'
+import type { RevisionTracker } from './revision-tracker.ts'
+import type { RawRow, RowCodec } from './row.ts'
 import type { UpdateQueue } from './update-queue.ts'
 
 /** Shared by all tables of a client. */
@@ -14,6 +16,7 @@ export interface TableClient {
   /** The calls that wait for a lock. */
   readonly waiters: UpdateQueue
   readonly leases: Leases
+  readonly revisions: RevisionTracker
 }
 
 export interface TableContext<V = unknown, K = unknown> extends TableClient {
@@ -24,6 +27,19 @@ export interface TableContext<V = unknown, K = unknown> extends TableClient {
    * revisions start over when a table is recreated.
    */
   topicId: number | undefined
+}
+
+/** Decodes a row for the application, and tracks its revision. A transaction's own write has none yet. */
+export function decodeRow<
+  V,
+  K,
+  R extends Pick<RawRow, 'key' | 'value'> & { readonly revision?: number | undefined },
+>(
+  { codec, name, revisions }: TableContext<V, K>,
+  row: R,
+): Omit<R, 'key' | 'value'> & { readonly key: K; readonly value: V } {
+  if (row.revision !== undefined) revisions.add(name, row.revision)
+  return codec.decode(row)
 }
 
 /** The context of each table handle. */
@@ -39,6 +55,8 @@ export interface Requirement {
   readonly key: Uint8Array
   readonly revision: number | null
   readonly lease?: string
+  /** Set if the revision may be from a history that the log has lost. */
+  readonly outdatedError?: LogloomError | undefined
 }
 
 /** The requirement of each lock. */

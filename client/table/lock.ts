@@ -193,7 +193,9 @@ export class LockRequest<V, K, R> {
     this.#lastPut = put
     putsByLease.set(lease, (putsByLease.get(lease) ?? new Set()).add(put))
     try {
-      return await abortable(put, signal, lease.signal)
+      const row = await abortable(put, signal, lease.signal)
+      this.#context.revisions.add(table, row.revision)
+      return row
     } catch (error) {
       // The put may still take effect, and nobody would release that row.
       void put.then<unknown, unknown>(

@@ -74,7 +74,7 @@ export const txDeleteOptions: KnownOptions<Omit<DeleteOptions, 'signal'>> = {
 
 /** The condition of `ifRevision`, if the options have one. @throws INVALID_REQUEST */
 export function requirementOf(
-  { name: table, topicId }: Pick<TableContext, 'name' | 'topicId'>,
+  { name: table, revisions, topicId }: Pick<TableContext, 'name' | 'revisions' | 'topicId'>,
   key: Uint8Array,
   options: DeleteOptions,
 ): Requirement | undefined {
@@ -87,5 +87,6 @@ export function requirementOf(
       field: 'ifRevision',
       hint: 'null means that the row must not exist: write ifRevision: row?.revision ?? null',
     })
-  return { table, topicId, key, revision: nonNegativeInteger('ifRevision', ifRevision) }
+  const revision = nonNegativeInteger('ifRevision', ifRevision)
+  return { table, topicId, key, revision, outdatedError: revisions.check(table, revision) }
 }

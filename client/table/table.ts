@@ -14,7 +14,7 @@ import {
 } from '../commit/commit-request.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { retryOnConflict } from './attempt.ts'
-import { type TableContext, tableContexts } from './context.ts'
+import { decodeRow, type TableContext, tableContexts } from './context.ts'
 import {
   type Lock,
   type LockOptions,
@@ -70,7 +70,7 @@ export class Table<V = string, K = string, in Input = V> {
   async get(key: K, options: GetOptions = {}): Promise<Row<V, K> | undefined> {
     checkOptions(getOptions, options)
     const { rows } = await this.#lookup({ key: encodeKey(key) }, options.signal)
-    return rows[0] && this.#context.codec.decode(rows[0])
+    return rows[0] && decodeRow(this.#context, rows[0])
   }
 
   /**
@@ -89,7 +89,7 @@ export class Table<V = string, K = string, in Input = V> {
       left -= rows.length
       for (const row of rows) {
         signal?.throwIfAborted()
-        yield this.#context.codec.decode(row)
+        yield decodeRow(this.#context, row)
       }
     }
   }
@@ -216,6 +216,7 @@ export class Table<V = string, K = string, in Input = V> {
     const { committer, connection } = this.#context
     committer.assertOpen()
     const required = requirementOf(this.#context, write.key, options)
+    if (required?.outdatedError) throw required.outdatedError
     const table: TableCommit = {
       table: this.name,
       ...(required?.topicId !== undefined && { topicId: required.topicId }),
@@ -230,7 +231,9 @@ export class Table<V = string, K = string, in Input = V> {
 
   #revisionOf(response: Frame): number {
     this.#context.topicId = (response['topicIds'] as readonly number[] | undefined)?.[0]
-    return uintAt(response, 'revisions', 0)
+    const revision = uintAt(response, 'revisions', 0)
+    this.#context.revisions.add(this.name, revision)
+    return revision
   }
 }
 

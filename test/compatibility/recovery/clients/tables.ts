@@ -48,6 +48,19 @@ const compareAndSet: Update = async (context, pause) => {
   await table.put('key', `${row?.value}+`, { ifRevision: row?.revision ?? null })
 }
 
+/** The write starts only once the client has reconnected, and uses another handle. */
+function setAfterReconnect(isInTransaction: boolean): Update {
+  return async (context, pause) => {
+    const client = await connectClient(context)
+    const row = await client.table(context.name).get('key')
+    await pause()
+    const table = client.table(context.name)
+    await table.get('another key')
+    const args = ['key', `${row?.value}+`, { ifRevision: row?.revision ?? null }] as const
+    await (isInTransaction ? client.transaction(tx => tx.put(table, ...args)) : table.put(...args))
+  }
+}
+
 const openTransaction: Update = async (context, pause) => {
   const client = await connectClient(context)
   const table = client.table(context.name)
@@ -62,6 +75,8 @@ const openTransaction: Update = async (context, pause) => {
 export const tableClients: readonly RecoveryClient[] = [
   ...watchClients({ name: 'watch', kind: 'SDK', covers: ['Table.watch'] }, watch),
   ...updateClients({ name: 'compare-and-set', kind: 'SDK', covers: ['Table.get'] }, compareAndSet),
+  ...updateClients({ name: 'late-set', kind: 'SDK' }, setAfterReconnect(false)),
+  ...updateClients({ name: 'late-transaction', kind: 'SDK' }, setAfterReconnect(true)),
   ...updateClients(
     { name: 'open-transaction', kind: 'SDK', covers: ['Transaction.get.list'] },
     openTransaction,
