@@ -168,8 +168,9 @@ export class Connection
       this.write(packFramePrefix(this.history?.stamp(frame) ?? frame, lastKey), ...packed)
   }
 
-  pushShared(message: SharedMessage): void {
-    if (!this.beginFrame()) return
+  /** A shared message has no `seen`. The client takes that from the last item, unless it is a gap. */
+  pushShared(message: SharedMessage, endsWithGap: boolean): void {
+    if (!this.beginFrame(endsWithGap)) return
     this.heartbeats?.onOutput(message.chunks)
     this.afterWrite(this.output.writeShared(message))
   }
@@ -372,7 +373,7 @@ export class Connection
   private async replyInSlices(frame: Frame, longList: string): Promise<void> {
     try {
       const chunks = await packSliced(frame, longList)
-      if (this.beginFrame()) this.write(...chunks)
+      if (this.beginFrame(true)) this.write(...chunks)
     } catch (error) {
       this.replyFailed(frame, error)
     }
@@ -384,8 +385,11 @@ export class Connection
     this.send({ id, error: toClientError(this.context, error, 'reply').toWire() })
   }
 
-  /** Announces a new timeline before anything that depends on it. @returns false if the connection is closed */
-  private beginFrame(): boolean {
+  /**
+   * Announces a new timeline before anything that depends on it, and the position for a frame that cannot carry it.
+   * @returns false if the connection is closed
+   */
+  private beginFrame(lacksSeen = false): boolean {
     const { history } = this
     if (this.closed || history === undefined) return !this.closed
     if (history.hasDiverged) {
@@ -393,7 +397,7 @@ export class Connection
       queueMicrotask(() => this.disconnect('the log has lost entries'))
       return false
     }
-    const push = history.takePush()
+    const push = history.takePush(lacksSeen)
     if (push !== undefined) this.write(packFrame(push))
     return !this.closed
   }

@@ -79,11 +79,13 @@ export class HistoryTracker {
     return { timeline, seen: this.seen, divergence: error.toWire() }
   }
 
-  /** The push that must precede the next frame, if a timeline has begun. */
-  takePush(): Frame | undefined {
+  /** The push that must precede the next frame, if a timeline has begun, or if that frame lacks a newer `seen`. */
+  takePush(lacksSeen: boolean): Frame | undefined {
     const { history, visiblePosition } = this.broker
     const current = history.timelines.at(-1)
-    if (current === this.timeline) return undefined
+    if (current === this.timeline) {
+      return lacksSeen && visiblePosition > this.seen ? this.stamp({ op: 'timeline' }) : undefined
+    }
     this.timeline = current
     this.seen = Math.max(this.seen, visiblePosition)
     return { op: 'timeline', timeline: formatTimelineToken(history), seen: this.seen }

@@ -229,6 +229,7 @@ function trimmedGap(offset: number, next: number, end: number): PackedRead {
     bytes: 0,
     records: 0,
     compacted: false,
+    endsWithGap: true,
     messages: undefined,
   }
 }

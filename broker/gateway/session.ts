@@ -29,7 +29,7 @@ export interface SessionConnection {
   readonly activeAt?: number | undefined
   push(frame: Frame): void
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void
-  pushShared(message: SharedMessage): void
+  pushShared(message: SharedMessage, endsWithGap: boolean): void
   beginLongPoll?(): () => void
   reject(error: LogloomError): void
 }
@@ -103,8 +103,8 @@ export class Session implements MemberCaller, Receiver {
     this.connection.pushPacked(frame, lastKey, packed)
   }
 
-  pushShared(message: SharedMessage): void {
-    this.connection.pushShared(message)
+  pushShared(message: SharedMessage, endsWithGap: boolean): void {
+    this.connection.pushShared(message, endsWithGap)
   }
 
   get activeAt(): number | undefined {

@@ -287,7 +287,8 @@ export class SubscriptionSet implements PushSource {
     const key = isShared ? `${id}/${first.slot}` : ''
     const message = shared?.get(key) ?? packDeliveries(id, deliveries, throttleMs)
     shared?.set(key, message)
-    receiver.pushShared(message)
+    const endsWithGap = deliveries.some(each => 'read' in each && each.read.endsWithGap)
+    receiver.pushShared(message, endsWithGap)
   }
 }
 

@@ -17,7 +17,7 @@ import { type PushSource, pumpMsMax } from './push-scheduler.ts'
 /** The client that receives the pushes. */
 export interface Receiver extends Subscriber {
   push(frame: Frame): void
-  pushShared(message: SharedMessage): void
+  pushShared(message: SharedMessage, endsWithGap: boolean): void
 }
 
 export class Subscription implements PushSource {
@@ -129,7 +129,7 @@ export class Subscription implements PushSource {
       message = new SharedMessage([packFramePrefix(frame, 'items'), ...packed])
       if (throttleMs === 0) read.messages?.set(id, message)
     }
-    receiver.pushShared(message)
+    receiver.pushShared(message, read.endsWithGap)
   }
 
   /**

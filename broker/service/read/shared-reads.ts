@@ -38,6 +38,8 @@ export interface PackedRead {
   readonly records: number
   /** See {@link PastResult}. */
   readonly compacted: boolean
+  /** Its last item then has no log position. */
+  readonly endsWithGap: boolean
   /** The whole messages that carry this read, by subscription. Undefined until a second subscriber gets it. */
   messages: Map<number | string, SharedMessage> | undefined
 }
@@ -161,6 +163,7 @@ export function packRead(
     bytes: result.bytes,
     records: countRecords(result),
     compacted: result.compacted === true,
+    endsWithGap: items.at(-1)?.['gap'] !== undefined,
     messages: undefined,
   })
   return formatted instanceof Promise ? formatted.then(packed) : packed(formatted)
