@@ -55,22 +55,34 @@ export class PartitionLanes {
    * or commit.
    */
   get(producerId: number, epoch: number, topicId: number, partition: number): Lane {
-    const known = this.peek(producerId, topicId, partition)
+    const known = this.findCached(producerId, topicId, partition)
     if (known !== undefined) {
       this.preserve(known)
       return known
     }
-    const lane = new Lane(producerId, epoch, topicId, partition)
-    const stored = this.deleted.has(producerId) ? undefined : this.store.get(keyOf(lane))
-    if (stored !== undefined) loadLane(lane, stored)
+    const lane = this.load(producerId, epoch, topicId, partition)
     this.evictIfFull()
     childOf(childOf(this.index, producerId), topicId).set(partition, lane)
     this.cached.add(lane)
     return lane
   }
 
-  /** A lane if it is cached, for reading. */
-  peek(producerId: number, topicId: number, partition: number): Lane | undefined {
+  /** Like {@link get}, for reading. It leaves the cache unchanged. */
+  peek(producerId: number, epoch: number, topicId: number, partition: number): Lane {
+    return (
+      this.findCached(producerId, topicId, partition) ??
+      this.load(producerId, epoch, topicId, partition)
+    )
+  }
+
+  private load(producerId: number, epoch: number, topicId: number, partition: number): Lane {
+    const lane = new Lane(producerId, epoch, topicId, partition)
+    const stored = this.deleted.has(producerId) ? undefined : this.store.get(keyOf(lane))
+    if (stored !== undefined) loadLane(lane, stored)
+    return lane
+  }
+
+  private findCached(producerId: number, topicId: number, partition: number): Lane | undefined {
     return this.index.get(producerId)?.get(topicId)?.get(partition)
   }
 

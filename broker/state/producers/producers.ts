@@ -202,9 +202,10 @@ export class Producers {
     return this.nextRandomId !== undefined && transactionalId !== undefined && epoch >= lostEpochs
   }
 
-  /** True if apply is certain to reject a Kafka batch that skips a sequence number. It only reads the cache. */
+  /** True if apply is certain to reject a Kafka batch that skips a sequence number. */
   enforcesSequence(id: number, epoch: number, { partition, topicId }: TopicIdPartition): boolean {
-    const lane = this.lanes.peek(id, topicId, partition)
+    const producer = this.producers.get(id)
+    const lane = producer && this.lanes.peek(id, producer.epoch, topicId, partition)
     return lane?.epoch === epoch && lane.lastLsn > this.history.recoveredAt
   }
 
