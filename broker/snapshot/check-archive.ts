@@ -162,8 +162,8 @@ export class ArchiveCheck {
   private readonly totals = emptyTotals()
   private readonly selected = emptyTotals()
   private readonly isSelected: TopicFilter
-  /** Indexes of the selected topics. */
   private readonly lostOffsets = new Map<number, number>()
+  /** Indexes of the selected topics. */
   private readonly selectedTopics = new Set<number>()
   /** The last group counted in the selected totals. */
   private lastSelectedGroup = ''

@@ -371,12 +371,14 @@ export class RestoreMachine {
   /** Skips the offsets that the source may have used after its snapshot, also in topics that it created later. */
   private jump(restored: readonly TopicState[], span: number, context: ApplyContext): void {
     const { topics, hash } = this.deps
+    topics.firstOffset += span
     for (const { partitions, status } of restored) {
       for (const partition of status === 'closed' ? [] : partitions) {
         topics.appendJump(partition, span, expectedLossMark, context.effectLsn, context.time)
+        // The source started its new partitions after its own jumps, which each older partition includes.
+        topics.firstOffset = Math.max(topics.firstOffset, partition.next)
       }
     }
-    topics.firstOffset += span
     hash.number(span)
   }
 

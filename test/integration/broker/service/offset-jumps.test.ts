@@ -116,6 +116,19 @@ it.each([0, 1, 2])('counts records across jumps of any size: history %i', async 
   await check()
 })
 
+it('a restore with a jump skips the offsets of a later topic, if the source had jumped', async () => {
+  const send = async (broker: StoredBroker, topic: string): Promise<number> =>
+    (await withClient(broker, client => client.producer().send(topic, { value: 'v' }))).offset
+  const first = await storedBroker()
+  await send(first, 't')
+  const source = await storedBroker({ data: await cutPower(first) })
+  const firstOffset = await send(source, 'later')
+  await withClient(source, client => client.admin().deleteTopic('later'))
+  expect(await send(await restore(source, 1000), 'later')).toBeGreaterThanOrEqual(
+    firstOffset + 1000,
+  )
+})
+
 it.each([5, 2 ** 32])(
   'a queue does not count a trimmed jump of %i as expired records',
   async offsetJump => {
