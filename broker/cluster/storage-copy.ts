@@ -32,11 +32,15 @@ export async function detachCopy(
     )
   await checkStore(chain)
   // If this fails, another broker on the copy was first.
-  if (await metaStore.restart(encodeChain(chain), found.version))
-    logger.warn(
-      { storage: name, original: found.location },
-      'the bucket is a copy, or its address has changed: it continues as a separate log',
-    )
+  if (!(await metaStore.restart(encodeChain(chain), found.version))) return
+  const { location: original, mirror } = found
+  const hint =
+    mirror &&
+    `this log has no mirror: if it replaces the original, promote ${mirror.spec} only with --assume-loss`
+  logger.warn(
+    { storage: name, original, ...(hint && { hint }) },
+    'the bucket is a copy, or its address has changed: it continues as a separate log',
+  )
 }
 
 /** Call it before registering. @throws DATA_DIR_FOREIGN if the metastore is a copy that was not detached */

@@ -111,8 +111,9 @@ export class Shipper {
       throw error
     }
     await mirror.open()
-    await this.compare()
+    // This comes first, because acks do not wait for a mirror that has diverged either.
     await this.clearOutdatedMark()
+    await this.compare()
     const last = await mirror.read(lsn(mirror.tail - 1))
     this.signal.throwIfAborted()
     this.stamp = last?.kind === 'entry' ? stampOf(last.bytes) : 0
@@ -120,7 +121,7 @@ export class Shipper {
     this.publish()
   }
 
-  /** No notice exists if release 0.15.0 ended the synchronous mode, or if the operator has dropped it. */
+  /** No notice exists if release 0.15.0 ended the synchronous mode, if it was dropped, or after a restore. */
   private async clearOutdatedMark(): Promise<void> {
     const { context, mirror } = this
     const isOutdated = ({ mirror: config }: Chain): boolean =>

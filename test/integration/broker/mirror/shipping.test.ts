@@ -146,6 +146,23 @@ it('neither a copy of the directory nor a restored one overwrites it', async () 
   expect(await readAll(await start({ readOnly: true }))).toEqual(['a', 'b'])
 })
 
+it('a log that is restored from before a handover ends the synchronous mode', async () => {
+  const { primary, root, start, startLocal } = await mirrored('primary')
+  await primary.close()
+  const data = `${root}/backup`
+  await cp(primary.data, data, { recursive: true })
+  const original = await startLocal({ data: primary.data })
+  await withClient(original, client => client.admin().handOverToMirror())
+  await send(original, 'a')
+  await original.close()
+  await rm(primary.data, { recursive: true })
+  await takeOver(data)
+  const restored = await startLocal({ data })
+  await until(() => restored.broker.describeMirror()?.state === 'diverged')
+  const { broker } = await start({ promote: true })
+  expect(broker.topicByName('t')?.partitions[0]?.next).toBe(1 + 2 ** 32)
+})
+
 it('a removed mirror continues where it was, and a destroyed one is reported and replaced', async () => {
   const { primary, s3, spec, start } = await mirrored('both', {}, broker => send(broker, 'a'))
   const { broker } = primary
