@@ -136,8 +136,8 @@ export class Lifecycle {
 
   /** No client is served before the log is recovered. */
   private async openFirstSession(): Promise<void> {
-    const { options, proposer, timelines } = this.engine
-    if (!options.readOnly) await timelines.inspect()
+    const { levels, options, proposer, timelines } = this.engine
+    if (!options.readOnly) await timelines.inspect(levels)
     await proposer.open()
     await Promise.all(timelines.finishStart().map(command => proposer.propose(command)))
   }

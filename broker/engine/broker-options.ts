@@ -63,6 +63,8 @@ export interface BrokerSettings {
   readonly offsetJump: number
   /** Whether this start treats the log as a restored copy that lacks acknowledged writes. */
   readonly assumeLoss: boolean
+  /** `assumeLoss` then applies only to the promotion or a new copy, so that the same command can be repeated. */
+  readonly promote: boolean
   /** Whether other brokers append to the same log. Enables tail following, heartbeats and state hash checks. */
   readonly shared: boolean
   /** Interval at which an idle broker on a shared log appends a heartbeat (a `stamp` command). */
@@ -97,6 +99,7 @@ export const defaultBrokerSettings: BrokerSettings = {
   tierAfterBytes: 10 * 2 ** 30,
   offsetJump: 2 ** 32,
   assumeLoss: false,
+  promote: false,
   shared: false,
   stampEveryMs: 2000,
   sessionTimeoutMs: 15_000,

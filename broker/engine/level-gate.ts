@@ -111,6 +111,11 @@ export class LevelGate {
     return [{ type: 'finalizeLevel', level }]
   }
 
+  /** The level that the log has, or that can be finalized now. */
+  get reachable(): number {
+    return Math.max(this.finalized, lowestLevel(this.others()))
+  }
+
   /** Calls `onLevel` if the level has changed. Must be called after entries are applied. */
   reportLevel(): void {
     if (this.finalized === this.reportedLevel) return

@@ -1,21 +1,32 @@
 // Starts this broker's timelines, and finds out whether the log must be recovered first (docs/design/recovery.md).
 
 import { acceptedLossEndOf, lostEndOf } from '../../loglets/chain.ts'
+import { invalidConfig } from '../config/setting-value.ts'
 import type { Command } from '../state/commands.ts'
 import { timelinesLevel } from '../state/feature-level.ts'
 import type { BeginTimeline, Recovery, RecoveryCause } from '../state/history/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { lostOffsets } from '../state/topics/topics.ts'
 import type { BrokerOptions, BrokerSettings } from './broker-options.ts'
+import type { LevelGate } from './level-gate.ts'
 
 type StarterOptions = Pick<
   BrokerOptions,
-  'checkpoints' | 'directoryCopyId' | 'firstTopicId' | 'log' | 'logger' | 'nodeId' | 'random'
+  | 'checkpoints'
+  | 'clock'
+  | 'directoryCopyId'
+  | 'firstTopicId'
+  | 'log'
+  | 'logger'
+  | 'nodeId'
+  | 'random'
 >
-type StarterSettings = Pick<BrokerSettings, 'assumeLoss' | 'offsetJump'>
+type StarterSettings = Pick<BrokerSettings, 'assumeLoss' | 'offsetJump' | 'promote'>
 
 /** No node has this name. */
 const bucketStore = ''
+const levelWaitMs = 30_000
+const levelCheckMs = 100
 
 export class TimelineStarter {
   private readonly options: StarterOptions
@@ -31,11 +42,15 @@ export class TimelineStarter {
     this.machine = machine
   }
 
-  /** Call it after the replay, and before the first session opens. */
-  async inspect(): Promise<void> {
+  /**
+   * Call it after the replay, and before the first session opens.
+   * @throws INVALID_CONFIG if `assumeLoss` cannot make offsets jump at the level that the nodes support
+   */
+  async inspect(levels: Pick<LevelGate, 'reachable'>): Promise<void> {
     const position = this.machine.applied
     const cause = await this.findCause()
     const assumesLoss = cause === 'copy' && this.settings.assumeLoss
+    if (assumesLoss) await this.waitForLevel(levels)
     const lost = this.options.log.lastLostSegment()
     this.recovery = cause && {
       cause,
@@ -70,6 +85,21 @@ export class TimelineStarter {
     if (!isDone && this.machine.level >= timelinesLevel) await propose(this.begin())
   }
 
+  /** The backup of an older release is upgraded only once all of its nodes have started. */
+  private async waitForLevel(levels: Pick<LevelGate, 'reachable'>): Promise<void> {
+    const { clock } = this.options
+    const deadline = clock.now() + levelWaitMs
+    while (levels.reachable < timelinesLevel && clock.now() < deadline)
+      await clock.sleep(levelCheckMs)
+    if (levels.reachable >= timelinesLevel) return
+    throw invalidConfig(
+      `assumeLoss needs feature level ${timelinesLevel}, but the log is at ${this.machine.level}, and not all ` +
+        'nodes are running this release',
+      'assumeLoss',
+      'start all nodes at once; or keep clients away, upgrade the log without --assume-loss, and restart with it',
+    )
+  }
+
   private begin(): BeginTimeline {
     const { directoryCopyId, firstTopicId = 1, log, nodeId, random } = this.options
     const { applied: position, history, topics } = this.machine
@@ -99,7 +129,8 @@ export class TimelineStarter {
     const isNew = (id: string | undefined): boolean => id !== undefined && !history.hasCopy(id)
     const isBucketCopy = isNew(copyId) && copyId !== promotion?.mirrorId
     // The operator may know of a restore that has left no trace, such as the rollback of a disk.
-    if (!isBucketCopy && !isNew(directoryCopyId) && !this.settings.assumeLoss) return undefined
+    const isForced = this.settings.assumeLoss && !this.settings.promote
+    if (!isBucketCopy && !isNew(directoryCopyId) && !isForced) return undefined
     // A broker that is running has either kept the log going while this node was copied, or has recovered it.
     return (await checkpoints?.progress?.()) === undefined ? 'copy' : undefined
   }
@@ -114,6 +145,13 @@ export class TimelineStarter {
       ...log.chain.segments.map(segment => lostEndOf(segment)?.to ?? 0),
     ]
     return live.size === 0 && ends.some(end => end > term)
+  }
+
+  private explainNoEffect(): string {
+    if (this.machine.applied === 0) return 'the log is new: use `snapshot restore --offset-jump`'
+    return this.settings.promote
+      ? 'the promotion is complete: to make offsets jump again, omit --promote'
+      : 'another broker is running'
   }
 
   private warnOfRisks(): void {
@@ -131,10 +169,7 @@ export class TimelineStarter {
       const hint = 'remove --assume-loss now, or the next start repeats this'
       logger?.warn({ hint }, 'assuming a loss: offsets jump, and open transactions are aborted')
     } else if (this.settings.assumeLoss && cause === undefined) {
-      logger?.warn(
-        {},
-        'assumeLoss has no effect, because the log is new or another broker is running',
-      )
+      logger?.warn({}, `assumeLoss has no effect, because ${this.explainNoEffect()}`)
     }
     if (offsetJump >= lostOffsets || (cause !== 'loss' && !assumesLoss)) return
     logger?.warn(

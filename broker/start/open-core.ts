@@ -194,8 +194,6 @@ export async function openCore(
     settings: {
       ...settings,
       shared: cluster !== undefined,
-      // With `promote`, it applies to the promotion only, so that the same command can be repeated.
-      assumeLoss: settings.assumeLoss && !settings.promote,
       // A standalone broker copies sealed volatile segments to its disk.
       ...(directory === undefined || cluster !== undefined || readOnly ? {} : { durableSpec }),
     },

@@ -6,12 +6,17 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
-import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
+import {
+  type RunningBroker,
+  type StartBrokerOptions,
+  startBroker,
+} from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
 import {
   type RunningCommand,
   start as startCommand,
 } from '../../../support/broker/cli/cli-process.ts'
+import { send } from '../../../support/broker/cluster/storage-brokers.ts'
 import { until } from '../../../support/until.ts'
 
 const names = ['n1', 'n2', 'n3']
@@ -34,10 +39,14 @@ async function stopAll(): Promise<void> {
   await Promise.all(running.splice(0).map(broker => broker.close()))
 }
 
-async function start(node: string): Promise<RunningBroker> {
+function start(node: string): Promise<RunningBroker> {
+  return startWith(node, {})
+}
+
+async function startWith(node: string, options: StartBrokerOptions): Promise<RunningBroker> {
   const clusterSecret = 'a secret that the tests share'
   const data = join(directory, node)
-  const broker = await startBroker({ node, peers, clusterSecret, data, port: 0 })
+  const broker = await startBroker({ node, peers, clusterSecret, data, port: 0, ...options })
   running.push(broker)
   return broker
 }
@@ -64,6 +73,19 @@ it('a majority is enough, even at the first start; the others join later', async
   expect(first.broker.health()).toMatchObject({ status: 'ok', problems: [] })
   await producer.close()
   await client.close()
+})
+
+it('assumeLoss fails until all nodes have started, if the feature level is too low for a jump', async () => {
+  const majority = names.slice(0, 2)
+  const [first] = await Promise.all(majority.map(start))
+  await send(first as RunningBroker, 'a')
+  await stopAll()
+  const restore = (node: string): Promise<RunningBroker> => startWith(node, { assumeLoss: true })
+  await Promise.all(
+    majority.map(node => expect(restore(node)).rejects.toThrow('assumeLoss needs feature level')),
+  )
+  const [restored] = await Promise.all(names.map(restore))
+  expect(restored?.broker.topicByName('t')?.partitions[0]?.next).toBe(1 + 2 ** 32)
 })
 
 it('two empty directories create a new cluster, which rejects the remaining one unchanged', async () => {

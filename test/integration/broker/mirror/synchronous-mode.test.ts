@@ -78,6 +78,14 @@ it('assumeLoss jumps by offsetJump, once', async () => {
   expect(endOffset(await start(options))).toBe(1001)
 })
 
+it('assumeLoss applies to a copy of a promoted log, although promote is still set', async () => {
+  const setup = await withOneRecord()
+  await (await setup.start({ promote: true })).close()
+  copyPrefix(setup, 'copy')
+  const copy = await setup.start({ storage: setup.spec('copy'), promote: true, assumeLoss: true })
+  expect(endOffset(copy)).toBe(1 + jump)
+})
+
 it('assumeLoss is rejected after a promotion without a gap', async () => {
   const { start } = await withOneRecord()
   const first = await start({ promote: true })
