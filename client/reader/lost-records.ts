@@ -40,7 +40,7 @@ export function warnLost(gap: ReadGap): void {
 function describe({ topic, partition, offset, next, cause }: ReadGap): string {
   const reason =
     cause === 'power-cut'
-      ? ' in a power failure or a failover to a mirror, with any records that were not synced'
+      ? ' in a power failure, a promotion or a restore, with any records that were not synced'
       : ''
   return `${topic}-${partition} [${offset}, ${next}) was lost${reason}`
 }

@@ -68,7 +68,7 @@ export const hints = {
   RECONFIGURE_CONFLICT: 'a concurrent reconfiguration won; check describeLog before retrying',
   TRIM_BLOCKED: 'the range holds live records of the listed topics; pass force to drop them',
   HISTORY_CHANGED:
-    'check the address, and repeat the lost writes; readers and consumers resume at the last record that has survived',
+    'repeat the lost writes, or check the address if this is unexpected; reads resume from what has survived',
   STATE_DIVERGED:
     'save all broker logs and report this bug; then move the state directory of the stopped broker aside ' +
     'and restart it to rebuild its state from another broker and the log',

@@ -21,7 +21,7 @@ export interface ResumePoint {
 }
 
 const events = {
-  loss: 'the log has lost its end in a power failure, a promotion or the loss of a segment',
+  loss: 'the log has lost its latest writes in a power failure, a promotion or the loss of a segment',
   copy: 'the log was restored from a copy',
   promotion: 'a mirror that lacked the last writes was promoted',
   unknown: 'the log was restored to an earlier state',

@@ -15,7 +15,7 @@ export const eventsByRow: Readonly<Record<string, readonly string[]>> = {
   'power failure with `sync=`': ['power-cut'],
   'asynchronous promotion': ['promotion-async', 'promotion-small-jump'],
   '`--accept-loss`': ['accept-loss'],
-  'any start with `--assume-loss`': [
+  'a start with `--assume-loss`': [
     'copy-assume-loss',
     'disk-rollback-assume-loss',
     'forced-primary-assume-loss',
