@@ -37,8 +37,14 @@ export function isReused(
   { topicId, offset, suffix }: StreamOffset,
 ): boolean {
   const expected = findTimelineSuffix(http, topicId, offset)
-  // The log may have forgotten an old timeline.
-  return expected !== '' && expected !== suffix
+  if (suffix === expected) return false
+  const { broker } = http.context
+  const state = broker.topicById(topicId)?.partitions[0]
+  if (state === undefined || offset <= state.start) return false
+  const [entry] = broker.entriesFrom(state, offset - 1)
+  // An offset in a jump is not reused, and the log may have forgotten the timeline of an old value.
+  const knownFrom = broker.history.timelines[0]?.start ?? Infinity
+  return entry !== undefined && entry.length > 0 && entry.effectLsn > knownFrom
 }
 
 /** Names the timeline of the value before `offset`, if it began after the stream's creation. */
