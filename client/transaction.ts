@@ -18,6 +18,7 @@ import { explainOldBroker, type JobAction, type JobClient } from './jobs/job-cli
 import { jobIdOf } from './jobs/job-headers.ts'
 import type { AddJobOptions } from './jobs/job-options.ts'
 import { type Jobs, jobAdders } from './jobs/jobs.ts'
+import type { CommandOptions } from './producer/command-lane.ts'
 import type { Producer } from './producer/producer.ts'
 import { type BatchEntry, type SendBatchOptions, sendOptions } from './producer/producer-options.ts'
 import type { Publisher } from './producer/publish-merger.ts'
@@ -25,7 +26,7 @@ import { checkRecord } from './producer/record-fields.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
 import type { Attempt } from './table/attempt.ts'
-import { decodeRow, requirements, type TableContext, tableContexts } from './table/context.ts'
+import { requirements, type TableContext, tableContexts } from './table/context.ts'
 import type { Lock } from './table/lock.ts'
 import { type RowRange, rowRangeOptions, scanOf } from './table/lookup.ts'
 import { encodeKey } from './table/row.ts'
@@ -92,7 +93,7 @@ export class Transaction {
     for await (const row of view.list(scanOf(range))) {
       this.#attempt.assertOpen()
       context.topicId = view.topicId
-      yield decodeRow(context, row)
+      yield context.codec.decode(row)
     }
   }
 
@@ -202,15 +203,20 @@ export class Transaction {
   /** Used by {@link Client.transaction} to send everything in one append. */
   async complete(producer: Producer, options: TransactionOptions): Promise<readonly Ack[]> {
     const request = this.#attempt.end()
+    // The request can wait for metadata and earlier commits, also across a reconnect.
+    const since = { divergence: this.#attempt.client.connection.divergence }
     const actions = [...this.#added, ...this.#completed.values()]
-    if (actions.length === 0) return this.#commit(request, producer, options)
+    if (actions.length === 0) return this.#commit(request, since, producer, options)
     return this.#jobs.write(actions, jobs =>
-      this.#commit({ tables: [], ...request, jobs }, producer, options).catch(explainOldBroker),
+      this.#commit({ tables: [], ...request, jobs }, since, producer, options).catch(
+        explainOldBroker,
+      ),
     )
   }
 
   async #commit(
     request: CommitRequest | undefined,
+    since: CommandOptions['since'],
     producer: Producer,
     { signal, transactionalId }: TransactionOptions,
   ): Promise<readonly Ack[]> {
@@ -222,7 +228,7 @@ export class Transaction {
       throw invalidRequest('a transaction can involve at most one consumer and one queue')
     const isReadOnly = this.#entries.length === 0 && !committed && !acked && !request?.jobs
     if (request && isReadOnly && request.tables.every(({ writes }) => writes === undefined)) {
-      await committer.validate(request, signal)
+      await this.#attempt.validate(request)
       return []
     }
     const publish = (all: SendBatchOptions): Promise<readonly Ack[]> => {
@@ -230,7 +236,7 @@ export class Transaction {
       // The producer's own lane keeps the order of transactions, and only that lane is fenced by the transactional ID.
       const isOwnLane = transactionalId !== undefined || !isConditional(request)
       const wrap = (own: Publisher): Publisher =>
-        committer.publisherOf(request, isOwnLane ? own : undefined)
+        committer.publisherOf(request, isOwnLane ? own : undefined, since)
       return committer.track(producer.sendAtomic(this.#entries, all, wrap))
     }
     const send = (more: SendBatchOptions): Promise<readonly Ack[]> => {

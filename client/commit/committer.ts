@@ -106,7 +106,11 @@ export class Committer {
   }
 
   /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */
-  publisherOf(request: CommitRequest, via: Publisher | undefined): Publisher {
+  publisherOf(
+    request: CommitRequest,
+    via: Publisher | undefined,
+    since?: CommandOptions['since'],
+  ): Publisher {
     const extend = (fields: PublishFields): CommitRequest => {
       const { acks: _, batches = [], ...rest } = fields
       return { ...rest, ...request, ...(batches.length > 0 && { batches }) }
@@ -114,7 +118,7 @@ export class Committer {
     return {
       run: (fields, { renew, ...options }) => {
         const renewal = renew && { renew: (error: LogloomError) => extend(renew(error)) }
-        return this.commit(extend(fields), { ...options, ...renewal }, via)
+        return this.commit(extend(fields), { ...options, ...renewal, ...(since && { since }) }, via)
       },
     }
   }

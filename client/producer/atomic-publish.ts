@@ -64,6 +64,7 @@ export async function publishAtomically(
   const { connection, window, merger, deliveryTimeoutMs: timeoutMs } = context
   const deadlineMs = connection.clock.nowMs() + timeoutMs
   const leftMs = (): number => Math.max(1, deadlineMs - connection.clock.nowMs())
+  const since = { divergence: connection.divergence }
   await loadPartitions(context, entries, o.signal)
   const single = context.codec === 'none' ? undefined : await compressSingle(context, entries)
   let { groups, places: slots } = group(context, single?.entries ?? entries)
@@ -89,7 +90,7 @@ export async function publishAtomically(
       checkSize(connection, sizeOf(batches))
       return { ...fields, batches }
     }
-    const options = { signal: o.signal, timeoutMs: leftMs(), renew }
+    const options = { signal: o.signal, timeoutMs: leftMs(), renew, since }
     return { response: merger.run(fields, options) }
   }
   const pending = await window.admit(run, o.signal, Math.min(window.blockMs, leftMs()))

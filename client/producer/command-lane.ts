@@ -16,7 +16,7 @@ export interface CommandOptions {
   /** Timeout in ms, including retries. */
   readonly timeoutMs: number
   /** The connection's divergence when the request was made, if it has waited since. */
-  readonly since?: Pick<Connection, 'divergence'>
+  readonly since?: Pick<Connection, 'divergence'> | undefined
   /** Rebuilds the request after STALE_PARTITIONS. @throws if it cannot be rebuilt */
   readonly renew?: (error: LogloomError) => Frame
 }

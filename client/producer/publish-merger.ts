@@ -159,7 +159,8 @@ export class PublishMerger {
 
   async #sendMerged(units: readonly Unit[], timeoutMs: number): Promise<void> {
     const request = merged(units)
-    split(request, await this.#lane.run(opOf(request), request, { timeoutMs }), units)
+    const since = units[0]?.options.since
+    split(request, await this.#lane.run(opOf(request), request, { timeoutMs, since }), units)
   }
 
   #sendSingle({ fields, options }: Unit, timeoutMs: number): Promise<Frame> {
@@ -168,7 +169,7 @@ export class PublishMerger {
       if (options.renew === undefined) throw error
       return options.renew(error)
     }
-    return this.#lane.run(opOf(fields), fields, { signal: options.signal, timeoutMs, renew })
+    return this.#lane.run(opOf(fields), fields, { ...options, timeoutMs, renew })
   }
 
   /**
@@ -216,7 +217,10 @@ function mergeableCount(units: readonly Unit[], max: number): number {
       jobActions <= jobActionsMax &&
       tableNames.size <= tableLimits.commitTablesMax
     const first = units[0] as Unit
-    const isSameKind = part === first.part && opOf(fields) === opOf(first.fields)
+    const isSameKind =
+      part === first.part &&
+      opOf(fields) === opOf(first.fields) &&
+      options.since?.divergence === first.options.since?.divergence
     const isSameMember = ack === undefined || ack['memberId'] === memberId
     if (!isSameKind || !fits || !isSameMember || options.signal?.aborted === true)
       return Math.max(1, count)

@@ -109,9 +109,9 @@ export class Fetcher {
   }
 
   /** The release makes the next fetch wait for pending acknowledgments, which could settle its records. */
-  onDivergence({ details }: LogloomError): void {
+  onDivergence(): void {
     this.#options.records.needsRelease = true
-    if (details['event'] === 'replaced') this.#topics.markLate()
+    this.#topics.onDivergence()
     this.wake()
   }
 

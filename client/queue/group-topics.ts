@@ -24,6 +24,8 @@ export class GroupTopics {
   readonly #pending: Set<string>
   /** Topics that were missing at some point. */
   readonly #late = new Set<string>()
+  /** True from a divergence until a fetch has found the group. */
+  #mayBeLost = false
   #lastPollMs = Number.NEGATIVE_INFINITY
 
   constructor(connection: Connection, settings: QueueSettings) {
@@ -35,17 +37,21 @@ export class GroupTopics {
 
   /** Call this when the group has been deleted, so that it is recreated. */
   reset(): void {
-    for (const name of this.names) this.#pending.add(name)
+    for (const name of this.names) {
+      this.#pending.add(name)
+      if (this.#mayBeLost) this.#late.add(name)
+    }
     this.#lastPollMs = Number.NEGATIVE_INFINITY
   }
 
-  /** Call this on another log, whose records are all new to the queue. */
-  markLate(): void {
-    for (const name of this.names) this.#late.add(name)
+  /** If the log has lost the group, it starts at the beginning, because `latest` would skip records. */
+  onDivergence(): void {
+    this.#mayBeLost = true
   }
 
-  /** Handles the broker's list of topics that the group is not subscribed to. */
+  /** Handles a fetch response's list of topics that the group is not subscribed to. */
   unread(names: unknown): void {
+    this.#mayBeLost = false
     if (!Array.isArray(names)) return
     for (const name of this.names) {
       if (!names.includes(name) || this.#pending.has(name)) continue

@@ -124,7 +124,7 @@ export class QueueMember {
       link.channel.send({ op: 'leaveShareGroup', id: 0, group, memberId: this.#memberId })
       this.#memberId = randomId()
       for (const held of this.records) this.records.lose(held)
-      this.#fetcher.onDivergence(link.divergence)
+      this.#fetcher.onDivergence()
     })
     this.#fetching = this.#fetcher.run().catch(this.fail)
     this.#scheduleRenewal()

@@ -123,7 +123,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /**
    * Starts reading without waiting for the first record to be requested. Resolves with the start positions once every
    * record written from then on is guaranteed to be seen. An error closes the reader.
-   * @throws UNKNOWN_TOPIC, even if iteration would wait for the topic to be created
+   * @throws UNKNOWN_TOPIC, even if iteration would wait for the topic to be created; HISTORY_CHANGED if the log loses
+   * what the client saw before the reader has started
    */
   async opened(): Promise<readonly Position[]> {
     try {
@@ -264,16 +265,15 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Starts over, because topics and partitions may differ. The broker finds each cursor's place in its history. */
   #restart(): Promise<void> {
     const positions = new Map(this.#from.positions)
-    const strict = this.#settings.onLost === 'error'
     for (const feed of this.#feeds) {
-      const { topic, partition, cursor: offset } = feed
-      const { timeline } = this.#divergence?.details ?? {}
-      positions.set(
-        `${topic}-${partition}`,
-        offset === undefined
-          ? startOfPartition(this.#from, topic, partition)
-          : { offset, timeline, strict },
-      )
+      const { topic, partition, cursor } = feed
+      const offset = cursor ?? startOfPartition(this.#from, topic, partition)
+      // A feed that has not started is still in the history of its resume token.
+      const { timeline } =
+        cursor === undefined ? this.#from : (this.#divergence as LogloomError).details
+      const strict = cursor === undefined || this.#settings.onLost === 'error'
+      const isResumed = timeline && typeof offset === 'number'
+      positions.set(`${topic}-${partition}`, isResumed ? { offset, timeline, strict } : offset)
       feed.close()
     }
     this.#from = { positions }

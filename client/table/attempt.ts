@@ -10,7 +10,7 @@ import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import type { CommitRequest, Write } from '../commit/commit-request.ts'
 import { findOutdatedError } from '../connection/divergence.ts'
-import { decodeRow, type Requirement, type TableClient, type TableContext } from './context.ts'
+import type { Requirement, TableClient, TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'
 import { toBytes } from './row.ts'
 import { TableView, type TransactionRow } from './table-view.ts'
@@ -40,7 +40,8 @@ export class Attempt {
   /** @throws INVALID_REQUEST if the attempt has ended */
   view(table: string): TableView {
     this.assertOpen()
-    const view = this.#views.get(table) ?? new TableView(table, fields => this.#lookup(fields))
+    const view =
+      this.#views.get(table) ?? new TableView(table, fields => this.#lookup(table, fields))
     this.#views.set(table, view)
     for (const key of this.#sent.get(table) ?? []) view.send(toBytes('key', key))
     this.#sent.delete(table)
@@ -82,7 +83,7 @@ export class Attempt {
     const view = this.view(context.name)
     const row = await view.get(key)
     context.topicId = view.topicId ?? context.topicId
-    return row && decodeRow(context, row)
+    return row && context.codec.decode(row)
   }
 
   /** @throws INVALID_REQUEST if the attempt has ended */
@@ -98,8 +99,7 @@ export class Attempt {
    */
   end(): CommitRequest | undefined {
     this.#hasEnded = true
-    const outdated = this.#findOutdatedError()
-    if (outdated !== undefined) throw outdated
+    this.#throwIfOutdated()
     if (this.#pendingReads === 0) return this.#request(true)
     throw invalidRequest('the transaction function returned while a table read was still pending', {
       hint: 'nothing was written; await every tx.get and tx.list inside the function',
@@ -110,11 +110,13 @@ export class Attempt {
   async abandon(): Promise<unknown> {
     if (!this.hasRead) return undefined
     this.#hasEnded = true
-    const validated = this.client.committer.validate(
-      this.#request(false) as CommitRequest,
-      this.#signal,
-    )
-    return validated.catch((error: unknown) => error)
+    return this.validate(this.#request(false) as CommitRequest).catch((error: unknown) => error)
+  }
+
+  /** Like `Committer.validate`. The request may have waited for a reconnect, so the history is checked afterwards. */
+  async validate(request: CommitRequest): Promise<void> {
+    await this.client.committer.validate(request, this.#signal)
+    this.#throwIfOutdated()
   }
 
   /** Whether a commit or validation failed only because rows that the attempt has read have changed. */
@@ -126,6 +128,11 @@ export class Attempt {
       return [...this.#views.values()].every(view => view.requirements.length === 0)
     const view = this.#views.get(String(table))
     return view !== undefined && view.hasRead && Number(check) >= view.requirements.length
+  }
+
+  #throwIfOutdated(): void {
+    const outdated = this.#findOutdatedError()
+    if (outdated !== undefined) throw outdated
   }
 
   #findOutdatedError(): LogloomError | undefined {
@@ -149,11 +156,13 @@ export class Attempt {
     return { tables, ...(leases.length > 0 && { leases: [...new Set(leases)] }) }
   }
 
-  async #lookup(fields: Frame): Promise<Page> {
+  async #lookup(table: string, fields: Frame): Promise<Page> {
     this.assertOpen()
     this.#pendingReads++
     try {
-      return await lookup(this.client.connection, fields, this.#signal)
+      const page = await lookup(this.client.connection, fields, this.#signal)
+      for (const { revision } of page.rows) this.client.revisions.add(table, revision)
+      return page
     } finally {
       this.#pendingReads--
     }

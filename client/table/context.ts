@@ -5,7 +5,7 @@ import type { Committer } from '../commit/committer.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Leases } from './lease.ts'
 import type { RevisionTracker } from './revision-tracker.ts'
-import type { RawRow, RowCodec } from './row.ts'
+import type { RowCodec } from './row.ts'
 import type { UpdateQueue } from './update-queue.ts'
 
 /** Shared by all tables of a client. */
@@ -27,19 +27,6 @@ export interface TableContext<V = unknown, K = unknown> extends TableClient {
    * revisions start over when a table is recreated.
    */
   topicId: number | undefined
-}
-
-/** Decodes a row for the application, and tracks its revision. A transaction's own write has none yet. */
-export function decodeRow<
-  V,
-  K,
-  R extends Pick<RawRow, 'key' | 'value'> & { readonly revision?: number | undefined },
->(
-  { codec, name, revisions }: TableContext<V, K>,
-  row: R,
-): Omit<R, 'key' | 'value'> & { readonly key: K; readonly value: V } {
-  if (row.revision !== undefined) revisions.add(name, row.revision)
-  return codec.decode(row)
 }
 
 /** The context of each table handle. */

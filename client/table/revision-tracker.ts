@@ -2,7 +2,7 @@
 // revision to another value.
 //
 // A revision is a plain number, so its history is unknown. After a divergence, each revision up to the highest that the
-// client had returned counts as outdated until the client returns it again. It is rejected only once, because the
+// client had received counts as outdated until it is received again. It is rejected only once, because the
 // application may get its revisions from another process.
 
 import type { LogloomError } from '../../wire/errors.ts'
@@ -10,12 +10,12 @@ import type { Connection } from '../connection/connection.ts'
 import { divergedError } from '../connection/divergence.ts'
 
 interface TableRevisions {
-  /** The highest revision that the client has returned. */
+  /** The highest revision that the client has received. */
   highest: number
   divergence: LogloomError | undefined
   /** The value of `highest` at that divergence. */
   highestOutdated: number
-  /** The revisions up to `highestOutdated` that were returned or rejected since. */
+  /** The revisions up to `highestOutdated` that were received or rejected since. */
   readonly confirmed: Set<number>
 }
 
@@ -32,7 +32,7 @@ export class RevisionTracker {
     this.#connection = connection
   }
 
-  /** Call it for each revision that the application gets. */
+  /** Call it when a revision arrives: the application may get it only after a divergence. */
   add(table: string, revision: number): void {
     const revisions = this.#get(table)
     revisions.highest = Math.max(revisions.highest, revision)

@@ -14,7 +14,7 @@ import {
 } from '../commit/commit-request.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { retryOnConflict } from './attempt.ts'
-import { decodeRow, type TableContext, tableContexts } from './context.ts'
+import { type TableContext, tableContexts } from './context.ts'
 import {
   type Lock,
   type LockOptions,
@@ -70,7 +70,7 @@ export class Table<V = string, K = string, in Input = V> {
   async get(key: K, options: GetOptions = {}): Promise<Row<V, K> | undefined> {
     checkOptions(getOptions, options)
     const { rows } = await this.#lookup({ key: encodeKey(key) }, options.signal)
-    return rows[0] && decodeRow(this.#context, rows[0])
+    return rows[0] && this.#context.codec.decode(rows[0])
   }
 
   /**
@@ -89,7 +89,7 @@ export class Table<V = string, K = string, in Input = V> {
       left -= rows.length
       for (const row of rows) {
         signal?.throwIfAborted()
-        yield decodeRow(this.#context, row)
+        yield this.#context.codec.decode(row)
       }
     }
   }
@@ -174,7 +174,7 @@ export class Table<V = string, K = string, in Input = V> {
       commit: async ({ row, written }) => {
         const request = attempt.end() as CommitRequest
         if (written === undefined) {
-          await committer.validate(request, signal)
+          await attempt.validate(request)
           return row as Row<V, K> | undefined
         }
         const revision = this.#revisionOf(await committer.commit(request, { signal }))
@@ -209,6 +209,7 @@ export class Table<V = string, K = string, in Input = V> {
   async #lookup(fields: Frame, signal: AbortSignal | undefined): Promise<Page> {
     const page = await lookup(this.#context.connection, { table: this.name, ...fields }, signal)
     this.#context.topicId = page.topicId
+    for (const { revision } of page.rows) this.#context.revisions.add(this.name, revision)
     return page
   }
 

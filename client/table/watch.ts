@@ -9,7 +9,7 @@ import { keyText } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
-import { decodeRow, type TableContext } from './context.ts'
+import type { TableContext } from './context.ts'
 import { encodeBound, encodeKey, type RawRow, type Row } from './row.ts'
 import { RowMap } from './row-map.ts'
 
@@ -166,7 +166,8 @@ class Replica<V, K> {
   }
 
   #commit(change: RawChange, changes: RowChange<V, K>[]): void {
-    const row = change.value === null ? undefined : decodeRow(this.#context, change as RawRow)
+    const row = change.value === null ? undefined : this.#context.codec.decode(change as RawRow)
+    this.#context.revisions.add(this.#context.name, change.revision)
     const previous = this.#rows.replace(keyText(change.key), row)
     if (row !== undefined) changes.push({ type: 'put', ...row })
     else if (previous !== undefined)
