@@ -1,5 +1,5 @@
-// Finds an `ifRevision` that the application may have read before the log lost it, because a restored log gives the same
-// revision to another value.
+// Finds an `ifRevision` that the application may have read before the log lost it, because a restored log gives the
+// same revision to another value.
 //
 // A revision is a plain number, so its history is unknown. After a divergence, each revision up to the highest that the
 // client had received counts as outdated until it is received again. It is rejected only once, because the

@@ -15,8 +15,7 @@ export const runList: TestList = {
   integration: {
     files: longFiles({
       'chaos/acceptance': 'applications',
-      'integration/backends':
-        'etcd-store s3-store versions',
+      'integration/backends': 'etcd-store s3-store versions',
       'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
         verifiable/proof`,
       'integration/broker/cli': 'admin/health',

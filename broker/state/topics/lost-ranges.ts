@@ -68,7 +68,7 @@ export function archivedLoss(
 }
 
 /**
- * The offsets of a partition's batches that were applied and then became unreadable. `offsets` is the total of its `lost`
+ * The offsets of a partition's batches that became unreadable after apply. `offsets` is the total of its `lost`
  * gaps without a cause, except for short jumps. The other jumps account for a multiple of `lostOffsets`.
  */
 export function countUnreadable(offsets: number): number {
