@@ -4,7 +4,7 @@
 // for one every second, without waiting, in case no member is idle.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
-import { type Frame, type LogloomError, supportedCodecs } from '../../wire/index.ts'
+import { type Frame, supportedCodecs } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'

@@ -42,14 +42,14 @@ it('a delivery that has only a gap advances seen', async () => {
 it("a stream's HTTP offset is valid only in the histories that have its value", async () => {
   const streamUrl = ({ url }: StoredBroker): URL =>
     new URL('/v1/stream/s', url.replace('ws', 'http'))
-  const append = async (broker: StoredBroker, method = 'POST'): Promise<string | null> =>
+  const append = async (broker: StoredBroker, method: 'PUT' | 'POST'): Promise<string | null> =>
     (await fetch(streamUrl(broker), { method, body: 'v' })).headers.get('stream-next-offset')
   const original = await storedBroker({ loglet: 'file' })
   const shared = await append(original, 'PUT')
   const data = temporaryDirectory()
   copyAfterPowerCut(original.data, data)
   const copy = await storedBroker({ data, loglet: 'file' })
-  const offsets = [shared, await append(original), await append(copy)]
+  const offsets = [shared, await append(original, 'POST'), await append(copy, 'POST')]
   const readAll = (broker: StoredBroker): Promise<number[]> =>
     Promise.all(
       offsets.map(async at => (await fetch(`${streamUrl(broker).href}?offset=${at}`)).status),

@@ -101,10 +101,8 @@ it('a row that a list has buffered is outdated', async () => {
 
 it('a read from a lost resume token fails, also if it starts before the reconnect', async () => {
   const { client, restore } = await startRestorable()
-  const last = await client
-    .read('t', { from: { last: 1 }, limit: 1 })
-    [Symbol.asyncIterator]()
-    .next()
+  const tail = client.read('t', { from: { last: 1 }, limit: 1 })
+  const last = await tail[Symbol.asyncIterator]().next()
   await restore()
   const reader = client.read('t', { from: last.value.resumeToken, partition: 0 })
   await Promise.all([
