@@ -74,6 +74,8 @@ export const disasterRecoveryLevel = 28
 export const importLevel = 28
 /** Timelines, random producer ids, and one recovery for each kind of loss. */
 export const timelinesLevel = 29
+/** Log time follows a clock that jumps, and only what cannot be undone waits. */
+export const clockJumpsLevel = 30
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -28,11 +28,12 @@ const commits = {
   '0.13.0': '93efa2e0d259ac95b0ad916cbe065710d94b079e',
   '0.14.0': 'a711829c6dc8cdde01931830eac1b4af8484ae0d',
   '0.15.0': '140cb6b7e04184be1492b0cab5af9bc67e1f9fe5',
+  '0.16.0': 'ea933f895dfc28cade8b86b48f22ba7fa1999f8f',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.15.0'
+export const lastRelease = '0.16.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
