@@ -97,7 +97,7 @@ export { chargeQuota } from './service/request-pipeline.ts'
 
 export type { Clock } from '../loglets/ports/ports.ts'
 export { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
-export { degraded, type Finding, noted } from './host/health.ts'
+export { type Finding, finding } from './host/health.ts'
 export type { BrokerLogger } from './host/logger.ts'
 export { cappedSeries, type MetricRegistry } from './load/metric-registry.ts'
 export { Histogram, latencyBuckets } from './load/stats.ts'

@@ -1,7 +1,7 @@
 // Tracks whether a storage backend is responding, for `health` and the metrics.
 
 import type { Clock } from '../../loglets/ports/ports.ts'
-import { degraded, type Finding } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 
 /** Shorter outages are routine, such as a leader election or a reconnect. */
 const reportAfterMs = 2000
@@ -78,7 +78,8 @@ export function outageFindings(
   if (ms < reportAfterMs) return []
   const why = reason === undefined ? '' : ` (${reason})`
   return [
-    degraded(
+    finding(
+      'BACKEND_UNRESPONSIVE',
       `restart ${name}, or make it reachable: no response for ${Math.round(ms / 1000)} s${why}`,
     ),
   ]

@@ -7,7 +7,7 @@ import type { KafkaClient, KafkaLogletProvider } from '../../loglets/kafka/kafka
 import { majority } from '../../loglets/majority.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Settings } from '../config/settings.ts'
-import { degraded } from '../host/health.ts'
+import { finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import type { Backend } from './backend.ts'
@@ -77,9 +77,16 @@ function statusOf({ cluster, audit }: KafkaClient): BackendStatus {
     unresponsiveMs,
     findings: () => [
       ...(cluster.isThrottled
-        ? [degraded(`raise this broker's quotas on ${cluster.name}: it throttles the log`)]
+        ? [
+            finding(
+              'BACKEND_UNRESPONSIVE',
+              `raise this broker's quotas on ${cluster.name}: it throttles the log`,
+            ),
+          ]
         : outageFindings(cluster.name, unresponsiveMs, wait?.reason)),
-      ...audit.problems.slice(0, problemsShownMax).map(problem => degraded(problem)),
+      ...audit.problems
+        .slice(0, problemsShownMax)
+        .map(problem => finding('BACKEND_MISCONFIGURED', problem)),
     ],
   }
 }

@@ -12,7 +12,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import type { BrokerCore } from '../core/api.ts'
 import type { Handover } from '../gateway/handover.ts'
-import { type Finding, unavailable } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 
 export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
@@ -101,14 +101,16 @@ export class Availability {
   }
 
   findings(): readonly Finding[] {
-    if (this.isBeingRemoved) return [unavailable(`use another broker: ${removalReason}`)]
+    if (this.isBeingRemoved)
+      return [finding('NODE_REMOVED', `use another broker: ${removalReason}`)]
     // A full state store has its own finding.
     if (this.stall === undefined || !Number.isFinite(this.options.broker.stalledMs)) return []
     // So does the mirror, which an operator must be able to pause through a load balancer.
     if (this.options.broker.isBlockedByMirror && this.state !== 'withdrawn') return []
     const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
     return [
-      unavailable(
+      finding(
+        'BROKER_STALLED',
         `check this node's disks, and its connections to the other nodes and the storage: ` +
           `its writes or reads make no progress${action}`,
       ),

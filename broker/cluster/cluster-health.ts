@@ -7,7 +7,7 @@ import type { NodeId } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ClusterNodeStatus, LaggingReplicas } from '../../wire/responses/log.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import { logDirFindings } from '../host/log-dir-status.ts'
 import { nativeLeaves } from './repair/leaves.ts'
 import type { NodeDescription } from './roster.ts'
@@ -61,7 +61,12 @@ export const recoverySection = 'docs/reference/cluster.md, "Two of three data di
 export function clusterFindings(view: ClusterView): readonly Finding[] {
   const { notMemberError } = view
   if (notMemberError !== undefined)
-    return [{ ...unavailable(`${notMemberError.message}: ${notMemberError.hint}`), alone: true }]
+    return [
+      {
+        ...finding('NODE_REMOVED', `${notMemberError.message}: ${notMemberError.hint}`),
+        alone: true,
+      },
+    ]
   const votes = votesOf(view.voters ?? [], view.members)
   // Every other remedy needs a quorum of these votes.
   if (isQuorumLost(votes)) return [quorumLostFinding(view, votes), ...diskFullFindings(view)]
@@ -122,8 +127,8 @@ function quorumLostFinding(view: ClusterView, { replaced, total, needed }: Votes
   // The log may be on a storage backend or on other nodes, and still writable.
   const isStopped = openSegmentFindings(view).some(({ level }) => level === 'unavailable')
   return isStopped
-    ? { ...unavailable(`${text}; nothing can be appended`), alone: true }
-    : degraded(text)
+    ? { ...finding('QUORUM_LOST', `${text}; nothing can be appended`), alone: true }
+    : finding('METASTORE_UNAVAILABLE', text)
 }
 
 function manualRecovery(replaced: readonly NodeId[], lost: string): string {
@@ -165,18 +170,22 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     ...(quorumProblem === undefined
       ? []
       : [
-          degraded(
+          finding(
+            'METASTORE_UNAVAILABLE',
             `start the nodes that are down: ${quorumProblem}; if their data directories are lost, ` +
               `do not start them with empty ones, but see ${recoverySection}`,
           ),
         ]),
     ...nodes
       .filter(({ node, joining, up: isUp }) => !isUp && (!joining || isPlaced(node)))
-      .map(node => degraded(describeRejection(node) ?? describeDown(node))),
+      .map(node => finding('NODE_UNREACHABLE', describeRejection(node) ?? describeDown(node))),
     ...nodes
       .filter(({ node, joining, up: isUp }) => joining && !isUp && !isPlaced(node))
       .map(node =>
-        noted(describeRejection(node) ?? `start node ${node.node} with --join: it may join`),
+        finding(
+          'MEMBERSHIP_CHANGING',
+          describeRejection(node) ?? `start node ${node.node} with --join: it may join`,
+        ),
       ),
   ]
 }
@@ -186,7 +195,8 @@ function diskFullFindings({ members }: ClusterView): readonly Finding[] {
     .filter(({ full }) => full === true)
     .map(({ node, logDirs = [] }) => {
       const where = logDirs.length > 1 ? 'log directories' : 'data directory'
-      return degraded(
+      return finding(
+        'STORAGE_LOW',
         `free up space in the ${where} of node ${node}: its disk is full, and new records have one replica fewer`,
       )
     })
@@ -197,7 +207,8 @@ function bucketFullFindings({ members, self }: ClusterView): readonly Finding[] 
   const nodes = members.filter(({ isBucketFull }) => isBucketFull).map(({ node }) => node)
   if (nodes.length === 0 || nodes.includes(self)) return []
   return [
-    degraded(
+    finding(
+      'STORAGE_LOW',
       `raise the bucket's quota, or delete the oldest records: ` +
         `producers are rejected (STORAGE_FULL) on ${nodes.join(', ')}`,
     ),
@@ -209,7 +220,12 @@ function clockFindings({ self, members }: ClusterView): readonly Finding[] {
     if (clockAheadMs === 0) return []
     const seconds = Math.abs(clockAheadMs) / 1000
     const direction = clockAheadMs > 0 ? 'ahead of' : 'behind'
-    return [degraded(`synchronize the nodes' clocks: ${node} is ${seconds} s ${direction} ${self}`)]
+    return [
+      finding(
+        'CLOCK_SKEW',
+        `synchronize the nodes' clocks: ${node} is ${seconds} s ${direction} ${self}`,
+      ),
+    ]
   })
 }
 
@@ -219,7 +235,8 @@ function tokenFindings({ members, self }: ClusterView): readonly Finding[] {
   const others = members.filter(({ adminToken = own }) => adminToken !== own)
   if (others.length === 0) return []
   return [
-    noted(
+    finding(
+      'ADMIN_TOKEN_MISMATCH',
       `copy the admin token file from one node to all others, and restart them: ` +
         `${self} has a different token than ${others.map(({ node }) => node).join(', ')}`,
     ),
@@ -230,7 +247,8 @@ function metaStoreFindings(view: ClusterView): readonly Finding[] {
   const { metaStoreError: error } = view
   if (error === undefined) return voteFindings(view)
   return [
-    degraded(
+    finding(
+      'METASTORE_UNAVAILABLE',
       `restore access to the metastore: until then nodes cannot join or leave, ` +
         `and the log cannot be moved or switched: ${error}`,
     ),
@@ -244,7 +262,8 @@ function metaStoreFindings(view: ClusterView): readonly Finding[] {
 function voteFindings({ members, voters = [] }: ClusterView): readonly Finding[] {
   const { needed, replaced, up } = votesOf(voters, members)
   return replaced.map(node =>
-    degraded(
+    finding(
+      'NODE_RECOVERING',
       up.length >= needed
         ? `do not stop another node yet: node ${node} has a new data directory, ` +
             `and automatically regains its metastore vote within seconds`
@@ -261,7 +280,12 @@ function stateFindings({ isReplayable, members, self }: ClusterView): readonly F
   if (isReplayable || loading.length === 0) return []
   if (brokers.length - loading.length >= majority(brokers.length)) return []
   const names = loading.map(({ node }) => node).join(', ')
-  return [degraded(`do not stop a node yet: the state is still being loaded on ${names}`)]
+  return [
+    finding(
+      'NODE_RECOVERING',
+      `do not stop a node yet: the state is still being loaded on ${names}`,
+    ),
+  ]
 }
 
 /** Sealed segments that were created while log servers were unreachable, or by a standalone broker. */
@@ -275,7 +299,8 @@ function underReplicatedFindings(
     .filter(segment => !isLost.has(segment.index) && hasFewerReplicas(segment, possible(segment)))
   if (underReplicated.length === 0) return []
   return [
-    degraded(
+    finding(
+      'UNDER_REPLICATED',
       `do not stop another node yet: ` +
         `${pluralize(underReplicated.length, 'sealed segment is', 'sealed segments are')} being replicated ` +
         `to more nodes (first: segment ${underReplicated[0]?.index})`,
@@ -295,11 +320,16 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
     const lost =
       `${replaced.length} of ${servers.length} replicas of the open segment ${last.index} are lost: ` +
       `nothing can be appended`
-    return [{ ...unavailable(manualRecovery(replaced, lost)), alone: true }]
+    return [{ ...finding('QUORUM_LOST', manualRecovery(replaced, lost)), alone: true }]
   }
   const withoutQuorum = describeMissingQuorum(membershipView(view), last)
   if (withoutQuorum !== undefined)
-    return [unavailable(`start the nodes that are down: nothing can be appended, ${withoutQuorum}`)]
+    return [
+      finding(
+        'LOG_UNAVAILABLE',
+        `start the nodes that are down: nothing can be appended, ${withoutQuorum}`,
+      ),
+    ]
   const withoutSequencer = leaves.find(
     ({ sequencer }) =>
       !view.members.some(
@@ -308,7 +338,8 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
   )
   if (withoutSequencer !== undefined && missingQuorum(view) !== undefined)
     return [
-      unavailable(
+      finding(
+        'LOG_UNAVAILABLE',
         `start the nodes that are down: nothing can be appended, the sequencer of the open segment ${last.index} ` +
           `was on node ${withoutSequencer.sequencer.node} and too few nodes are up to move it`,
       ),
@@ -318,7 +349,8 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
   if (at < 0)
     return lostReplicaFindings(view, underReplicatedSegments(membershipView(view), [last]))
   return [
-    degraded(
+    finding(
+      'UNDER_REPLICATED',
       `do not stop another node yet: the open segment ${last.index} has ` +
         `${pluralize(leaves[at]?.up.length ?? 0, 'replica')} and could have ${possibleAt(possible, at)}; ` +
         `it gets a new placement within seconds`,
@@ -336,7 +368,8 @@ function lostReplicaFindings(
     ...lost
       .slice(0, segmentsShown)
       .map(({ index, copies, wanted, gone }) =>
-        degraded(
+        finding(
+          'UNDER_REPLICATED',
           `${
             servers > copies
               ? 'do not stop another node yet'
@@ -345,7 +378,12 @@ function lostReplicaFindings(
         ),
       ),
     ...(more > 0
-      ? [degraded(`${pluralize(more, 'more segment has', 'more segments have')} lost replicas`)]
+      ? [
+          finding(
+            'UNDER_REPLICATED',
+            `${pluralize(more, 'more segment has', 'more segments have')} lost replicas`,
+          ),
+        ]
       : []),
   ]
 }
@@ -360,7 +398,8 @@ function corruptReplicaFindings({ members, segments, lagging }: ClusterView): re
     )
     .slice(0, segmentsShown)
     .map(({ index, nodes }) =>
-      degraded(
+      finding(
+        'REPLICA_DAMAGED',
         `check the disks of ${nodes.join(', ')}: segment ${index} has a corrupt replica there, ` +
           `which is repaired if the other replicas are intact`,
       ),

@@ -18,7 +18,7 @@ import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { degraded, type Finding, noted } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { type NodeLevel, remoteStateLevel } from '../state/feature-level.ts'
@@ -182,14 +182,20 @@ export class Discovery {
     const { self, net } = this.options
     return this.unreachable().map(({ registration: { node, peerUrl } }) => {
       if (!this.isPartitioned(node))
-        return noted(`node ${node} is down, and is removed after ${evictAfterMs / 1000} s`)
+        return finding(
+          'MEMBERSHIP_CHANGING',
+          `node ${node} is down, and is removed after ${evictAfterMs / 1000} s`,
+        )
       const rejection = net.rejections().get(node)
       const remedy =
         self.peerUrl === undefined || peerUrl === undefined
           ? secretHint
           : (rejection?.hint ?? `make ${peerUrl} reachable, or set --peer-url on that node`)
       const reason = rejection === undefined ? '' : ` (${rejection.message})`
-      return degraded(`${remedy}: node ${node} is running, but not connected${reason}`)
+      return finding(
+        'NODE_UNREACHABLE',
+        `${remedy}: node ${node} is running, but not connected${reason}`,
+      )
     })
   }
 

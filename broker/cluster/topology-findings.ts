@@ -8,7 +8,7 @@ import { chooseAcrossRacks, findCriticalRack, rackExcess } from '../../loglets/n
 import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { degraded, type Finding, noted } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import { type PlacementView, unevenRacks, unlabeledNodes } from './placement-rules.ts'
 import { type Leaf, nativeLeaves } from './repair/leaves.ts'
 
@@ -45,7 +45,8 @@ function labelFindings(view: TopologyView): readonly Finding[] {
   if (last === undefined) return []
   const nodes = unlabeledNodes(view, last).join(', ')
   return [
-    degraded(
+    finding(
+      'REPLICAS_MISPLACED',
       `restore the label on ${nodes}, or wait until other nodes with it have taken over: ` +
         `${pluralize(segments.length, 'segment is', 'segments are')} on nodes without their label ` +
         `(last: segment ${last.index}, ${last.spec})`,
@@ -73,9 +74,14 @@ function replicaSetFindings(view: TopologyView): readonly Finding[] {
   const remedy = view.isEnforced ? 'start or add log servers in other racks' : 'upgrade all nodes'
   return [
     ...(pending.length > 0
-      ? [degraded(`do not stop a rack yet: ${describe(pending)}; replicas are being moved`)]
+      ? [
+          finding(
+            'REPLICAS_MISPLACED',
+            `do not stop a rack yet: ${describe(pending)}; replicas are being moved`,
+          ),
+        ]
       : []),
-    ...(stuck.length > 0 ? [noted(`${remedy}: ${describe(stuck)}`)] : []),
+    ...(stuck.length > 0 ? [finding('RACKS_INSUFFICIENT', `${remedy}: ${describe(stuck)}`)] : []),
   ]
 }
 
@@ -107,11 +113,21 @@ function failoverFindings(view: TopologyView): readonly Finding[] {
     describe(view.voters, 'metastore member') ??
     (usesAllServers ? describe(view.logServers, 'log server') : undefined)
   if (problem === undefined) return []
-  return [noted(`add nodes in other racks: ${problem}, so the log cannot fail over without it`)]
+  return [
+    finding(
+      'RACKS_INSUFFICIENT',
+      `add nodes in other racks: ${problem}, so the log cannot fail over without it`,
+    ),
+  ]
 }
 
 function missingRackFindings(nodes: readonly NodeTopology[]): readonly Finding[] {
   if (nodes.length === 0) return []
   const names = nodes.map(({ node }) => node).join(', ')
-  return [noted(`set --rack on ${names}: a node without one counts as a rack of its own`)]
+  return [
+    finding(
+      'RACKS_INSUFFICIENT',
+      `set --rack on ${names}: a node without one counts as a rack of its own`,
+    ),
+  ]
 }

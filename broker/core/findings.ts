@@ -9,7 +9,7 @@ import {
 } from '../engine/health-findings.ts'
 import { chainLimitFindings, stateLimitFindings } from '../engine/limit-findings.ts'
 import { clockFindings } from '../engine/time/clock-findings.ts'
-import { type Finding, unavailable } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import { longRunLevel } from '../state/feature-level.ts'
 import type { Engine } from './engine.ts'
 
@@ -17,13 +17,13 @@ export function findingsOf(engine: Engine): readonly Finding[] {
   const { options, failure, clockGuard, levels, machine } = engine
   const { problem } = engine.barrier.healer
   return [
-    ...(failure === undefined ? [] : [unavailable(`stopped: ${failure.message}`)]),
-    ...(engine.isClosing ? [unavailable('the broker is shutting down')] : []),
+    ...(failure === undefined ? [] : [finding('BROKER_FAILED', `stopped: ${failure.message}`)]),
+    ...(engine.isClosing ? [finding('SHUTTING_DOWN', 'the broker is shutting down')] : []),
     ...engine.mirroring.findings(),
     ...storeFindings(engine.persister),
     ...engine.space.findings(),
     ...clockFindings(clockGuard, options.clock, !options.readOnly && levels.has(longRunLevel)),
-    ...(problem === undefined ? [] : [unavailable(problem)]),
+    ...(problem === undefined ? [] : [finding('LOG_UNAVAILABLE', problem)]),
     ...(options.readOnly?.findings() ?? logFindings(options.log, engine.settings.durableSpec)),
     ...engine.maintenance.tierFindings(),
     ...transactionFindings(machine, clockGuard.now),

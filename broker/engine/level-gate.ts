@@ -5,7 +5,7 @@
 import { backendOf, type SpecProperties } from '../../loglets/durability.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import { isAuto, parseSpec } from '../../loglets/spec.ts'
-import { type Finding, noted } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import { atLevel, levelOf, withoutLeaderEpochs } from '../state/command-levels.ts'
 import type { Command } from '../state/commands.ts'
 import {
@@ -132,7 +132,12 @@ export class LevelGate {
       this.others().filter(({ level }) => level > 0),
     )
     if (nodes.length === 0) return []
-    return [noted(`upgrade ${nodes.join(', ')} to enable feature level ${featureLevel}`)]
+    return [
+      finding(
+        'UPGRADE_PENDING',
+        `upgrade ${nodes.join(', ')} to enable feature level ${featureLevel}`,
+      ),
+    ]
   }
 
   private others(): readonly NodeLevel[] {

@@ -2,7 +2,7 @@
 
 import { shortenChainRemedy } from '../../loglets/virtual-log/chain-capacity.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { degraded, type Finding } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import type { LimitUsage } from '../state/application.ts'
 import { groupConfigsMax } from '../state/groups/group-configs.ts'
 import { groupsMax } from '../state/groups/registry.ts'
@@ -20,7 +20,8 @@ export function chainLimitFindings(log: VirtualLog): readonly Finding[] {
   return log.chainUsage
     .filter(({ used, limit }) => used >= limit * chainWarningFraction)
     .map(({ unit, used, limit }) =>
-      degraded(
+      finding(
+        'CHAIN_NEAR_LIMIT',
         `${shortenChainRemedy}: the chain has ${used} ${unit}, and switches and tiering stop at ${limit}`,
       ),
     )
@@ -47,6 +48,6 @@ export function stateLimitFindings(machine: StateMachine): readonly Finding[] {
   return counts
     .filter(([, used, limit]) => used >= limit * stateWarningFraction)
     .map(([items, used, limit, remedy = `delete unused ${items}`]) =>
-      degraded(`${remedy}: ${used} of ${limit} ${items} are used`),
+      finding('STATE_NEAR_LIMIT', `${remedy}: ${used} of ${limit} ${items} are used`),
     )
 }

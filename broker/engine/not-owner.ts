@@ -1,7 +1,7 @@
 // The error and the health finding for a broker that can read the log's remote storage but does not own it.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { degraded, type Finding } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 
 const remedy =
   'if this directory replaces the other one, stop both brokers and run `logloom log takeover --data DIR`'
@@ -14,5 +14,5 @@ export function notOwner(cause: Error): LogloomError {
 
 /** For `health`. */
 export function ownershipFindings(problem: Error | undefined): readonly Finding[] {
-  return problem === undefined ? [] : [degraded(`${remedy}: ${problem.message}`)]
+  return problem === undefined ? [] : [finding('LOG_NOT_OWNED', `${remedy}: ${problem.message}`)]
 }

@@ -4,7 +4,7 @@
 import { lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { degraded, type Finding, noted } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import type { Command } from '../state/commands.ts'
 
 const localCommands: ReadonlySet<Command['type']> = new Set([
@@ -74,8 +74,13 @@ export class ReadOnlyMode {
   findings(): readonly Finding[] {
     const { source, position, trimError } = this
     return [
-      noted(`read-only: serves ${source} as of log position ${position}, and rejects writes`),
-      ...(trimError === undefined ? [] : [degraded(`${trimRemedy}: ${trimError.message}`)]),
+      finding(
+        'READ_ONLY',
+        `read-only: serves ${source} as of log position ${position}, and rejects writes`,
+      ),
+      ...(trimError === undefined
+        ? []
+        : [finding('READ_ONLY_OUTDATED', `${trimRemedy}: ${trimError.message}`)]),
     ]
   }
 }

@@ -5,7 +5,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { degraded, type Finding } from './health.ts'
+import { type Finding, finding } from './health.ts'
 import { LogThrottle } from './log-throttle.ts'
 import type { BrokerLogger } from './logger.ts'
 
@@ -133,7 +133,8 @@ export class BackgroundTasks {
 
   findings(): readonly Finding[] {
     return [...this.failing].map(([task, { error, count }]) =>
-      degraded(
+      finding(
+        'TASK_FAILING',
         `${this.consequences.get(task)}: the maintenance task ${task} ` +
           `failed ${pluralize(count, 'time')} in a row (${error.message})`,
       ),

@@ -2,7 +2,7 @@
 
 import { watermarkBytes } from '../../loglets/file/watermarks.ts'
 import { readDiskSpaceSync } from '../../loglets/ports/node-disk-space.ts'
-import { degraded, type Finding } from './health.ts'
+import { type Finding, finding } from './health.ts'
 import { describeReserved } from './log-space.ts'
 
 export interface DiskSpace {
@@ -28,7 +28,8 @@ export function diskFindings(
   const watermark = watermarkBytes(space?.total ?? 0)
   if (space === undefined || space.free - reservedBytes >= 1.25 * watermark) return []
   return [
-    degraded(
+    finding(
+      'STORAGE_LOW',
       `free up space on the data disk: ${path} is nearly full, ` +
         `with ${space.free} bytes left, and its watermark is ${watermark}${describeReserved(reservedBytes)}`,
     ),

@@ -4,13 +4,13 @@
 //   degraded      working, but an operator must act now or after one more failure
 //   unavailable   cannot append, or cannot determine the tail of the log
 
+import type { HealthFinding } from '../../wire/health.ts'
+import { type FindingCode, findingCodes } from './finding-codes.ts'
+
 export type HealthStatus = 'ok' | 'degraded' | 'unavailable'
 
-/** A `note` is shown but does not affect the status. */
-export interface Finding {
-  readonly level: 'note' | 'degraded' | 'unavailable'
-  /** The remedy first, then the problem and its causes, because operators act on the first words. */
-  readonly text: string
+export interface Finding extends HealthFinding {
+  readonly code: FindingCode
   /** Marks a root cause, which hides all other findings. */
   readonly alone?: true
   /** Only writes fail, so consumers and operators must still be sent to this broker. */
@@ -25,10 +25,14 @@ export interface BrokerHealth {
   readonly problems: readonly string[]
 }
 
-export const noted = (text: string): Finding => ({ level: 'note', text })
-export const degraded = (text: string): Finding => ({ level: 'degraded', text })
-export const unavailable = (text: string): Finding => ({ level: 'unavailable', text })
-export const storageFull = (text: string): Finding => ({ ...unavailable(text), isServing: true })
+/** `text` starts with the remedy, because operators act on the first words. */
+export function finding(code: FindingCode, text: string): Finding {
+  return { code, level: findingCodes[code].level, text }
+}
+
+export function storageFull(text: string): Finding {
+  return { ...finding('STORAGE_FULL', text), isServing: true }
+}
 
 const levels = ['unavailable', 'degraded', 'note'] as const
 
@@ -37,9 +41,9 @@ export function summarizeHealth(findings: readonly Finding[]): {
   readonly status: HealthStatus
   readonly problems: readonly string[]
 } {
-  const rootCauses = findings.filter(finding => finding.alone)
+  const rootCauses = findings.filter(({ alone }) => alone)
   const shown = rootCauses.length > 0 ? rootCauses : findings
-  const sorted = levels.map(level => shown.filter(finding => finding.level === level))
+  const sorted = levels.map(level => shown.filter(found => found.level === level))
   const worst = levels.find((_, i) => (sorted[i]?.length ?? 0) > 0)
   return {
     status: worst === undefined || worst === 'note' ? 'ok' : worst,

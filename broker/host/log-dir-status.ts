@@ -3,7 +3,7 @@
 import { dataDirId } from '../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
-import { degraded, type Finding } from './health.ts'
+import { type Finding, finding } from './health.ts'
 
 const states: readonly unknown[] = ['online', 'full', 'cordoned', 'offline']
 
@@ -36,10 +36,12 @@ export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
 export function logDirFindings(dirs: readonly LogDirStatus[], node?: string): readonly Finding[] {
   const suffix = node === undefined ? '' : ` (node ${node})`
   return dirs.flatMap(({ id, path, state, ioProblem, problem = ioProblem }) => {
-    if (problem !== undefined) return [degraded(problem + suffix)]
+    if (problem !== undefined) return [finding('LOG_DIR_FAILING', problem + suffix)]
     // The data directory has findings of its own, since it also holds the state.
     if (state !== 'full' || id === dataDirId) return []
-    return [degraded(`free up space in the log directory ${path}: it is full${suffix}`)]
+    return [
+      finding('STORAGE_LOW', `free up space in the log directory ${path}: it is full${suffix}`),
+    ]
   })
 }
 

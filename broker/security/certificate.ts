@@ -10,7 +10,7 @@ import { checkServerIdentity, createSecureContext, type SecureContext } from 'no
 import { isDeepStrictEqual } from 'node:util'
 import { LogloomError } from '../../wire/errors.ts'
 import { decodeLeniently } from '../../wire/text/text-input.ts'
-import { degraded, type Finding, noted } from '../host/health.ts'
+import { type Finding, finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import {
   buildChain,
@@ -150,16 +150,17 @@ export class Certificate {
       ...(this.reportedError === undefined
         ? []
         : [
-            degraded(
+            finding(
+              'CERTIFICATE_INVALID',
               `fix the certificate files; the previous certificate is still in use: ${this.reportedError}`,
             ),
           ]),
       ...(fault !== undefined
-        ? [degraded(`replace the certificate: ${fault}`)]
+        ? [finding('CERTIFICATE_INVALID', `replace the certificate: ${fault}`)]
         : remainingMs < urgentMs(lifetimeMs)
-          ? [degraded(expiry)]
+          ? [finding('CERTIFICATE_EXPIRING', expiry)]
           : remainingMs < warnMs
-            ? [noted(expiry)]
+            ? [finding('CERTIFICATE_RENEWAL_DUE', expiry)]
             : []),
     ]
   }

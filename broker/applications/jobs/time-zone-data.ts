@@ -2,7 +2,7 @@
 // that is no longer maintained misses later changes to a zone's rules, and a job runs at the wrong hour.
 
 import type { JobRepeat } from '../../../wire/jobs.ts'
-import type { BrokerLogger, Finding } from '../../application-api.ts'
+import { type BrokerLogger, type Finding, finding } from '../../application-api.ts'
 
 /** The newest release of the IANA database that is known to change future times. */
 const currentVersion = '2026c'
@@ -28,7 +28,7 @@ export class TimeZoneCheck {
     const text =
       `run the broker on the latest Node LTS release: the time zone data of Node ${process.version} is outdated ` +
       `(${this.version}), so a cron schedule runs at the wrong time if the rules of its zone have changed since`
-    this.findings = [{ level: 'note', text }]
+    this.findings = [finding('TIME_ZONES_OUTDATED', text)]
     this.logger.warn({ timeZone }, text)
   }
 }

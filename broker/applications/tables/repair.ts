@@ -18,8 +18,8 @@ import {
   appendRecords,
   type Command,
   commandOf,
-  degraded,
   type Finding,
+  finding,
   type PartitionState,
   type Task,
   type TopicState,
@@ -59,7 +59,12 @@ export function repairFindings(broker: BrokerCore): readonly Finding[] {
   if (first === undefined) return []
   const more = others.length === 0 ? '' : ` and ${others.length} more`
   const problem = `the changelog of table ${first.name}${more} has lost records, so snapshots would lack rows`
-  return [degraded(`wait until a writable broker has rewritten the rows: ${problem}`)]
+  return [
+    finding(
+      'TABLE_CHANGELOG_LOST',
+      `wait until a writable broker has rewritten the rows: ${problem}`,
+    ),
+  ]
 }
 
 /** @throws LOG_LOST, which clients retry if the rows are being rewritten */

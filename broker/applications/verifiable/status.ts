@@ -3,8 +3,8 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import {
   cappedSeries,
-  degraded,
   type Finding,
+  finding,
   isHidden,
   type MetricRegistry,
   type TopicState,
@@ -31,14 +31,22 @@ export function verifiableFindings(
   const problem = durabilityProblem(broker)
   if (problem !== undefined)
     findings.push(
-      degraded(`${durableHint}: verifiable topics are not hashed or signed, because ${problem}`),
+      finding(
+        'PROOF_HASHING_STOPPED',
+        `${durableHint}: verifiable topics are not hashed or signed, because ${problem}`,
+      ),
     )
   try {
     signing.key()
     for (const tree of trees) signing.checkKey(tree)
   } catch (error) {
     if (!(error instanceof LogloomError)) throw error
-    findings.push(degraded(`${error.hint}: this broker cannot sign checkpoints (${error.message})`))
+    findings.push(
+      finding(
+        'PROOF_SIGNING_FAILING',
+        `${error.hint}: this broker cannot sign checkpoints (${error.message})`,
+      ),
+    )
   }
   const reasonOf = (tree: Tree): string | undefined => {
     if (hasLostTail(tree)) return 'a part of the log was lost'
@@ -49,7 +57,8 @@ export function verifiableFindings(
   const { source, partition } = first
   const more = others.length === 0 ? '' : ` and ${others.length} more`
   return findings.concat(
-    degraded(
+    finding(
+      'PROOF_HASHING_STOPPED',
       `repair the storage, or run \`logloom proof reset ${source.name} --partition ${partition}\`: ` +
         `hashing and retention have stopped in ${source.name}[${partition}]${more}, because ${reasonOf(first)}`,
     ),

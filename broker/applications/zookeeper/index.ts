@@ -5,10 +5,9 @@ import { backendOf } from '../../../loglets/durability.ts'
 import {
   type Application,
   type ApplicationService,
-  degraded,
   type Finding,
+  finding,
   invalidConfig,
-  noted,
   type Task,
 } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
@@ -93,17 +92,24 @@ function findingsOf({ broker, settings }: ServiceContext): readonly Finding[] {
   const { unfinishedRestore, nodes } = broker.machineOf(zookeeperState)
   // Not degraded, because a rolling upgrade waits for each node to be healthy.
   if (!broker.levels.has(zookeeperLevel))
-    return [noted(`the ZooKeeper port accepts no sessions before feature level ${zookeeperLevel}`)]
+    return [
+      finding(
+        'UPGRADE_PENDING',
+        `the ZooKeeper port accepts no sessions before feature level ${zookeeperLevel}`,
+      ),
+    ]
   if (unfinishedRestore !== undefined)
     return [
-      degraded(
+      finding(
+        'ZOOKEEPER_RESTORE_UNFINISHED',
         `finish or drop the restore ${unfinishedRestore}: until then ZooKeeper clients cannot connect`,
       ),
     ]
   const [bytes, limit] = [nodes.totals.bytes, settings.zookeeperBytesMax]
   if (bytes <= limit * nearlyFull) return []
   return [
-    degraded(
+    finding(
+      'ZOOKEEPER_NEAR_LIMIT',
       `delete ZooKeeper nodes, or raise zookeeperBytesMax: they use ${bytes} of ${limit} bytes`,
     ),
   ]

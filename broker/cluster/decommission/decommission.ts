@@ -20,7 +20,7 @@ import { drainCancelled } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
-import { type Finding, noted } from '../../host/health.ts'
+import { type Finding, finding } from '../../host/health.ts'
 import { operationsLevel } from '../../state/feature-level.ts'
 import { requireLabeledServers } from '../labeled-servers.ts'
 import { checkRemoval, type Membership } from '../membership.ts'
@@ -121,7 +121,8 @@ export class Decommission {
       .filter(node => this.isDraining(node))
       .map(node => {
         const left = pluralize(this.statusOf(node).segments, 'segment')
-        return noted(
+        return finding(
+          'MEMBERSHIP_CHANGING',
           `node ${node} is draining, with ${left} left: ` +
             `\`logloom cluster remove ${node}\` completes its removal, and --cancel keeps it`,
         )

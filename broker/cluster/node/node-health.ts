@@ -2,7 +2,7 @@
 
 import { nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import { type Finding, noted } from '../../host/health.ts'
+import { type Finding, finding } from '../../host/health.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
 import type { PeerNetwork } from '../node-ports.ts'
@@ -89,6 +89,9 @@ export function changeFindings(membership: NodeMembership): readonly Finding[] {
   if (movedTo === undefined) return found
   return [
     ...found,
-    noted(`restart this node with --storage '${movedTo}': the cluster has moved there`),
+    finding(
+      'CLUSTER_MOVED',
+      `restart this node with --storage '${movedTo}': the cluster has moved there`,
+    ),
   ]
 }

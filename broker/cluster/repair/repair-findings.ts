@@ -3,7 +3,7 @@
 import { covers } from '../../../loglets/native/ranges.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
-import { degraded, type Finding, noted } from '../../host/health.ts'
+import { type Finding, finding } from '../../host/health.ts'
 import type { LeafSurvey, ReplicaSurvey } from './inventories.ts'
 import type { LeafPlan } from './repair-plan.ts'
 
@@ -35,13 +35,15 @@ export function repairFindings(
 ): readonly Finding[] {
   const findings: Finding[] = []
   const left = `${formatBytes(bytes)} left to copy in ${pluralize(segments, 'segment')}`
-  if (blocker !== undefined) findings.push(degraded(`${blocker}; the repair has ${left}`))
-  else if (segments > 0) findings.push(noted(`replicas are being repaired: ${left}`))
+  if (blocker !== undefined)
+    findings.push(finding('UNDER_REPLICATED', `${blocker}; the repair has ${left}`))
+  else if (segments > 0)
+    findings.push(finding('REPAIR_RUNNING', `replicas are being repaired: ${left}`))
   const failed = lagging.find(({ status }) => status?.condition === 'failed')
   if (failed !== undefined) {
     const { server, leaf, status } = failed
     const problem = `its replica of segment ${leaf.segment.index} cannot be opened: ${status?.problem}`
-    findings.push(degraded(`check the disks of node ${server.node}: ${problem}`))
+    findings.push(finding('REPLICA_DAMAGED', `check the disks of node ${server.node}: ${problem}`))
   }
   const report = (replicas: readonly LaggingReplica[], problem: string): void => {
     if (replicas.length === 0) return
@@ -49,7 +51,10 @@ export function repairFindings(
     const subject = `${pluralize(replicas.length, 'replica')} on ${nodes} ${replicas.length === 1 ? 'is' : 'are'}`
     const first = replicas[0]?.leaf.segment.index
     findings.push(
-      degraded(`do not stop another node yet: ${subject} ${problem} (first: segment ${first})`),
+      finding(
+        'UNDER_REPLICATED',
+        `do not stop another node yet: ${subject} ${problem} (first: segment ${first})`,
+      ),
     )
   }
   report(lagging.filter(lacksEntries), 'missing entries')

@@ -6,7 +6,7 @@
 import { get } from 'node:https'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { tlsOptions } from '../../../wire/transport/peer-socket.ts'
-import { degraded, type Finding } from '../../host/health.ts'
+import { type Finding, finding } from '../../host/health.ts'
 import type { Certificate } from '../../security/certificate.ts'
 import { handshakeMsMax } from './peer-limits.ts'
 import type { PeerStatus } from './peer-net.ts'
@@ -29,7 +29,8 @@ export class TlsProbe {
 
   findings(): readonly Finding[] {
     return this.failures.map(({ node, reason }) =>
-      degraded(
+      finding(
+        'PEER_TLS_FAILING',
         `list the CAs of both nodes in peerTlsCaFile, here and on ${node}, before either restarts: ` +
           `new TLS connections to ${node} fail with ${reason}`,
       ),

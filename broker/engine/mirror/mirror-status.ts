@@ -8,7 +8,7 @@ import type { MirrorStatus } from '../../../wire/responses/log.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
 import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
-import { degraded, type Finding, noted, unavailable } from '../../host/health.ts'
+import { type Finding, finding } from '../../host/health.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import type { ShipperReport } from './mirror-progress.ts'
 
@@ -64,28 +64,45 @@ export function mirrorFindings(
   if (waitMs >= blockedMs) {
     const remedy = 'repair the mirror, or run `logloom log mirror pause`'
     const text = `${remedy}: with acks=both, writes have waited ${Math.round(waitMs / 1000)} s for ${mirror}${cause}`
-    findings.push({ ...unavailable(text), isServing: true })
+    findings.push({ ...finding('MIRROR_BLOCKING', text), isServing: true })
   }
   if (state === 'diverged') {
     const remedy = 'promote the mirror, or run `logloom log mirror remove` and start another'
     findings.push(
-      degraded(`${remedy}: ${mirror} has entries that this log lacks, as after a restore`),
+      finding(
+        'MIRROR_DIVERGED',
+        `${remedy}: ${mirror} has entries that this log lacks, as after a restore`,
+      ),
     )
   } else if (state === 'paused')
-    findings.push(degraded(`run \`logloom log mirror resume\`: ${mirror} is paused, and is ${lag}`))
+    findings.push(
+      finding(
+        'MIRROR_PAUSED',
+        `run \`logloom log mirror resume\`: ${mirror} is paused, and is ${lag}`,
+      ),
+    )
   else if (problem !== undefined)
-    findings.push(degraded(`repair the mirror, or replace it: ${mirror} is ${lag}${cause}`))
+    findings.push(
+      finding('MIRROR_FAILING', `repair the mirror, or replace it: ${mirror} is ${lag}${cause}`),
+    )
   else if (state === 'seeding' && tail === undefined)
     findings.push(
-      noted(`${mirror} cannot be promoted yet: ${formatBytes(lagBytes)} are left to copy`),
+      finding(
+        'MIRROR_CATCHING_UP',
+        `${mirror} cannot be promoted yet: ${formatBytes(lagBytes)} are left to copy`,
+      ),
     )
   else if (state === 'seeding') {
     const text = `${mirror} is being seeded again, and a promotion would lose the log from position ${tail} on`
-    findings.push(degraded(`check the bucket's bandwidth: ${text}`))
+    findings.push(finding('MIRROR_LAGGING', `check the bucket's bandwidth: ${text}`))
   } else if (lagMs >= lagMsMax)
-    findings.push(degraded(`check the bucket and its bandwidth: ${mirror} is ${lag}`))
+    findings.push(
+      finding('MIRROR_LAGGING', `check the bucket and its bandwidth: ${mirror} is ${lag}`),
+    )
   else if (acks === 'both' && state === 'asynchronous')
-    findings.push(noted(`acks do not wait for ${mirror} until it has caught up`))
+    findings.push(
+      finding('MIRROR_CATCHING_UP', `acks do not wait for ${mirror} until it has caught up`),
+    )
   return findings
 }
 
@@ -93,8 +110,9 @@ export function mirrorFindings(
 export function noticeFindings(chain: Chain): readonly Finding[] {
   return unnotifiedMirrors(chain).map(spec =>
     spec === chain.mirror?.spec
-      ? degraded(unnotifiedWarning(spec))
-      : noted(
+      ? finding('MIRROR_NOT_NOTIFIED', unnotifiedWarning(spec))
+      : finding(
+          'FORMER_MIRROR_NOT_NOTIFIED',
           `${unnotifiedWarning(spec)}; if it no longer exists, run \`logloom log mirror forget\``,
         ),
   )

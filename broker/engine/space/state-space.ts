@@ -6,7 +6,7 @@ import type { LogDir } from '../../../loglets/file/log-dir.ts'
 import { gainBytesMin } from '../../../loglets/file/watermarks.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
 import type { BackgroundTasks } from '../../host/background-tasks.ts'
-import { degraded, type Finding } from '../../host/health.ts'
+import { type Finding, finding } from '../../host/health.ts'
 import { type LogSpace, limitByState } from '../../host/log-space.ts'
 import { firstKey, pageAt } from '../../state/checkpoints/scan.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
@@ -93,7 +93,8 @@ export class StateSpace {
     const { checkpointer, dataDir } = this.options
     if (!checkpointer.isMissing) return []
     return [
-      degraded(
+      finding(
+        'CHECKPOINT_MISSING',
         `free up space in ${dataDir.path}, and do not delete state/store: it is this node's only copy of the state ` +
           `until a checkpoint of up to ${Math.ceil(checkpointer.nextBytes)} bytes has been written`,
       ),

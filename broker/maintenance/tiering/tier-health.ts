@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
-import { degraded, type Finding, noted, storageFull } from '../../host/health.ts'
+import { type Finding, finding, storageFull } from '../../host/health.ts'
 import type { TieringState } from './tiering.ts'
 
 /** A failure shorter than this, such as a restart of the target, does not degrade health. */
@@ -23,7 +23,12 @@ export function tierFindings(
     const { error, retryAt, since } = trouble
     // A rolling upgrade takes time and needs no other action.
     if (error instanceof LogloomError && error.code === 'UNSUPPORTED_VERSION')
-      return [noted(`upgrade all brokers before the log can move to ${tierTo}: ${error.message}`)]
+      return [
+        finding(
+          'UPGRADE_PENDING',
+          `upgrade all brokers before the log can move to ${tierTo}: ${error.message}`,
+        ),
+      ]
     if (isFull) {
       return [
         storageFull(
@@ -32,20 +37,23 @@ export function tierFindings(
         ),
       ]
     }
-    const severity = now - since < failureGraceMs ? noted : degraded
+    const code = now - since < failureGraceMs ? 'TIERING_DELAYED' : 'TIERING_FAILING'
     const pending =
       waiting.segments === 0 ? 'nothing is due for tiering yet' : `still to be moved: ${backlog}`
     return [
-      severity(
+      finding(
+        code,
         `check ${tierTo}, which has been failing for ${formatDuration(now - since)}: ${error.message}; ` +
           `${pending}; retrying in ${formatDuration(retryAt - now)}`,
       ),
     ]
   }
   if (waiting.segments === 0 || waiting.ms < lagWarningMs) return []
-  if (!waiting.isGrowing) return [noted(`still to be moved to ${tierTo}: ${backlog}`)]
+  if (!waiting.isGrowing)
+    return [finding('TIERING_DELAYED', `still to be moved to ${tierTo}: ${backlog}`)]
   return [
-    degraded(
+    finding(
+      'TIERING_LAGGING',
       `raise logCleanerIoMaxBytesPerSecond, or increase the bandwidth to ${tierTo}: ` +
         `the log grows faster than it is tiered; still to be moved: ${backlog}`,
     ),

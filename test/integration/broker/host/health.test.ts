@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { diskFindings } from '../../../../broker/host/disk-space.ts'
-import { degraded, noted, summarizeHealth, unavailable } from '../../../../broker/host/health.ts'
+import { finding, summarizeHealth } from '../../../../broker/host/health.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
 import { until } from '../../../support/until.ts'
@@ -22,20 +22,32 @@ const statusOf = (running: RunningBroker): string => running.broker.health().sta
 
 it('the worst finding sets the status and is listed first', () => {
   expect(summarizeHealth([])).toEqual({ status: 'ok', problems: [] })
-  expect(summarizeHealth([noted('a')])).toEqual({ status: 'ok', problems: ['a'] })
-  expect(summarizeHealth([noted('a'), degraded('b')])).toEqual({
+  expect(summarizeHealth([finding('READ_ONLY', 'a')])).toEqual({ status: 'ok', problems: ['a'] })
+  expect(summarizeHealth([finding('READ_ONLY', 'a'), finding('STORAGE_LOW', 'b')])).toEqual({
     status: 'degraded',
     problems: ['b', 'a'],
   })
-  expect(summarizeHealth([degraded('b'), unavailable('c'), noted('a')])).toEqual({
+  expect(
+    summarizeHealth([
+      finding('STORAGE_LOW', 'b'),
+      finding('LOG_UNAVAILABLE', 'c'),
+      finding('READ_ONLY', 'a'),
+    ]),
+  ).toEqual({
     status: 'unavailable',
     problems: ['c', 'b', 'a'],
   })
 })
 
 it('a root cause hides all other findings', () => {
-  const removed = { ...unavailable('removed'), alone: true } as const
-  expect(summarizeHealth([unavailable('is not responding'), degraded('b'), removed])).toEqual({
+  const removed = { ...finding('NODE_REMOVED', 'removed'), alone: true } as const
+  expect(
+    summarizeHealth([
+      finding('LOG_UNAVAILABLE', 'is not responding'),
+      finding('STORAGE_LOW', 'b'),
+      removed,
+    ]),
+  ).toEqual({
     status: 'unavailable',
     problems: ['removed'],
   })
@@ -45,7 +57,7 @@ it('a nearly full disk is reported before it is full', () => {
   const [total, low] = [1 << 30, 80 << 20]
   expect(diskFindings('/data', { free: low, total })).toEqual([])
   expect(diskFindings('/data', { free: low - 1, total })).toEqual([
-    degraded(expect.stringMatching(/free up space.*\/data is nearly full/)),
+    finding('STORAGE_LOW', expect.stringMatching(/free up space.*\/data is nearly full/)),
   ])
 })
 

@@ -6,7 +6,7 @@ import {
   anyPrincipal,
   applicationsLevel,
   commandOf,
-  degraded,
+  finding,
   type Outcome,
   producerOf,
   proposeOrThrow,
@@ -95,7 +95,8 @@ export const counter: Application = {
           run: () => proposeOrThrow(context, tick),
         },
       ],
-      findings: () => (machine.get('alarms') > 0 ? [degraded('an alarm was counted')] : []),
+      findings: () =>
+        machine.get('alarms') > 0 ? [finding('TASK_FAILING', 'an alarm was counted')] : [],
       metrics: registry =>
         registry.scalarGauge('counter_alarms', 'Alarms', () => machine.get('alarms')),
     }

@@ -1,0 +1,396 @@
+// The codes of all health findings. A code stands for one condition with one level and one runbook entry, and the
+// finding's text adds the details. Operators alert on codes, so a released code is never renamed.
+//
+// docs/reference/health.md is generated from this table, and a test provokes each code on a broker.
+
+import type { FindingLevel } from '../../wire/health.ts'
+
+export interface FindingDefinition {
+  readonly level: FindingLevel
+  /** What the finding means and what to do, in Markdown. Links are relative to docs/reference/. */
+  readonly runbook: string
+}
+
+export type FindingCode = keyof typeof findingCodes
+
+export const findingCodes = {
+  // The broker
+  BROKER_FAILED: {
+    level: 'unavailable',
+    runbook:
+      'The broker has stopped after a fatal error, which its stderr shows. After a disk error, [check the ' +
+      'disk](operations.md#corruption). Then restart the broker.',
+  },
+  SHUTTING_DOWN: {
+    level: 'unavailable',
+    runbook: 'The broker is shutting down. Use another broker, or wait for its restart.',
+  },
+  BROKER_STALLED: {
+    level: 'unavailable',
+    runbook:
+      "Writes, reads or apply make no progress. Check this broker's disks, and its connections to the other nodes " +
+      'and the storage. It recovers by itself. Meanwhile, a cluster [sends clients to other ' +
+      'brokers](cluster.md#client-failover).',
+  },
+  TASK_FAILING: {
+    level: 'degraded',
+    runbook:
+      'A maintenance task, such as retention, keeps failing. The finding names the task, the consequence and the ' +
+      'error. Remove the cause; the task is retried automatically.',
+  },
+  STATE_NEAR_LIMIT: {
+    level: 'degraded',
+    runbook:
+      'The number of topics, partitions, groups or other items is near its ' +
+      '[limit](limits.md#limits-that-a-long-run-reaches), at which no more can be created. Delete unused ones.',
+  },
+  UPGRADE_PENDING: {
+    level: 'note',
+    runbook:
+      'A feature waits for a feature level that some nodes lack. Finish the [upgrade](../../UPGRADING.md).',
+  },
+  READ_ONLY: {
+    level: 'note',
+    runbook:
+      'The broker serves a log read-only, as in a [drill](../guides/disaster.md#rehearse). Send writes to the ' +
+      'primary.',
+  },
+  READ_ONLY_OUTDATED: {
+    level: 'degraded',
+    runbook:
+      'The writer has deleted objects that this read-only broker still needs, so some reads fail. Restart it to ' +
+      'serve the current log.',
+  },
+  TRANSACTION_BLOCKING: {
+    level: 'note',
+    runbook:
+      'An open transaction blocks readers of committed records. If its client is gone, run `logloom transaction ' +
+      'abort`, or wait for its timeout.',
+  },
+
+  // The log
+  LOG_UNAVAILABLE: {
+    level: 'unavailable',
+    runbook:
+      "The broker cannot append or find the log's tail. Start the nodes that are down, or restore the storage that " +
+      'the finding names. The broker recovers by itself.',
+  },
+  LOGLET_MODULE_MISSING: {
+    level: 'unavailable',
+    runbook:
+      'The log uses a custom loglet that this broker has not loaded. Add its module to `logletModules`, and restart ' +
+      'the broker.',
+  },
+  LOG_NOT_OWNED: {
+    level: 'degraded',
+    runbook:
+      'The storage backend records another owner of this log, such as a copy of this data directory. Decide which ' +
+      'broker continues, and stop the other. See [copies](operations.md#copying-the-data-directory).',
+  },
+  DURABILITY_REDUCED: {
+    level: 'note',
+    runbook:
+      'As configured, the log is in memory or is synced at intervals, so a crash can lose acked records. If that is ' +
+      'not intended, [choose another loglet](../guides/switching.md#choose-a-loglet).',
+  },
+  LOG_VOLATILE: {
+    level: 'degraded',
+    runbook:
+      'A part of a durable log is only in memory. Do not restart the broker. Run `logloom log switch` to a durable ' +
+      'loglet, and wait until the records have been copied.',
+  },
+  SEGMENT_LOST: {
+    level: 'degraded',
+    runbook:
+      'A segment of the log is gone, and consumers see a gap. Restore a [backup](operations.md#backup-and-restore), ' +
+      'or accept the gap. The finding ends when the log is trimmed past the segment.',
+  },
+  LOG_CORRUPT: {
+    level: 'degraded',
+    runbook:
+      'A read found a corrupt entry. Preserve the disks, run `logloom log verify`, and see ' +
+      '[corruption](operations.md#corruption).',
+  },
+  CHAIN_NEAR_LIMIT: {
+    level: 'degraded',
+    runbook:
+      'The chain of segments is near the [limit](limits.md#limits-that-a-long-run-reaches) at which switches and ' +
+      'tiering stop. Shorten it as the finding describes.',
+  },
+
+  // Disks
+  STORAGE_FULL: {
+    level: 'unavailable',
+    runbook:
+      'Writes are rejected because the storage of the log or the state is full. Delete records or add space, as the ' +
+      'finding says; no restart is needed. See [a full disk](operations.md#a-full-disk).',
+  },
+  STORAGE_LOW: {
+    level: 'degraded',
+    runbook:
+      "This broker still accepts writes, but its data disk is nearly full, or a log directory or another node's " +
+      'storage is full. Delete records or add space there. See [a full disk](operations.md#a-full-disk).',
+  },
+  CHECKPOINT_MISSING: {
+    level: 'degraded',
+    runbook:
+      "The disk has no space for a checkpoint, so `state/store` is this node's only copy of the state. Do not " +
+      'delete it. [Free up space](operations.md#the-state-on-a-full-disk) in the data directory.',
+  },
+  LOG_DIR_FAILING: {
+    level: 'degraded',
+    runbook:
+      'A log directory is offline, hangs or returns errors. Check its mount and the kernel log. If the disk is ' +
+      'gone, [declare it lost](operations.md#log-directories).',
+  },
+
+  // Storage backends and tiering
+  BACKEND_UNRESPONSIVE: {
+    level: 'degraded',
+    runbook:
+      'A [storage backend](backends.md) does not respond, or throttles the log. Restore the servers that the ' +
+      "finding names, or raise this broker's quotas there.",
+  },
+  BACKEND_MISCONFIGURED: {
+    level: 'degraded',
+    runbook:
+      'A setting of the Kafka cluster that stores the log can lose records. Restore the setting that the finding ' +
+      'names. See [backends](backends.md).',
+  },
+  TIERING_DELAYED: {
+    level: 'note',
+    runbook:
+      'Tiering has a backlog that is not growing, or has been failing for less than a minute. No action is needed ' +
+      'yet.',
+  },
+  TIERING_FAILING: {
+    level: 'degraded',
+    runbook:
+      'Segments cannot be moved to `tierTo`, so they stay on the local disks. Repair the target or its credentials; ' +
+      'tiering is retried automatically.',
+  },
+  TIERING_LAGGING: {
+    level: 'degraded',
+    runbook:
+      'The log grows faster than it is tiered. Raise `logCleanerIoMaxBytesPerSecond`, or the bandwidth to the ' +
+      'target.',
+  },
+
+  // The mirror
+  MIRROR_BLOCKING: {
+    level: 'unavailable',
+    runbook:
+      'With `--acks both`, writes wait for a mirror that does not respond. Repair it, or run `logloom log mirror ' +
+      'pause` to continue without it. See [outages](mirroring.md#outages).',
+  },
+  MIRROR_DIVERGED: {
+    level: 'degraded',
+    runbook:
+      'The mirror has entries that this log lacks, as after a restore. [Promote it](mirroring.md#promotion), or run ' +
+      '`logloom log mirror remove` and start another.',
+  },
+  MIRROR_PAUSED: {
+    level: 'degraded',
+    runbook: 'A promotion would lose all writes since the pause. Run `logloom log mirror resume`.',
+  },
+  MIRROR_FAILING: {
+    level: 'degraded',
+    runbook:
+      'The mirror cannot be written. `logloom log mirror` shows the error. Repair the bucket or its credentials, or ' +
+      'replace the mirror.',
+  },
+  MIRROR_LAGGING: {
+    level: 'degraded',
+    runbook:
+      'The mirror is far behind or is being seeded again, so a promotion would lose recent writes. Check the bucket ' +
+      'and the bandwidth to it.',
+  },
+  MIRROR_CATCHING_UP: {
+    level: 'note',
+    runbook:
+      'A new mirror cannot be promoted until it is seeded, and acks do not wait for a mirror until it has caught ' +
+      'up. `logloom log mirror` shows the progress.',
+  },
+  MIRROR_NOT_NOTIFIED: {
+    level: 'degraded',
+    runbook:
+      'The bucket still describes the mirror as synchronous, although acks no longer wait for it. Restore access to ' +
+      'the bucket, and read about [outages](mirroring.md#outages) before a promotion.',
+  },
+  FORMER_MIRROR_NOT_NOTIFIED: {
+    level: 'note',
+    runbook:
+      'The bucket of a removed mirror still describes it as synchronous. Restore access to the bucket or, if it no ' +
+      'longer exists, run `logloom log mirror forget`.',
+  },
+
+  // Cluster nodes
+  NODE_REMOVED: {
+    level: 'unavailable',
+    runbook:
+      'This node has been removed from the cluster, or is being removed. Use another broker, and stop this one or ' +
+      '[add it again](cluster.md#add-replace-and-remove-nodes).',
+  },
+  NODE_UNREACHABLE: {
+    level: 'degraded',
+    runbook:
+      'A node is down, or cannot connect to this one. Start it, repair the connection, or [replace ' +
+      'it](cluster.md#add-replace-and-remove-nodes). Stop no other node until then.',
+  },
+  MEMBERSHIP_CHANGING: {
+    level: 'note',
+    runbook:
+      'A node is expected to join, is draining, or is about to be removed. The finding names the command that ' +
+      '[completes the change](cluster.md#add-replace-and-remove-nodes), if one is needed.',
+  },
+  CLUSTER_MOVED: {
+    level: 'note',
+    runbook:
+      'The cluster has moved to a [bucket](storage.md). Restart this node with the `--storage` flag that the ' +
+      'finding shows.',
+  },
+  QUORUM_LOST: {
+    level: 'unavailable',
+    runbook:
+      'Too many data directories were lost, and nothing can be appended. Preserve the remaining ones, and follow ' +
+      'the [manual recovery](cluster.md#two-of-three-data-directories-are-lost).',
+  },
+  METASTORE_UNAVAILABLE: {
+    level: 'degraded',
+    runbook:
+      'The metastore is unreachable or has no quorum, so the log cannot fail over or be switched. Restore access, ' +
+      'or start the nodes that are down. If their data directories are lost, follow the [manual ' +
+      'recovery](cluster.md#two-of-three-data-directories-are-lost).',
+  },
+  NODE_RECOVERING: {
+    level: 'degraded',
+    runbook:
+      'A node is still loading the state or regaining its metastore vote. Start any nodes that are down, and stop ' +
+      'none until `logloom health --wait` succeeds.',
+  },
+  ADMIN_TOKEN_MISMATCH: {
+    level: 'note',
+    runbook:
+      "The nodes have different admin tokens, so a token works on only some of them. Copy one node's [token " +
+      'file](security.md#files) to the others, and restart them.',
+  },
+
+  // Replicas
+  UNDER_REPLICATED: {
+    level: 'degraded',
+    runbook:
+      'Some records have fewer replicas than they should. Stop no other node. The [repair](cluster.md#repair) is ' +
+      'automatic, unless the finding asks for a node or for disk space.',
+  },
+  REPAIR_RUNNING: {
+    level: 'note',
+    runbook:
+      'Replicas are being [repaired](cluster.md#repair). The finding shows how much is left to copy.',
+  },
+  REPLICA_DAMAGED: {
+    level: 'degraded',
+    runbook:
+      'A replica is corrupt or cannot be opened. It is [repaired](cluster.md#repair) if the others are intact. ' +
+      "Check that node's disks, and replace them if it happens again.",
+  },
+  REPLICAS_MISPLACED: {
+    level: 'degraded',
+    runbook:
+      'Replicas share a rack, or are on nodes without the required [label](cluster.md#racks-and-labels). They move ' +
+      'automatically once suitable nodes are up. Do not stop a rack until then.',
+  },
+  RACKS_INSUFFICIENT: {
+    level: 'note',
+    runbook:
+      'The cluster may not survive the loss of a [rack](cluster.md#racks-and-labels). Set `--rack` on every node, ' +
+      'and add nodes in other racks.',
+  },
+
+  // Clocks
+  CLOCK_JUMP_WAIT: {
+    level: 'note',
+    runbook:
+      'Deletion by age waits, in case the [clock](operations.md#clocks) is wrong. If it is right, `logloom log ' +
+      'confirm-time` ends the wait.',
+  },
+  CLOCK_BEHIND_LOG: {
+    level: 'degraded',
+    runbook:
+      "Log time is ahead of this machine's [clock](operations.md#clocks), so expiry and schedules are late. Correct " +
+      'the clock or, if it is right, run `logloom log confirm-time`.',
+  },
+  CLOCK_OVERRULED: {
+    level: 'degraded',
+    runbook:
+      "The broker does not follow this machine's [clock](operations.md#clocks). Correct the clock or, if it is " +
+      'right, run `logloom log confirm-time`.',
+  },
+  CLOCK_SKEW: {
+    level: 'degraded',
+    runbook:
+      'The [clocks](operations.md#clocks) of two nodes differ. Synchronize them, for example with NTP.',
+  },
+
+  // Certificates
+  CERTIFICATE_RENEWAL_DUE: {
+    level: 'note',
+    runbook:
+      'A certificate is nearing its expiry. Replace the certificate and key files; the broker reloads them.',
+  },
+  CERTIFICATE_EXPIRING: {
+    level: 'degraded',
+    runbook:
+      'A certificate has expired or is about to. Replace the certificate and key files now; the broker reloads ' +
+      'them. For a CA certificate, see [replacing the CA](security.md#replacing-the-ca).',
+  },
+  CERTIFICATE_INVALID: {
+    level: 'degraded',
+    runbook:
+      'The certificate files cannot be loaded, or their chain is invalid. [Replace them](security.md#1-tls) before ' +
+      'the next restart.',
+  },
+  PEER_TLS_FAILING: {
+    level: 'degraded',
+    runbook:
+      'New TLS connections to another node fail, although existing ones still work. List the CAs of both nodes in ' +
+      '`peerTlsCaFile` on both before either restarts. See [replacing the CA](security.md#replacing-the-ca).',
+  },
+
+  // Applications
+  TABLE_CHANGELOG_LOST: {
+    level: 'degraded',
+    runbook:
+      'The changelog of a [table](tables.md) has lost records, so snapshots would lack rows. Keep a writable broker ' +
+      'running until it has rewritten the rows.',
+  },
+  TIME_ZONES_OUTDATED: {
+    level: 'note',
+    runbook:
+      "Node's time zone data is outdated, so a cron schedule may run at the wrong hour. Run the broker on the " +
+      'latest Node LTS release.',
+  },
+  PROOF_HASHING_STOPPED: {
+    level: 'degraded',
+    runbook:
+      'A [verifiable topic](verifiable.md) is not being hashed, because the log is not durable or records cannot be ' +
+      'read. Switch to a durable loglet, or repair the storage. If records are lost, run `logloom proof reset`.',
+  },
+  PROOF_SIGNING_FAILING: {
+    level: 'degraded',
+    runbook:
+      'This broker cannot sign the checkpoints of [verifiable topics](verifiable.md). Give it the same signing key ' +
+      'as the other brokers.',
+  },
+  ZOOKEEPER_RESTORE_UNFINISHED: {
+    level: 'degraded',
+    runbook:
+      '[ZooKeeper](zookeeper.md) clients cannot connect while a restore is unfinished. Finish or drop the restore ' +
+      'that the finding names.',
+  },
+  ZOOKEEPER_NEAR_LIMIT: {
+    level: 'degraded',
+    runbook:
+      'The [ZooKeeper](zookeeper.md) nodes use most of `zookeeperBytesMax`. Delete some, or raise the setting on ' +
+      'all brokers.',
+  },
+} as const satisfies Record<string, FindingDefinition>
