@@ -1,5 +1,6 @@
 // The SDK, for Node and browsers. Start with {@link connect}.
 
+export type { HealthFinding } from '../wire/health.ts'
 export {
   type Codec,
   type ErrorCode,

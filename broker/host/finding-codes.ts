@@ -41,7 +41,7 @@ export const findingCodes = {
   STATE_NEAR_LIMIT: {
     level: 'degraded',
     runbook:
-      'The number of topics, partitions, groups or other items is near its ' +
+      'The number of groups, queues, streams or other items is near its ' +
       '[limit](limits.md#limits-that-a-long-run-reaches), at which no more can be created. Delete unused ones.',
   },
   UPGRADE_PENDING: {

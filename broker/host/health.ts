@@ -22,7 +22,9 @@ export interface BrokerHealth {
   readonly tail: number
   readonly applied: number
   readonly loglet: string
+  /** The texts of `findings`. */
   readonly problems: readonly string[]
+  readonly findings: readonly HealthFinding[]
 }
 
 /** `text` starts with the remedy, because operators act on the first words. */
@@ -36,17 +38,18 @@ export function storageFull(text: string): Finding {
 
 const levels = ['unavailable', 'degraded', 'note'] as const
 
-/** Returns the overall status and the problems, worst first. Root causes (`alone`) hide the other findings. */
-export function summarizeHealth(findings: readonly Finding[]): {
-  readonly status: HealthStatus
-  readonly problems: readonly string[]
-} {
-  const rootCauses = findings.filter(({ alone }) => alone)
-  const shown = rootCauses.length > 0 ? rootCauses : findings
-  const sorted = levels.map(level => shown.filter(found => found.level === level))
-  const worst = levels.find((_, i) => (sorted[i]?.length ?? 0) > 0)
+/** Returns the overall status and the findings, worst first. Root causes (`alone`) hide the other findings. */
+export function summarizeHealth(
+  all: readonly Finding[],
+): Pick<BrokerHealth, 'status' | 'problems' | 'findings'> {
+  const rootCauses = all.filter(({ alone }) => alone)
+  const findings = (rootCauses.length > 0 ? rootCauses : all)
+    .map(({ code, level, text }) => ({ code, level, text }))
+    .sort((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level))
+  const worst = findings[0]?.level ?? 'note'
   return {
-    status: worst === undefined || worst === 'note' ? 'ok' : worst,
-    problems: sorted.flat().map(({ text }) => text),
+    status: worst === 'note' ? 'ok' : worst,
+    problems: findings.map(({ text }) => text),
+    findings,
   }
 }

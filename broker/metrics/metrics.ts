@@ -8,6 +8,7 @@ import { type BackendSources, backendMetrics } from './backend-metrics.ts'
 import type { CanaryStats } from './canary.ts'
 import { Families, type MetricSources } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
+import { healthMetrics } from './health-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { type LogSources, logMetrics } from './log-metrics.ts'
@@ -80,6 +81,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   groupMetrics(families, options)
   shareGroupMetrics(families, options)
   transactionMetrics(families, broker)
+  healthMetrics(families, broker)
   logMetrics(families, options)
   switchMetrics(families, broker, gateway)
   logDirMetrics(families, options)

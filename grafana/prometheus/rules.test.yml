@@ -31,6 +31,31 @@ tests:
             exp_annotations:
               summary: 'a:1 cannot append to or read the log'
               runbook_url: docs/guides/alerts.md#logloomlogunavailable
+  # Notes, absent findings and brief ones fire nothing.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_health_finding{instance="a:1",code="LOG_VOLATILE",level="degraded"}'
+        values: '1x10'
+      - series: 'logloom_health_finding{instance="a:1",code="STORAGE_FULL",level="unavailable"}'
+        values: '1x10'
+      - series: 'logloom_health_finding{instance="a:1",code="READ_ONLY",level="note"}'
+        values: '1x10'
+      - series: 'logloom_health_finding{instance="a:1",code="LOG_CORRUPT",level="degraded"}'
+        values: '0x10'
+      - series: 'logloom_health_finding{instance="a:1",code="NODE_UNREACHABLE",level="degraded"}'
+        values: '0 0 0 0 1 1 0'
+    alert_rule_test:
+      - alertname: LogloomHealthFinding
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: 'a:1', code: LOG_VOLATILE, level: degraded }
+            exp_annotations:
+              summary: 'a:1 is degraded: LOG_VOLATILE'
+              runbook_url: docs/reference/health.md#log_volatile
+          - exp_labels: { severity: warning, instance: 'a:1', code: STORAGE_FULL, level: unavailable }
+            exp_annotations:
+              summary: 'a:1 is unavailable: STORAGE_FULL'
+              runbook_url: docs/reference/health.md#storage_full
   # One alert per cluster. A paused mirror is neither lagging nor failing, and a healthy one fires nothing.
   - interval: 1m
     input_series:

@@ -17,6 +17,8 @@ export interface Alert {
   readonly for: string
   readonly severity: 'critical' | 'warning'
   readonly summary: string
+  /** A template for `runbook_url`. Default: the alert's section in the guide. */
+  readonly runbook?: string
 }
 
 export interface Recording {
@@ -98,6 +100,16 @@ export const alerts: readonly Alert[] = [
     for: '1m',
     severity: 'critical',
     summary: '{{ $labels.instance }} cannot append to or read the log',
+  },
+  {
+    name: 'LogloomHealthFinding',
+    value: 'logloom_health_finding{level!="note"}',
+    condition: '> 0',
+    // This outlasts the restart of a node. LogloomLogUnavailable is the critical alert for an unavailable broker.
+    for: '2m',
+    severity: 'warning',
+    summary: '{{ $labels.instance }} is {{ $labels.level }}: {{ $labels.code }}',
+    runbook: 'docs/reference/health.md#{{ $labels.code | toLower }}',
   },
   {
     name: 'LogloomLogDamaged',
@@ -376,7 +388,7 @@ export function rulesYaml(): string {
     ({ record, expr }) => `      - record: ${record}\n        expr: ${quoted(expr)}\n`,
   )
   const alerting = alerts.map(
-    ({ name, value, condition, for: forTime, severity, summary }) =>
+    ({ name, value, condition, for: forTime, severity, summary, runbook }) =>
       `      - alert: ${name}
         expr: ${quoted(`${value} ${condition}`)}
         for: ${forTime}
@@ -384,7 +396,7 @@ export function rulesYaml(): string {
           severity: ${severity}
         annotations:
           summary: ${quoted(summary)}
-          runbook_url: ${runbooks}#${name.toLowerCase()}
+          runbook_url: ${runbook === undefined ? `${runbooks}#${name.toLowerCase()}` : quoted(runbook)}
 `,
   )
   return `# Generated from grafana/source/rules.ts. Edit that file, then run \`npm run grafana\`.

@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { findingCodes } from '../../broker/host/finding-codes.ts'
 import { errorTable } from '../../wire/errors.ts'
 import { anchorOf, deadLinks, isAlive, linksOf } from './links.ts'
 import { rootDirectory, sourceFiles } from './sources.ts'
@@ -65,7 +66,7 @@ it('messages, comments, alerts and dashboards name only pages and sections that 
   expect(links.filter(link => !isAlive(rootDirectory, link))).toEqual([])
 })
 
-/** Pages on which every UPPER_CASE word is an error code or a known environment variable. */
+/** Pages on which every UPPER_CASE word is an error code, a finding code or a known environment variable. */
 const handbook = ['operations', 'cluster', 'security', 'cli', 'protocol'].map(
   name => `docs/reference/${name}.md`,
 )
@@ -74,6 +75,7 @@ describe('error codes', () => {
   it('in the pages exist', () => {
     const known = new Set([
       ...Object.keys(errorTable),
+      ...Object.keys(findingCodes),
       'LOGLOOM_URL',
       'LOGLOOM_PORT',
       'LOGLOOM_NUM_PARTITIONS',

@@ -1,5 +1,6 @@
 // What a broker reports about itself (protocol.md 7.1).
 
+import type { HealthFinding } from '../health.ts'
 import type { LogDirStatus } from './log.ts'
 import type { Lsn, PartitionOffset } from './positions.ts'
 
@@ -102,6 +103,8 @@ export interface BrokerHealth {
   readonly applied: Lsn
   readonly loglet: string
   readonly problems: readonly string[]
+  /** The same as `problems`, each with its code and level. Absent before broker 0.17.0. */
+  readonly findings?: readonly HealthFinding[]
   /** Requires the describe permission on the cluster. Older brokers omit it. */
   readonly logDirs?: readonly LogDirStatus[]
   /** With `none`, ACLs are not enforced. Absent before broker 0.7.0. */

@@ -6,7 +6,7 @@ import { duration, examples, type GlobalOptions } from '../base/options.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { formatFields, formatTable } from '../base/table.ts'
-import type { HealthReport } from './health.ts'
+import type { HealthBody, HealthReport } from './health.ts'
 import { formatLogDirs } from './log-dir-table.ts'
 
 interface HealthOptions {
@@ -31,7 +31,7 @@ export function addHealthCommand(program: Command): void {
       `
 Statuses: ok, degraded (serving, but needs attention), unavailable (rejects writes or cannot
 determine the log tail), unreachable. With several addresses in --url, each broker is reported
-and the worst status determines the exit code.
+and the worst status determines the exit code. Each code has a runbook in docs/reference/health.md.
 ${examples(
   'logloom health',
   'logloom health --wait 30 --serving && ./start-consumers',
@@ -74,6 +74,7 @@ async function health(o: HealthOptions & GlobalOptions): Promise<void> {
 
 function formatReport({ body }: HealthReport): string {
   const { status, version, tail, applied, loglet, problems } = body
+  const codes = formatCodes(body)
   const fields = formatFields({
     STATUS: status,
     VERSION: version ?? null,
@@ -81,18 +82,26 @@ function formatReport({ body }: HealthReport): string {
     APPLIED: applied ?? null,
     LOGLET: loglet ?? null,
     PROBLEMS: problems.join('; ') || null,
+    ...(codes !== null && { CODES: codes }),
   })
   return fields + formatLogDirs(body.logDirs)
 }
 
 function formatReports(reports: readonly HealthReport[]): string {
-  const rows = reports.map(({ url, body: { status, version, tail, applied, problems } }) => [
+  const hasCodes = reports.some(({ body }) => formatCodes(body) !== null)
+  const rows = reports.map(({ url, body }) => [
     url,
-    status,
-    version ?? null,
-    tail ?? null,
-    applied ?? null,
-    problems.join('; ') || null,
+    body.status,
+    body.version ?? null,
+    body.tail ?? null,
+    body.applied ?? null,
+    body.problems.join('; ') || null,
+    ...(hasCodes ? [formatCodes(body)] : []),
   ])
-  return formatTable(['URL', 'STATUS', 'VERSION', 'TAIL', 'APPLIED', 'PROBLEMS'], rows)
+  const headers = ['URL', 'STATUS', 'VERSION', 'TAIL', 'APPLIED', 'PROBLEMS']
+  return formatTable(hasCodes ? [...headers, 'CODES'] : headers, rows)
+}
+
+function formatCodes({ findings = [] }: HealthBody): string | null {
+  return [...new Set(findings.map(({ code }) => code))].join(',') || null
 }

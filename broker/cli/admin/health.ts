@@ -5,7 +5,7 @@
 
 import type * as http from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { LogDirStatus } from '../../../client/index.ts'
+import type { HealthFinding, LogDirStatus } from '../../../client/index.ts'
 import { tlsHint } from '../../../wire/transport/tls-hint.ts'
 import { checkTokenFile, currentToken, uncheckedIdentity } from '../base/identity.ts'
 
@@ -17,6 +17,8 @@ export interface HealthBody {
   readonly applied?: number
   readonly loglet?: string
   readonly problems: readonly string[]
+  /** Older brokers omit it. */
+  readonly findings?: readonly HealthFinding[]
   readonly logDirs?: readonly LogDirStatus[]
 }
 

@@ -56,7 +56,7 @@ export const overviewView: View = context => {
           'section',
           { class: 'problems', 'aria-label': 'Problems' },
           h('h2', {}, `The broker is ${health.status}`),
-          h('ul', {}, ...health.problems.map(problem => h('li', {}, problem))),
+          h('ul', {}, ...problemItems(health)),
         ),
     )
   }
@@ -68,6 +68,17 @@ export const overviewView: View = context => {
     topics = count(names.length)
     render()
   })
+}
+
+/** Behind a load balancer, an older broker may respond, which reports no codes. */
+function problemItems({
+  findings,
+  problems,
+}: NonNullable<Stats['health']>): readonly HTMLElement[] {
+  if (findings === undefined) return problems.map(text => h('li', {}, text))
+  return findings.map(({ code, level, text }) =>
+    h('li', {}, h('code', {}, code), ` (${level}): ${text}`),
+  )
 }
 
 function healthTile({ health, isHealthCurrent }: Stats): Tile {

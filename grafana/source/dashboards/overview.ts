@@ -56,6 +56,15 @@ export const overview = baseDashboard(
   )
   .withPanel(
     healthStat(
+      'Problems',
+      'Finding codes that make a broker degraded or unavailable. The row "Health findings" lists them.',
+      'short',
+      `sum(max by (code) (${ofCluster('logloom_health_finding', 'level!="note"')}))`,
+      redFrom(1),
+    ).span(2),
+  )
+  .withPanel(
+    healthStat(
       'Brokers up',
       'Brokers that Prometheus can scrape.',
       'short',
@@ -99,7 +108,7 @@ export const overview = baseDashboard(
       'short',
       orZero(`sum(1 - ${directoryOnline})`),
       redFrom(1),
-    ).span(4),
+    ).span(3),
   )
   .withPanel(
     healthStat(
@@ -108,7 +117,7 @@ export const overview = baseDashboard(
       'percentunit',
       `max(${directoryDiskUsed} or ${dataDiskUsed})`,
       redFrom(diskUsedMax),
-    ).span(3),
+    ).span(2),
   )
   .withPanel(
     stat(
@@ -180,6 +189,19 @@ export const overview = baseDashboard(
       'short',
       reconfigurations('1h'),
     ).height(4),
+  )
+
+  .withRow(
+    collapsedRow('Health findings').withPanel(
+      eventGraph(
+        'Health findings',
+        'Each code has a runbook in docs/reference/health.md.',
+        'short',
+        {
+          '{{code}} ({{level}}) on {{instance}}': ofBrokers('logloom_health_finding'),
+        },
+      ).span(24),
+    ),
   )
 
   .withRow(

@@ -243,6 +243,7 @@ describe.skipIf(!hasPrometheus)(
       await cluster.kill(2)
       const overview = new DashboardView(prometheus, 'overview')
       await eventually(() => overview.stat('Brokers down')).toEqual({ value: 1, color: 'red' })
+      await eventually(async () => (await overview.stat('Problems')).value).toBeGreaterThan(0)
       await eventually(() => overview.stat('Brokers up')).toEqual({ value: 2, color: 'green' })
       await eventually(() => overview.stat('Log available')).toEqual({ value: 1, color: 'green' })
     })

@@ -48,6 +48,7 @@ it('warns once 90% of the topic ids are used', () => {
   machine.topics.nextTopicId++
   expect(stateLimitFindings(machine)).toEqual([
     {
+      code: 'STATE_NEAR_LIMIT',
       level: 'degraded',
       text: expect.stringMatching(/^restore a snapshot .* of 2130706432 topic/),
     },

@@ -80,6 +80,7 @@ describe('the HTTP port', () => {
     expect(health['problems']).toEqual([expect.stringContaining('volatile')])
     expect(Object.keys(health).sort()).toEqual([
       'applied',
+      'findings',
       'logDirs',
       'loglet',
       'problems',

@@ -20,36 +20,29 @@ afterEach(async () => {
 
 const statusOf = (running: RunningBroker): string => running.broker.health().status
 
-it('the worst finding sets the status and is listed first', () => {
-  expect(summarizeHealth([])).toEqual({ status: 'ok', problems: [] })
-  expect(summarizeHealth([finding('READ_ONLY', 'a')])).toEqual({ status: 'ok', problems: ['a'] })
-  expect(summarizeHealth([finding('READ_ONLY', 'a'), finding('STORAGE_LOW', 'b')])).toEqual({
-    status: 'degraded',
-    problems: ['b', 'a'],
-  })
-  expect(
-    summarizeHealth([
-      finding('STORAGE_LOW', 'b'),
-      finding('LOG_UNAVAILABLE', 'c'),
-      finding('READ_ONLY', 'a'),
-    ]),
-  ).toEqual({
-    status: 'unavailable',
-    problems: ['c', 'b', 'a'],
+const note = finding('READ_ONLY', 'a')
+const degraded = finding('STORAGE_LOW', 'b')
+const unavailable = finding('LOG_UNAVAILABLE', 'c')
+
+it.each([
+  ['ok', [], []],
+  ['ok', [note], [note]],
+  ['degraded', [note, degraded], [degraded, note]],
+  ['unavailable', [degraded, unavailable, note], [unavailable, degraded, note]],
+])('the worst finding sets the status to %s and is listed first', (status, found, findings) => {
+  expect(summarizeHealth(found)).toEqual({
+    status,
+    findings,
+    problems: findings.map(({ text }) => text),
   })
 })
 
 it('a root cause hides all other findings', () => {
-  const removed = { ...finding('NODE_REMOVED', 'removed'), alone: true } as const
-  expect(
-    summarizeHealth([
-      finding('LOG_UNAVAILABLE', 'is not responding'),
-      finding('STORAGE_LOW', 'b'),
-      removed,
-    ]),
-  ).toEqual({
+  const removed = finding('NODE_REMOVED', 'removed')
+  expect(summarizeHealth([unavailable, degraded, { ...removed, alone: true }])).toEqual({
     status: 'unavailable',
     problems: ['removed'],
+    findings: [removed],
   })
 })
 
@@ -104,6 +97,11 @@ describe('a broker', { timeout: 20_000 }, () => {
     await send(1000)
     await expect(send(300_000, 300)).rejects.toBeDefined()
     await until(() => statusOf(running) === 'unavailable')
+    expect((await client.admin().health()).findings?.[0]).toEqual({
+      code: 'STORAGE_FULL',
+      level: 'unavailable',
+      text: expect.any(String),
+    })
     expect(running.broker.health().problems[0]).toMatch(/free up space.*STORAGE_FULL/)
     await send(1000)
     expect(statusOf(running)).toBe('ok')

@@ -38,7 +38,11 @@ describe('a task that fails', () => {
       })
       await clock.sleep(10 * minuteMs + 3500)
       expect(tasks.findings()).toEqual([
-        { level: 'degraded', text: expect.stringMatching(/token-sweep failed 3 times.*no luck/) },
+        {
+          code: 'TASK_FAILING',
+          level: 'degraded',
+          text: expect.stringMatching(/token-sweep failed 3 times.*no luck/),
+        },
       ])
       expect(warnings[0]).toMatchObject({ job: 'token-sweep', error: 'no luck' })
       await clock.sleep(4000)

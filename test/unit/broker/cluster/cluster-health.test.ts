@@ -56,7 +56,7 @@ function view(up: readonly string[], change: Partial<ClusterView> = {}): Cluster
 const healthOf = (seen: ClusterView) => summarizeHealth(clusterFindings(seen))
 
 it('a complete cluster is ok', () => {
-  expect(healthOf(view(all))).toEqual({ status: 'ok', problems: [] })
+  expect(healthOf(view(all))).toEqual({ status: 'ok', problems: [], findings: [] })
 })
 
 it('a node that is down degrades it, and is named with the remedy', () => {

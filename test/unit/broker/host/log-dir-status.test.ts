@@ -12,8 +12,12 @@ it('a full or offline directory degrades health, and a cordoned one does not', (
     { ...dir, state: 'offline', problem: 'mount /a' },
   ]
   expect(logDirFindings(dirs, 'n2')).toEqual([
-    { level: 'degraded', text: 'free up space in the log directory /a: it is full (node n2)' },
-    { level: 'degraded', text: 'mount /a (node n2)' },
+    {
+      code: 'STORAGE_LOW',
+      level: 'degraded',
+      text: 'free up space in the log directory /a: it is full (node n2)',
+    },
+    { code: 'LOG_DIR_FAILING', level: 'degraded', text: 'mount /a (node n2)' },
   ])
 })
 

@@ -86,7 +86,11 @@ describe.each<[string, TlsMaterial, RegExp]>([
   ],
   ['an expired intermediate', issue(middle, root.certify(middle, expired)), /CN=middle.* expired/],
 ])('a certificate with %s', (_, material, message) => {
-  const finding = { level: 'degraded', text: expect.stringMatching(message) }
+  const finding = {
+    code: 'CERTIFICATE_INVALID',
+    level: 'degraded',
+    text: expect.stringMatching(message),
+  }
 
   it('is reported at startup', async () => {
     const certificate = open(material)
@@ -125,7 +129,11 @@ it.each<[string, TlsMaterial, number]>([
       () => certificate.current.cert === material.cert && certificate.current.ca === material.ca,
     )
     expect(certificate.expiresAt).toBe(inDays(days).getTime())
-    const note = { level: 'note', text: expect.stringContaining('replace the CA certificate') }
+    const note = {
+      code: 'CERTIFICATE_RENEWAL_DUE',
+      level: 'note',
+      text: expect.stringContaining('replace the CA certificate'),
+    }
     expect(certificate.findings(Date.now())).toEqual(days === 5 ? [note] : [])
   },
 )

@@ -60,6 +60,18 @@ describe('logloom health', () => {
     expect((await run(['health', '--url', url, '--serving', '--wait', '30'])).code).toBe(0)
   })
 
+  it('prints the codes of findings, also beside an older broker that has none', async () => {
+    const broker = await startBroker()
+    await broker.run(['log', 'switch', 'file,sync=100ms'])
+    expect((await broker.run(['health'])).stdout).toMatch(/^CODES +DURABILITY_REDUCED$/m)
+    const url = `${broker.url},${await stubBroker(200, degraded)}`
+    expect(linesOf((await run(['health', '--url', url])).stdout)).toEqual([
+      expect.stringMatching(/PROBLEMS +CODES$/),
+      expect.stringMatching(/ DURABILITY_REDUCED$/),
+      expect.stringMatching(/node n2 is away +-$/),
+    ])
+  })
+
   it('keeps the path prefix of a proxy', async () => {
     const paths: (string | undefined)[] = []
     const url = await stubBroker(200, { status: 'ok', problems: [] })

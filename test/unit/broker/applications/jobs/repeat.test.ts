@@ -82,7 +82,9 @@ it.each([
   const zones = new TimeZoneCheck({ info: log, warn: log, error: log }, version)
   for (const cron of ['0 9 * * *', '0 8 * * *']) zones.check({ cron, timeZone }, Date.UTC(year))
   expect(logged).toEqual(Array(count).fill(expect.stringContaining(version)))
-  expect(zones.findings).toEqual(logged.map(text => ({ level: 'note', text })))
+  expect(zones.findings).toEqual(
+    logged.map(text => ({ code: 'TIME_ZONES_OUTDATED', level: 'note', text })),
+  )
 })
 
 it.each([

@@ -255,6 +255,7 @@ describe('tiering', () => {
     await until(() => findings().length > 0)
     expect(findings()).toEqual([
       {
+        code: 'TIERING_DELAYED',
         level: 'note',
         text: 'upgrade all brokers before the log can move to cheap://store: n2 cannot read it',
       },
@@ -317,6 +318,10 @@ it('shortens the backoff once the log is full, and names the target as the remed
   const waits = attempts.slice(5, 8).map((at, i) => at - (attempts[i + 4] ?? 0))
   expect(waits.map(ms => ms <= 20_000)).toEqual([false, true, true])
   expect(tierFindings(tiering.state, 'cheap://store', clock.now(), true)).toMatchObject([
-    { level: 'unavailable', text: expect.stringMatching(/^restore access to cheap:/) },
+    {
+      code: 'STORAGE_FULL',
+      level: 'unavailable',
+      text: expect.stringMatching(/^restore access to cheap:/),
+    },
   ])
 })
