@@ -35,14 +35,20 @@ export {
   rejectedUnstored,
   unknownTopic,
 } from './state/decisions.ts'
-export { applicationsLevel, longRunLevel } from './state/feature-level.ts'
+export { applicationsLevel, clockJumpsLevel, longRunLevel } from './state/feature-level.ts'
 export { minterOwnerIn } from './state/producers/subject-owner.ts'
 export { topicRestoring } from './state/restore/restore-machine.ts'
 export type { DeliveryLimit } from './state/share/delivery-limit.ts'
 export { topicPartitionKey } from './state/share/share-group.ts'
 export type { SharePartition } from './state/share/share-partition.ts'
 export { lowerBound, SortedMap } from './state/sorted-map.ts'
-export { clockLeadMsMax, isStep, type TimeCorrection } from './state/time/corrections.ts'
+export { type ClockWait, deletionWaitMs, unverifiedMs } from './state/time/clock-wait.ts'
+export {
+  clockLeadMsMax,
+  hasMovedTimes,
+  isStep,
+  type TimeCorrection,
+} from './state/time/corrections.ts'
 export { beginningOf, type ManagedTopicIndex } from './state/topics/managed-topics.ts'
 export { cleanupPolicy, numberOf } from './state/topics/topic-policy.ts'
 export {
@@ -62,6 +68,7 @@ export { GroupWatch } from './engine/group-watch.ts'
 export type { ProposalResult } from './engine/proposal.ts'
 export { readPage, readRange } from './engine/read/read-range.ts'
 export { afterCorrection } from './engine/time/after-correction.ts'
+export { skewMsMax } from './engine/time/clock-guard.ts'
 export { acceptedOrThrow, proposeOrThrow, rejectionError } from './service/propose.ts'
 export { appendOrTimeout, existingTopic } from './service/read/fetch.ts'
 export { RecordBudget } from './service/read/items.ts'

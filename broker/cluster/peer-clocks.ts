@@ -41,10 +41,7 @@ export class PeerClocks {
   read(connected: ReadonlyMap<NodeId, string | undefined>): readonly PeerClock[] {
     const clocks: PeerClock[] = []
     for (const [node, { broker, incarnation, receivedAt, system }] of this.samples) {
-      if (connected.get(node) !== incarnation) {
-        this.samples.delete(node)
-        continue
-      }
+      if (connected.get(node) !== incarnation) continue
       const ageMs = this.clock.now() - receivedAt
       const reading = broker && { broker: { ...broker, time: broker.time + ageMs } }
       clocks.push({ system: system + ageMs, ...reading })

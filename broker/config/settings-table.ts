@@ -158,8 +158,8 @@ const storage = {
   snapshotHoldMsMax: ms(21_600_000, 'how long a snapshot may pause retention and compaction', {
     limit: '`SNAPSHOT_EXPIRED`',
   }),
-  clockJumpMaxMs: ms(600_000, 'largest system clock jump to follow', {
-    limit: 'ignored, and reported in `/health`',
+  clockJumpMaxMs: ms(600_000, 'largest clock jump or downtime that needs no wait', {
+    limit: 'deletion by age waits for a day',
   }),
 } as const satisfies Record<string, Setting>
 

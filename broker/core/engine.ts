@@ -126,7 +126,10 @@ export class Engine {
       clock,
       machine,
       jumpMaxMs: settings.clockJumpMaxMs,
-      peers: settings.shared ? clockSource && (() => clockSource.peerClocks()) : () => [],
+      store: options.clockStore,
+      isShared: settings.shared,
+      source: clockSource,
+      reachableLevel: () => this.levels.reachable,
       session: () => machine.sessions.live.get(this.proposer.sessionId ?? -1),
       propose: command => this.propose(command),
     })

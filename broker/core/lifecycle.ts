@@ -46,7 +46,7 @@ export class Lifecycle {
         await lifecycle.replay()
         await lifecycle.checkpointAfterLoss()
         await options.clockSource?.refreshClocks()
-        if (!options.readOnly) engine.clockGuard.start(loadClockState(options, engine.machine))
+        if (!options.readOnly) engine.clockGuard.start(loadClockState(options))
         await lifecycle.openFirstSession()
         await lifecycle.checkMirror()
       } catch (error) {
@@ -70,7 +70,7 @@ export class Lifecycle {
         () => engine.machine.applied,
         () => engine.machine.meter.total,
       )
-      const { time } = engine.clockGuard
+      const time = engine.clockGuard.clientTime
       const mayBeStale = lifecycle.isMetered || time - engine.machine.logTime > skewMsMax
       if (engine.settings.shared && mayBeStale && !options.readOnly) {
         await waitForLogTime({
@@ -80,6 +80,8 @@ export class Lifecycle {
           sessionTimeoutMs: engine.settings.sessionTimeoutMs,
           hasFailed: () => engine.failure !== undefined,
         })
+        // The sessions that have expired no longer count toward the majority.
+        await lifecycle.checkClock()
       }
       return lifecycle
     }
@@ -159,8 +161,13 @@ export class Lifecycle {
   private async startClockTask(): Promise<void> {
     const { engine } = this
     if (engine.options.readOnly) return
-    await engine.checkClock().catch(engine.tasks.reporterOf('clock-check').failed)
+    await this.checkClock()
     this.loops.push(engine.tasks.every('clock-check', clockCheckMs, engine.checkClock))
+  }
+
+  private checkClock(): Promise<void> {
+    const { engine } = this
+    return engine.checkClock().catch(engine.tasks.reporterOf('clock-check').failed)
   }
 
   private startLoops(): void {

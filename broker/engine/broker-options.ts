@@ -122,7 +122,7 @@ export interface BrokerOptions {
   readonly clockSource?: PeerClockSource
   /** The startup time according to a source other than the system clock, if there is one, in ms since the epoch. */
   readonly expectedTime?: number
-  /** How long retention keeps ignoring the time for which the log was idle before this start. */
+  /** If it is positive, `expectedTime` is doubted, and the start counts as a reboot. */
   readonly doubtMs?: number
   readonly random: Random
   /** Runs a function in the next event loop iteration; `setImmediate` in production. */

@@ -1,5 +1,6 @@
 // Carries a broker's time to the next process by the machine's uptime, to detect changes to the system clock while no
-// broker was running. The data directory stores the boot time according to the broker. A reboot invalidates it.
+// broker was running. The data directory stores the boot time according to the broker. After a reboot, only the
+// time of the last save is known.
 
 import { readFileSync } from 'node:fs'
 import { uptime } from 'node:os'
@@ -17,15 +18,11 @@ export interface ClockState {
   readonly epoch?: number
   /** Whether the system clock agreed. */
   readonly isTrusted?: boolean
-  /** After a reboot: log time then, the time now if there was no downtime, and how long `time` stays unverified. */
-  readonly unverified?: {
-    readonly since: number
-    readonly earliest: number
-    readonly remainingMs: number
-  }
+  /** The machine has rebooted since the save, so `time` lacks the downtime. */
+  readonly isRebooted?: boolean
 }
 
-/** Keeps a {@link ClockState} until the machine reboots. */
+/** Keeps a {@link ClockState} for the next process. */
 export interface ClockStore {
   /** The saved state, advanced by the time since. */
   load(): ClockState | undefined
@@ -36,15 +33,18 @@ export interface ClockStore {
 interface BootRecord {
   readonly boot: string
   readonly bootedAt: number
-  /** Uptime in ms until which the time is unverified. */
+  /** The uptime at the save, in ms. Releases before 0.17.0 added up to an hour. */
   readonly doubtedUntil: number
   readonly state?: ClockState
+  /** The broker's time at the save. */
+  readonly savedAt?: number
 }
 
 export class BootClock implements ClockStore {
   private readonly directory: string
   private readonly disk: Disk
   private readonly boot = bootIdOf(processStartId(process.pid) ?? '')
+  private saved: ClockState | undefined
 
   constructor(directory: string, disk: Disk) {
     this.directory = directory
@@ -52,33 +52,37 @@ export class BootClock implements ClockStore {
   }
 
   load(): ClockState | undefined {
+    if (this.saved !== undefined) return advanceClockState(this.saved, uptimeMs())
     const record = readBootRecord(this.directory)
-    if (record?.boot !== this.boot) return undefined
-    const { bootedAt, doubtedUntil, state } = record
+    if (record === undefined) return undefined
+    const { boot, bootedAt, doubtedUntil, savedAt, state } = record
+    if (boot !== this.boot) {
+      return savedAt === undefined ? undefined : { ...state, time: savedAt, isRebooted: true }
+    }
     if (state === undefined && doubtedUntil > uptimeMs()) return undefined
     return advanceClockState(state ?? { time: bootedAt, epoch: 0 }, uptimeMs())
   }
 
   async save(current: ClockState): Promise<void> {
-    if (this.boot === '') return
     const now = uptimeMs()
     const state = advanceClockState(current, -now)
-    const doubtedUntil = state.unverified?.remainingMs ?? now
-    const record: BootRecord = { boot: this.boot, bootedAt: state.time, doubtedUntil, state }
+    this.saved = state
+    const record: BootRecord = {
+      // Without a boot id, as on macOS, each start counts as a reboot.
+      boot: this.boot || 'unknown',
+      bootedAt: state.time,
+      doubtedUntil: now,
+      state,
+      savedAt: current.time,
+    }
     await replaceFile(this.disk, '.', bootClockFile, [
       new TextEncoder().encode(`${JSON.stringify(record)}\n`),
     ])
   }
 }
 
-export function advanceClockState({ unverified, ...state }: ClockState, ms: number): ClockState {
-  const advanced = { ...state, time: state.time + ms }
-  if (unverified === undefined) return advanced
-  const { since, earliest, remainingMs } = unverified
-  return {
-    ...advanced,
-    unverified: { since, earliest: earliest + ms, remainingMs: remainingMs - ms },
-  }
+export function advanceClockState(state: ClockState, ms: number): ClockState {
+  return { ...state, time: state.time + ms }
 }
 
 /** When a broker last ran in this directory, in ms since 1970 (up to an hour late). Undefined if unknown. */
@@ -90,8 +94,10 @@ export function lastStartOf(directory: string): number | undefined {
 function readBootRecord(directory: string): BootRecord | undefined {
   try {
     const record = JSON.parse(readFileSync(join(directory, bootClockFile), 'utf8')) as BootRecord
-    const { bootedAt, doubtedUntil, state } = record
-    return Number.isFinite(bootedAt + doubtedUntil + (state ? state.time : 0)) ? record : undefined
+    const { bootedAt, doubtedUntil, savedAt = 0, state } = record
+    return Number.isFinite(bootedAt + savedAt + doubtedUntil + (state ? state.time : 0))
+      ? record
+      : undefined
   } catch {
     // The file is missing or truncated: treat that like a reboot.
     return undefined

@@ -310,20 +310,26 @@ export const findingCodes = {
   CLOCK_JUMP_WAIT: {
     level: 'note',
     runbook:
-      'Deletion by age waits, in case the [clock](operations.md#clocks) is wrong. If it is right, `logloom log ' +
-      'confirm-time` ends the wait.',
+      'The [clock](operations.md#clocks) has jumped, or the machine was off. If the clock is wrong, correct it ' +
+      'within a day. Otherwise the wait ends by itself, or with `logloom log confirm-time`.',
   },
   CLOCK_BEHIND_LOG: {
     level: 'degraded',
     runbook:
-      "Log time is ahead of this machine's [clock](operations.md#clocks), so expiry and schedules are late. Correct " +
-      'the clock or, if it is right, run `logloom log confirm-time`.',
+      "Log time is ahead of a read-only broker's [clock](operations.md#clocks), so rows expire late there. Correct " +
+      "that clock, or those of the log's writable brokers.",
   },
   CLOCK_OVERRULED: {
     level: 'degraded',
     runbook:
-      "The broker does not follow this machine's [clock](operations.md#clocks). Correct the clock or, if it is " +
-      'right, run `logloom log confirm-time`.',
+      "This machine's [clock](operations.md#clocks) differs from the majority's, so the broker ignores it. Correct " +
+      'the clock; no restart is needed.',
+  },
+  CLOCK_UNDECIDED: {
+    level: 'degraded',
+    runbook:
+      'The [clocks](operations.md#clocks) have jumped, but no majority agrees, or an upgrade is unfinished. Correct ' +
+      'the clocks, or run `logloom log confirm-time` on a broker whose clock is right.',
   },
   CLOCK_SKEW: {
     level: 'degraded',

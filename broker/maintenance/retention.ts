@@ -120,7 +120,10 @@ export class Retention {
 
   private get defaults(): RetentionDefaults {
     const downtime = this.options.downtime?.()
-    return { ...this.options.defaults, ...(downtime && { downtime }) }
+    return {
+      ...this.options.defaults,
+      ...(downtime && { downtime: { after: downtime.after, ms: downtime.ms } }),
+    }
   }
 
   private async retain(

@@ -40,7 +40,7 @@ export async function sweepGroupsOnce(options: GroupSweepOptions): Promise<numbe
     isDue: group => isDue(group, time, retentionMs),
     limit: groupsPerSweepMax,
   })
-  if (due.length > 0) await propose({ type: 'sweepGroups', groups: due, retentionMs })
+  if (due.length > 0) await propose({ type: 'sweepGroups', ...sweepFields(options, due) })
   return due.length
 }
 
@@ -58,7 +58,7 @@ export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<
       (time - group.usedAt >= retentionMs && !machine.shares.isPermanent(group)),
     limit: shareGroupsPerSweepMax,
   })
-  if (due.length > 0) await propose({ type: 'sweepShareGroups', groups: due, retentionMs })
+  if (due.length > 0) await propose({ type: 'sweepShareGroups', ...sweepFields(options, due) })
   return due.length
 }
 
@@ -120,6 +120,14 @@ function isDue(group: Group, time: number, retentionMs: number): boolean {
       if (time - revokedAt >= member.rebalanceTimeoutMs) return true
   }
   return false
+}
+
+/** The clock may have jumped during the scan, so this computes the retention again. */
+function sweepFields(
+  options: GroupSweepOptions,
+  groups: readonly string[],
+): { readonly groups: readonly string[]; readonly retentionMs: number } {
+  return { groups, retentionMs: effectiveRetention(options, options.now()) }
 }
 
 /** Clients could not use their groups while the broker was down, so no group expires shortly after startup. */

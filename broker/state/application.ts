@@ -13,6 +13,7 @@ import type { DeliveryLimit } from './share/delivery-limit.ts'
 import type { ShareGroup } from './share/share-group.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 import type { TimeCorrection, TimeCorrections } from './time/corrections.ts'
+import type { LogTime } from './time/log-time.ts'
 import type { PartitionState, TopicState, TopicStatus } from './topics/topics.ts'
 
 export type { Rows }
@@ -59,6 +60,8 @@ export interface ApplicationHost {
   level(): number
   /** Whether a snapshot is running at this log time. It may read the topics that existed at its start. */
   isHeld(time: number): boolean
+  /** Log time, and what waits because of a jump of the clock. */
+  time(): Pick<LogTime, 'now' | 'wait'>
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }
@@ -112,7 +115,7 @@ export interface ApplicationMachine {
   lost?(): void
   /** The log is a copy, whose original may or may not have continued. */
   copied?(): void
-  /** Log time has stepped forward or back. */
+  /** Log time has stepped forward or back, or was confirmed. */
   timeCorrected?(correction: TimeCorrection): void
   /** For state that is not derived from topics. Undefined if there is none. It runs outside apply. */
   snapshot?(): ApplicationSnapshot | undefined

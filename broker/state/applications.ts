@@ -44,6 +44,7 @@ export interface ApplicationsDependencies {
   readonly hash: StateHash
   readonly touched: TouchedPartitions
   readonly isHeld: (time: number) => boolean
+  readonly time: ApplicationHost['time']
   readonly store: StateStore
   readonly shares: ShareMachine
   readonly level: () => number
@@ -110,6 +111,7 @@ export class Applications {
       internalTopics: internalTopicsIn(this.deps.topics, this.deps.hash),
       managedTopics: managedTopicsIn(this.deps.topics, this.deps.hash, this.deps.touched),
       isHeld: this.deps.isHeld,
+      time: this.deps.time,
       shares: this.deps.shares.registry,
       skipRecords: (...range) => this.deps.shares.skip(...range),
       level: this.deps.level,

@@ -10,6 +10,7 @@ import {
   actionsLevel,
   applicationsLevel,
   cleaningLevel,
+  clockJumpsLevel,
   delaysLevel,
   firstFeatureLevel,
   importLevel,
@@ -46,8 +47,8 @@ const levels: LevelTable = {
   void: () => firstFeatureLevel,
   finalizeLevel: ({ level }) => level,
   beginTimeline: () => timelinesLevel,
-  reportClock: () => longRunLevel,
-  correctTime: () => longRunLevel,
+  reportClock: c => max(longRunLevel, ifSet(c.isBoot ?? c.offsetMs, clockJumpsLevel)),
+  correctTime: c => max(longRunLevel, ifSet(c.jump, clockJumpsLevel)),
   // The level gate also checks the level that the application states for the command.
   application: () => applicationsLevel,
 

@@ -31,6 +31,8 @@ export interface Session {
   stamp: number
   /** Whether its broker does not know the time. */
   isDoubted: boolean
+  /** See `ReportClock.offsetMs`. */
+  clockOffsetMs?: number | undefined
   readonly held: Map<number, HeldEntry>
   /** The feature level of its broker. */
   level: number
@@ -68,6 +70,7 @@ export class Sessions {
         next: row.n as number,
         stamp: row.s as number,
         isDoubted: row.d === true,
+        clockOffsetMs: row.o as number | undefined,
         held,
         level: (row.l as number | undefined) ?? firstFeatureLevel,
       })
@@ -107,7 +110,8 @@ export class Sessions {
     if (session !== undefined) session.level = level
   }
 
-  setClock(session: Session, stamp: number, isDoubted: boolean): void {
+  setClock(session: Session, stamp: number, isDoubted: boolean, offsetMs?: number): void {
+    session.clockOffsetMs = offsetMs
     session.stamp = stamp
     session.isDoubted = isDoubted
     this.dirty.add(session.id)
@@ -149,9 +153,11 @@ export class Sessions {
 
   /** Median of the live sessions' latest stamps; the lower of the two middle values for an even count. */
   medianStamp(): number | undefined {
-    const stamps = [...this.live.values()]
-      .map(s => s.stamp)
-      .filter(stamp => stamp !== noStamp)
+    const all = [...this.live.values()].filter(({ stamp }) => stamp !== noStamp)
+    // A broker that joins an idle log continues from its old time, and must not hold back the others.
+    const trusted = all.filter(({ clockOffsetMs }) => clockOffsetMs === undefined)
+    const stamps = (trusted.length > 0 ? trusted : all)
+      .map(({ stamp }) => stamp)
       .sort((a, b) => a - b)
     return stamps[(stamps.length - 1) >> 1]
   }
@@ -174,5 +180,16 @@ function encodeSession(session: Session): Uint8Array {
   const { id, node, incarnation, next, stamp, held, level } = session
   const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, joinBytes(entry.head)])
   const doubt = session.isDoubted && { d: true }
-  return packFrame({ id, node, inc: incarnation, n: next, s: stamp, h, l: level, ...doubt })
+  const offset = session.clockOffsetMs !== undefined && { o: session.clockOffsetMs }
+  return packFrame({
+    id,
+    node,
+    inc: incarnation,
+    n: next,
+    s: stamp,
+    h,
+    l: level,
+    ...doubt,
+    ...offset,
+  })
 }

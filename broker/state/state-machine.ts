@@ -152,6 +152,7 @@ export class StateMachine {
       hash,
       touched,
       isHeld: time => this.restores.holds.isActive(time),
+      time: () => this.time,
       level: () => this.level,
     })
     const common = { topics, producers, groups, shares, applications, hash, touched }
@@ -457,6 +458,7 @@ export class StateMachine {
     const { command, batchStarts } = located
     const vetoed = this.applications.checkChange(command)
     if (vetoed !== undefined) return vetoed
+    if (this.time.isStaleDeletion(command.type, context.session)) return accepted(context)
     switch (command.type) {
       case 'application':
         return toDecision(this.applications.apply(command, context), context)

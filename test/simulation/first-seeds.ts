@@ -229,9 +229,9 @@ export const commandSeeds: SeedTable = {
   clocks: {
     seeds: 12,
     states: [
-      'clocks: outage',
-      'clocks: longOutage',
-      'clocks: wrongConfirmation',
+      ...stops.map(stop => `clocks: ${stop}`),
+      'clocks: acceptedError',
+      'clocks: a day passes',
       'a record ended on time',
       'a row ended on time',
       'a job ended on time',
@@ -349,7 +349,8 @@ export const commandSeeds: SeedTable = {
       'finishRestore RESTORE_INCOMPLETE',
       'restored a cleaned topic: retained',
       'restored a cleaned topic: table',
-      'import during faults',
+      'import { stops } from './operator/sim-clocks.ts'
+import during faults',
       'import of an outdated row',
       'import of overlapping batches',
       'import starts inside a batch',

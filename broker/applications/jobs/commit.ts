@@ -106,6 +106,9 @@ async function prepare(
   const topics = new Map<string, TopicState>()
   for (const { topic } of request.jobs)
     if (!topics.has(topic)) topics.set(topic, await existingTopic(context, topic))
+  const { clockGuard } = context.broker
+  // Otherwise a new schedule would wait with those from before the jump.
+  if (clockGuard.status.kind === 'jumped') await clockGuard.check()
   const builder = new ActionBuilder(context, request, caller, sharesBatches)
   const actions = await mapSliced(request.jobs, job =>
     builder.build(job, topics.get(job.topic) as TopicState),

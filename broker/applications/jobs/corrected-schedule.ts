@@ -20,8 +20,11 @@ export function delayedUntil(
   const { corrections } = clockGuard
   if (delay === undefined || delay.lsn > corrections.epoch) return dueAt
   const startedAt = corrections.correct(delay.time, delay.lsn)
-  // While log time was ahead, delays were counted on the system clock, which may have been right.
-  return startedAt < delay.time ? Math.min(dueAt, startedAt + delay.ms) : startedAt + delay.ms
+  const endsAt = startedAt + delay.ms
+  if (Math.abs(endsAt - dueAt) <= clockLeadMsMax) return dueAt
+  // Before a confirmation set log time back, delays were counted on the system clock, which may have been right.
+  const mayBeRight = startedAt < delay.time && corrections.all.at(-1)?.moves === undefined
+  return mayBeRight ? Math.min(dueAt, endsAt) : endsAt
 }
 
 /** Like {@link delayedUntil}, but also finds a repeating job whose next run was computed by a fast clock. */

@@ -85,7 +85,7 @@ function describeAll(view: JobView, topicId: number, ids: readonly string[]) {
   for (const id of ids) {
     if (bytes > responseBytes) break
     const row = view.row(topicId, id)
-    jobs.push(row === undefined ? null : describe(view, topicId, row))
+    jobs.push(row === undefined || view.isHeld(topicId, row) ? null : describe(view, topicId, row))
     bytes += row?.result?.length ?? 0
   }
   return { jobs, bytes }

@@ -89,7 +89,9 @@ export const jobs: Application = {
           name: 'job-correction',
           consequence: 'jobs that were scheduled while log time was ahead run late',
           intervalMs: 1000,
-          run: afterCorrection(context.broker, signal => scheduler.reschedule(signal)),
+          run: afterCorrection(context.broker, 'scheduleWait', signal =>
+            scheduler.reschedule(signal),
+          ),
         },
       ],
       findings: () => scheduler.timeZones.findings,

@@ -127,9 +127,9 @@ export function sweepDropped(context: ApplicationContext): (signal: AbortSignal)
   const { store } = broker.machineOf(jobState)
   let sweptAt = -Infinity
   return async signal => {
-    const { now } = broker
-    if (!broker.isOldest || broker.clockGuard.doubtMs > 0 || Math.abs(now - sweptAt) < recheckMs)
-      return
+    const { doubtMs, now, wait } = broker.clockGuard
+    const isPaused = doubtMs > 0 && wait.kind !== 'ahead'
+    if (!broker.isOldest || isPaused || Math.abs(now - sweptAt) < recheckMs) return
     const slicer = new TimeSlicer(broker.clock)
     for (const topicId of store.topicIds()) {
       const [topic, { unindexed = 0 }] = [broker.topicById(topicId), store.counters(topicId)]

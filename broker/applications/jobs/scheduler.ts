@@ -6,7 +6,6 @@
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
-import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import {
   type ApplicationContext,
@@ -22,20 +21,19 @@ import {
 } from '../../application-api.ts'
 import { batchJobsMax, JobBatch, proposeWithBatches, recordOf, rowsPerJob } from './batches.ts'
 import { correctedDueAt, delayedUntil } from './corrected-schedule.ts'
+import { DueSchedules } from './due-schedules.ts'
 import { nextRun } from './repeat.ts'
 import { timeMax } from './requests.ts'
 import type { DueJob } from './state/commands.ts'
-import type { JobStore, StoredRow } from './state/job-store.ts'
+import type { JobStore } from './state/job-store.ts'
 import { expiredRowsMax, jobState } from './state/machine.ts'
 import {
-  dueKey,
   nextCheckAt,
   type Owner,
   parseDueKey,
   recordBytes,
   type Schedule,
   type Slot,
-  sectionKey,
   sections,
   timeOfKey,
 } from './state/rows.ts'
@@ -60,8 +58,6 @@ const concurrentTopicsMax = 8
 const sleepMsMax = 1000
 /** Without a backlog, jobs that are due within this time share an entry. */
 const deliveryGapMs = 5
-/** Keeps a scan of the largest rows at a few MiB. */
-const scanRows = 32
 
 export class Scheduler {
   /** Seconds from each job's due time until its record was appended. */
@@ -70,6 +66,7 @@ export class Scheduler {
   readonly timeZones: TimeZoneCheck
   private readonly context: ApplicationContext
   private readonly store: JobStore
+  private readonly schedules: DueSchedules
   /** The wall-clock time until which `run` sleeps, and the controller that ends that early. */
   private sleep: { readonly until: number; readonly wake: AbortController } | undefined
   private readonly warnedAt = new Map<SkipReason, number>()
@@ -80,6 +77,7 @@ export class Scheduler {
     this.timeZones = new TimeZoneCheck(context.logger)
     this.context = context
     this.store = machine.store
+    this.schedules = new DueSchedules(broker, machine.store)
     this.store.listeners.add((_, key) => {
       const { sleep } = this
       if (sleep === undefined || key?.charCodeAt(0) !== sections.due) return
@@ -97,19 +95,24 @@ export class Scheduler {
     while (!signal.aborted && broker.clock.now() < endsAt) {
       const now = this.now
       const { due, nextAt } = broker.isOldest
-        ? this.findTopics(sections.due, now)
+        ? this.findTopics(now, id => this.schedules.nextTime(id, now + sleepMsMax))
         : { due: [], nextAt: Infinity }
       if (due.length > 0) await this.deliverRound(due, now, signal)
       else await this.sleepUntil(Math.min(nextAt, now + sleepMsMax), signal)
     }
   }
 
-  /** Deletes the expired rows. Like retention, it waits while the clock is suspect. */
+  /** Deletes the expired rows. */
   async expire(signal: AbortSignal): Promise<void> {
     const { broker } = this.context
     const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
-    if (!broker.isOldest || broker.clockGuard.doubtMs > 0) return
-    const { due } = this.findTopics(sections.expiry, broker.now)
+    const { doubtMs, now, wait } = broker.clockGuard
+    // Apply knows only of the wait after a jump.
+    if (!broker.isOldest || (doubtMs > 0 && wait.kind !== 'ahead')) return
+    const { lifecycle } = broker.machineOf(jobState)
+    const due = this.findTopics(now, id => this.store.firstTime(id, sections.expiry)).due.filter(
+      ({ id }) => lifecycle.findExpired(id, now, wait, 1).length > 0,
+    )
     await this.forEach(
       due,
       async ({ id: topicId }) => {
@@ -128,9 +131,10 @@ export class Scheduler {
   async reschedule(signal: AbortSignal): Promise<void> {
     const { broker } = this.context
     const slicer = new TimeSlicer(broker.clock)
-    for (const { id: topicId } of this.findTopics(sections.due, timeMax).due) {
+    const { due } = this.findTopics(timeMax, id => this.store.firstTime(id, sections.due))
+    for (const { id: topicId } of due) {
       const moves: Promise<unknown>[] = []
-      for (const [key, value] of this.dueRows(topicId, timeMax - 1)) {
+      for (const [key, value] of this.schedules.all(topicId, timeMax - 1)) {
         const slot = parseDueKey(key)
         const nextAt = correctedDueAt(broker, unpackTrusted(value) as Schedule, slot.dueAt)
         if (nextAt !== slot.dueAt) {
@@ -150,10 +154,8 @@ export class Scheduler {
   /** The age of the oldest job that is due, in ms. */
   get overdueMs(): number {
     const now = this.context.broker.clockGuard.time
-    let oldest = now
-    for (const { id } of this.findTopics(sections.due, now).due)
-      oldest = Math.min(oldest, this.store.firstTime(id, sections.due))
-    return now - oldest
+    const { nextAt } = this.findTopics(-1, id => this.schedules.nextTime(id, now))
+    return Math.max(0, now - nextAt)
   }
 
   /** A job is due by this broker's clock, unless that is far ahead of the other brokers'. */
@@ -162,14 +164,14 @@ export class Scheduler {
     return Math.min(time, expiryTime)
   }
 
-  private findTopics(section: typeof sections.due | typeof sections.expiry, now: number) {
+  private findTopics(now: number, firstTime: (topicId: number) => number) {
     const due: TopicState[] = []
     let nextAt = Infinity
     for (const id of this.store.topicIds()) {
       // A topic that is being restored cannot be written yet.
       const topic = this.context.broker.topicById(id)
       if (topic === undefined) continue
-      const time = this.store.firstTime(id, section)
+      const time = firstTime(id)
       if (time <= now) due.push(topic)
       else nextAt = Math.min(nextAt, time)
     }
@@ -195,7 +197,12 @@ export class Scheduler {
     const { broker } = this.context
     const wake = new AbortController()
     this.sleep = { until, wake }
-    await sleepUnless(broker.clock, Math.max(1, until - this.now), signal, wake.signal)
+    await sleepUnless(
+      broker.clock,
+      Math.min(sleepMsMax, Math.max(1, until - this.now)),
+      signal,
+      wake.signal,
+    )
     this.sleep = undefined
   }
 
@@ -208,7 +215,7 @@ export class Scheduler {
     const { clock } = this.context.broker
     const nextRoundAt = clock.now() + deliveryGapMs
     await this.forEach(topics, topic => this.deliver(topic), signal)
-    const hasBacklog = topics.some(({ id }) => this.store.firstTime(id, sections.due) <= dueBy)
+    const hasBacklog = topics.some(({ id }) => this.schedules.nextTime(id, dueBy) <= dueBy)
     const waitMs = nextRoundAt - clock.now()
     if (!hasBacklog && waitMs > 0) await sleepUnless(clock, waitMs, signal)
   }
@@ -219,7 +226,8 @@ export class Scheduler {
     const batch = new JobBatch(broker, new WritePolicy(this.context, topic), now)
     const slicer = new TimeSlicer(broker.clock)
     const planned: PlannedJob[] = []
-    for (const [key, value] of this.dueRows(topic.id, now)) {
+    const { epoch } = broker.clockGuard.corrections
+    for (const [key, value] of this.schedules.due(topic.id, now)) {
       const schedule = unpackTrusted(value) as Schedule
       const next = this.plan(topic, parseDueKey(key), schedule, now)
       if (!next.job.isSkipped && !batch.tryAppend(recordOf(schedule))) break
@@ -227,7 +235,7 @@ export class Scheduler {
       if (planned.push(next) === batchJobsMax) break
       if (schedule.repeat !== undefined && slicer.isOver) await slicer.next()
     }
-    if (planned.length === 0) return
+    if (planned.length === 0 || epoch !== broker.clockGuard.corrections.epoch) return
     const batches = batch.build()
     const jobs = planned.map(({ job }) => job)
     const decision = await proposeWithBatches(
@@ -244,16 +252,6 @@ export class Scheduler {
       if (!job.isSkipped) this.lateness.observe((appendedAt - job.dueAt) / 1000)
       if (skipped !== undefined)
         this.report(skipped, topic, { id: schedule.id, owner: schedule.owner?.name })
-    }
-  }
-
-  private *dueRows(topicId: number, now: number): Generator<StoredRow> {
-    const to = dueKey({ dueAt: now + 1, sequence: 0 })
-    for (let from: Uint8Array = sectionKey(sections.due); ; ) {
-      const rows = this.store.scan(topicId, { from, to }, scanRows)
-      yield* rows
-      if (rows.length < scanRows) return
-      from = keyAfter((rows.at(-1) as StoredRow)[0])
     }
   }
 

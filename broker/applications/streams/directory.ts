@@ -8,6 +8,7 @@ import {
   type TopicState,
   withoutStack,
 } from '../../application-api.ts'
+import { streamState } from './state/stream-machine.ts'
 import { streamKeys, streamStateOf } from './state/stream-topics.ts'
 
 /**
@@ -22,8 +23,14 @@ export async function currentStream(
   checkStreamName(streamNameOf(name))
   await broker.fresh()
   const topic = broker.managedTopic(name)
+  if (topic !== undefined && isHeld(broker, topic.id)) throw unknownStream(name)
   if (topic !== undefined && topic.id === (topicId ?? topic.id)) return topic
   throw unknownStream(name, topic !== undefined)
+}
+
+/** See {@link StreamMachine.isHeld}. */
+export function isHeld(broker: ApplicationContext['broker'], topicId: number): boolean {
+  return broker.machineOf(streamState).isHeld(topicId, broker.clockGuard.expiryTime)
 }
 
 export function unknownStream(topic: string, isRecreated = false): LogloomError {

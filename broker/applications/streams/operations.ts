@@ -21,7 +21,7 @@ import {
   topicRule,
 } from '../../application-api.ts'
 import { buildBatches, checkKeyBytes, checkValues, defaultContentType } from './content.ts'
-import { currentStream, streamClosed } from './directory.ts'
+import { currentStream, isHeld, streamClosed } from './directory.ts'
 import type { StreamExpiry } from './expiry.ts'
 import { findStreamIds } from './list.ts'
 import { mayAppend, mayCreate } from './permissions.ts'
@@ -232,7 +232,10 @@ const listOperation: ApplicationOperation<{ readonly prefix: string; readonly af
     const query = { prefix, after, limit: streamsPerPageMax + 1, mayDescribe }
     const ids = await findStreamIds(broker.managedTopics, broker.clock, query)
     const page = ids.slice(0, streamsPerPageMax)
-    const streams = page.flatMap(id => broker.topicById(id) ?? []).map(describeStream)
+    const streams = page
+      .filter(id => !isHeld(broker, id))
+      .flatMap(id => broker.topicById(id) ?? [])
+      .map(describeStream)
     return { streams, ...(ids.length > page.length && { after: page.at(-1) }) }
   },
 }

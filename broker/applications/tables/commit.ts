@@ -38,10 +38,8 @@ export const rowsPart: TransactionPart<TableCommitRequest> = {
   async prepare(context, request) {
     if (!request.tables.every(element => isKnown(context, element))) await context.broker.fresh()
     const topics = request.tables.map(element => topicOf(context, element))
-    const conditions = conditionsFor(request, topics)
-    if (conditions !== undefined) {
-      await new UnexpiredRows(context.broker).deleteCovered(conditions.tables)
-    }
+    const given = conditionsFor(request, topics)
+    const conditions = given && (await new UnexpiredRows(context.broker).prepare(given))
     return prepare(context, request, topics, conditions)
   },
   readOnly: {

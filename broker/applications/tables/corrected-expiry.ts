@@ -12,11 +12,15 @@ import {
 } from '../../application-api.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
+import { findEntry } from './held-rows.ts'
 import { tryPropose } from './repair.ts'
 import type { RowHead } from './state/row-format.ts'
 import { tableState } from './state/table-machine.ts'
 
 const pageRows = 100
+
+/** With `isRelative`, the expiry time is known to come from a TTL. */
+type CorrectedRow = RowHead & { readonly isRelative?: boolean }
 
 /** Puts the overdue rows again whose corrected expiry time has not come yet. @returns the others */
 export async function postponeExpiry(
@@ -45,7 +49,7 @@ export function expiryCorrectionTask(broker: ApplicationBroker): Task {
     name: 'row-expiry-correction',
     consequence: 'rows that were written while log time was ahead expire late',
     intervalMs: 1000,
-    run: afterCorrection(broker, async signal => {
+    run: afterCorrection(broker, 'wait', async signal => {
       for (const topicId of machine.expiringTables()) {
         for (let from: Uint8Array = new Uint8Array(); broker.topicById(topicId) !== undefined; ) {
           const rows = machine.heads(topicId, { from }, pageRows)
@@ -65,60 +69,65 @@ async function correctRows(
   broker: ApplicationBroker,
   topicId: number,
   rows: readonly RowHead[],
-): Promise<readonly RowHead[]> {
-  const corrected: RowHead[] = []
+): Promise<readonly CorrectedRow[]> {
+  const corrected: CorrectedRow[] = []
   for (const row of rows) {
     const { expiresAt, revision } = row
     if (expiresAt === undefined) corrected.push(row)
     else
       corrected.push({
         ...row,
-        expiresAt: await correctExpiry(broker, topicId, revision, expiresAt),
+        ...(await correctExpiry(broker, topicId, revision, expiresAt)),
       })
   }
   return corrected
 }
 
-/** `expiresAt` is that of the record at `offset`. */
+/** `expiresAt` is that of the record at `offset`. @returns undefined if it is right */
 async function correctExpiry(
   broker: ApplicationBroker,
   topicId: number,
   offset: number,
   expiresAt: number,
-): Promise<number> {
-  const { corrections } = broker.clockGuard
-  const partition = broker.topicById(topicId)?.partitions[0]
-  if (partition === undefined || offset < partition.start) return expiresAt
-  const [entry] = broker.entriesFrom(partition, offset)
-  if (entry === undefined || entry.base > offset) return expiresAt
+): Promise<{ readonly expiresAt: number; readonly isRelative: boolean } | undefined> {
+  const { corrections, toleranceMs } = broker.clockGuard
+  const entry = findEntry(broker, topicId, offset)
+  if (entry === undefined) return undefined
   const { effectLsn, timestamp } = entry
   // The write may have been in flight during the previous correction.
   const previous = corrections.all.findLast(each => each.lsn < effectLsn && isStep(each))
   const isRecent = previous !== undefined && timestamp <= previous.to + clockLeadMsMax
   const wasRight = corrections.correct(timestamp, effectLsn) === timestamp
-  if (wasRight && !isRecent) return expiresAt
+  if (wasRight && !isRecent) return undefined
   const [item] = (await readPage(broker, { topicId, partition: 0, from: offset, bytesMax: 1 }))
     .items
-  if (item?.kind !== 'batch') return expiresAt
+  if (item?.kind !== 'batch') return undefined
   const { baseTimestamp } = readStoredHeader(item.batch)
-  const isStale = isRecent && Math.abs(baseTimestamp - timestamp) > clockLeadMsMax
-  if (wasRight && !isStale) return expiresAt
+  const isNear = (time: number, ms: number): boolean => Math.abs(baseTimestamp - time) <= ms
+  const isStale =
+    isRecent && !isNear(timestamp, clockLeadMsMax) && isNear(previous.from, clockLeadMsMax)
+  // A client whose clock differed from log time has not shared its error.
+  if (!isStale && (wasRight || !isNear(timestamp, toleranceMs))) return undefined
   const ttlMs = expiresAt - baseTimestamp
   const corrected = corrections.correct(baseTimestamp, isStale ? previous.lsn : effectLsn) + ttlMs
   // Any other distance may be that of a fixed time in a record which the broker has stamped.
-  return ttlMs % 1000 === 0 ? corrected : Math.max(corrected, expiresAt)
+  const isRelative = ttlMs > 0 && ttlMs % 1000 === 0
+  return { expiresAt: isRelative ? corrected : Math.max(corrected, expiresAt), isRelative }
 }
 
 /** Does nothing if the row has changed, or already has this expiry time. */
 async function putAgain(
   broker: ApplicationBroker,
   topicId: number,
-  { key, revision, expiresAt }: RowHead,
+  { key, revision, expiresAt, isRelative }: CorrectedRow,
   signal?: AbortSignal,
 ): Promise<void> {
   if (expiresAt === undefined) return
   const row = broker.machineOf(tableState).get(topicId, key)
   if (row?.revision !== revision || row.expiresAt === expiresAt) return
-  const batch = tableBatch(topicId, [{ ...row, expiresAt: Math.max(0, expiresAt) }], broker.now)
+  // The TTL stays one of whole seconds, so that a later correction can shorten it.
+  const { now } = broker
+  const timestamp = isRelative ? expiresAt - Math.ceil((expiresAt - now) / 1000) * 1000 : now
+  const batch = tableBatch(topicId, [{ ...row, expiresAt: Math.max(0, expiresAt) }], timestamp)
   await tryPropose(broker, replaceRows([row], batch), signal)
 }

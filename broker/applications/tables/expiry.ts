@@ -4,18 +4,22 @@
 
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import {
   type ApplicationBroker,
   appendRecords,
+  clockLeadMsMax,
   rejectionError,
   type Task,
+  unverifiedMs,
 } from '../../application-api.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { postponeExpiry } from './corrected-expiry.ts'
+import { isHeld } from './held-rows.ts'
 import type { RowHead } from './state/row-format.ts'
-import { tableState } from './state/table-machine.ts'
+import { type ExpiryCursor, tableState } from './state/table-machine.ts'
 
 /** Per command. Even the longest keys then fit into one batch. */
 const expiryRowsMax = 500
@@ -29,6 +33,7 @@ const deletions = new WeakMap<ApplicationBroker, Map<string, Promise<void>>>()
 export const expiredRows = new WeakMap<ApplicationBroker, number>()
 
 export function rowExpiryTask(broker: BrokerCore): Task {
+  const cursors = new Map<string, ExpiryCursor>()
   return {
     name: 'row-expiry',
     consequence: 'expired rows are deleted only when they are read',
@@ -36,7 +41,7 @@ export function rowExpiryTask(broker: BrokerCore): Task {
     run: async signal => {
       let hasMore = true
       try {
-        while (hasMore && broker.isOldest && !signal.aborted) hasMore = await sweep(broker)
+        while (hasMore && broker.isOldest && !signal.aborted) hasMore = await sweep(broker, cursors)
       } catch (error) {
         // Backpressure is not a failure: the next run continues.
         if ((error as LogloomError).code !== 'THROTTLED') throw error
@@ -45,20 +50,44 @@ export function rowExpiryTask(broker: BrokerCore): Task {
   }
 }
 
-/** Deletes one batch from each table, so that none waits for another's backlog. @returns whether there may be more */
-async function sweep(broker: BrokerCore): Promise<boolean> {
+/**
+ * Deletes one batch from each table, so that none waits for another's backlog. After a jump of the clock, `cursors`
+ * get it past the rows that are held.
+ * @returns whether there may be more
+ */
+async function sweep(broker: BrokerCore, cursors: Map<string, ExpiryCursor>): Promise<boolean> {
   const machine = broker.machineOf(tableState)
   const slicer = new TimeSlicer(broker.clock, scanLimits)
-  // Like retention, TTLs wait while the clock is suspect. Leases do not depend on it.
-  const now = broker.doubtMs > 0 ? -1 : broker.clockGuard.expiryTime
   let hasMore = false
   await forEachConcurrentDrained([...machine.expiringTables()], concurrentTablesMax, async id => {
     if (slicer.step(tableCost)) await slicer.next()
     // A table that is being restored cannot be written yet.
     if (broker.topicById(id) === undefined) return
-    const rows = machine.overdue(id, now, expiryRowsMax)
+    const { expiryTime: now, wait } = broker.clockGuard
+    // Without a recorded jump, a doubt pauses all TTLs. Leases do not depend on the clock.
+    const isPaused = wait.kind !== 'ahead' && broker.doubtMs > 0
+    const rows = machine.overdue(id, isPaused ? -1 : now - unverifiedMs(wait), expiryRowsMax)
     hasMore ||= rows.length === expiryRowsMax
-    await deleteOverdue(broker, id, rows)
+    if (wait.kind !== 'ahead') {
+      cursors.clear()
+      return deleteOverdue(broker, id, rows)
+    }
+    const name = `${id}/${wait.since}`
+    const start = cursors.get(name) ?? { expiresAt: wait.resumedAt }
+    const recent = machine.expired(id, start, now, expiryRowsMax)
+    await deleteOverdue(broker, id, [
+      ...rows,
+      ...recent.filter(row => !isHeld(broker, id, row, { now, wait })),
+    ])
+    const last = recent[expiryRowsMax - 1]
+    if (last !== undefined) {
+      cursors.set(name, { expiresAt: last.expiresAt ?? now, key: keyAfter(last.key) })
+      hasMore = true
+      await slicer.next()
+    } else if (start.expiresAt < now - clockLeadMsMax) {
+      // A write that is in flight can still add a row that has just expired.
+      cursors.set(name, { expiresAt: now - clockLeadMsMax })
+    }
   })
   return hasMore
 }

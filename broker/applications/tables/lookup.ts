@@ -52,6 +52,7 @@ export async function lookup(
   checkListLimit(limit, pageRowsMax, 'pageRowsMax')
   if (key === undefined) checkRange(range)
   else checkKey(key)
+  if (broker.clockGuard.status.kind === 'jumped') await broker.clockGuard.check()
   await broker.fresh()
   const bytesMax = key === undefined ? pageBytesMax : rowKeyBytesMax + rowValueBytesMax
   const reservation = caller.output.reserve(call, bytesMax)
@@ -64,6 +65,7 @@ export async function lookup(
   const unexpired = new UnexpiredRows(broker)
   const read = (keys: KeyRange): Page | undefined =>
     unexpired.filter(
+      topic.id,
       key === undefined
         ? machine.range(topic.id, keys, {
             reverse,

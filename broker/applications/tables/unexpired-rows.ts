@@ -1,38 +1,49 @@
 // Keeps overdue rows from requests. A request deletes those that it meets and waits for that, so a row that one client
 // has found missing is gone for all readers and watchers, whatever the clocks of their brokers say. The deletion needs
-// none of the caller's permissions or quota. A read-only broker cannot delete, so it skips such rows.
+// none of the caller's permissions or quota. A request only skips the rows that must stay: on a read-only broker, and
+// those that are held after a jump of the clock (held-rows.ts).
 
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type KeyRange, keyAfter, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
-import type { ApplicationBroker, Rejection } from '../../application-api.ts'
+import type { ApplicationBroker, ClockWait, Rejection } from '../../application-api.ts'
 import { deleteOverdue } from './expiry.ts'
-import { type Check, type Conditions, holds, type TableChecks } from './state/conditions.ts'
+import { isHeld } from './held-rows.ts'
+import {
+  type Check,
+  type Conditions,
+  checkedRows,
+  holds,
+  type TableChecks,
+} from './state/conditions.ts'
 import type { RowHead } from './state/row-format.ts'
 import { type Page, type Row, type TableMachine, tableState } from './state/table-machine.ts'
 
 /** How long one request waits for deletions. Its retry continues where it stopped. */
 const expiryWaitMsMax = 10_000
-const { pageRowsMax } = tableLimits
+const { commitCheckedRowsMax, pageRowsMax } = tableLimits
+const noRevision = -1
 
 /** One request's view of the tables. Its time is fixed, so rows that keep expiring cannot hold it up. */
 export class UnexpiredRows {
   private readonly broker: ApplicationBroker
   private readonly machine: TableMachine
   private readonly now: number
+  private readonly wait: ClockWait
   private readonly deadline: number
 
   constructor(broker: ApplicationBroker) {
     this.broker = broker
     this.machine = broker.machineOf(tableState)
     this.now = broker.clockGuard.expiryTime
+    this.wait = broker.clockGuard.wait
     this.deadline = broker.clock.now() + expiryWaitMsMax
   }
 
   /** The page as the client may see it, or undefined if it must be read again after {@link advance}. */
-  filter(page: Page): Page | undefined {
+  filter(topicId: number, page: Page): Page | undefined {
     if (!page.rows.some(this.isOverdue)) return page
-    if (!this.broker.isReadOnly) return undefined
+    if (this.deletable(topicId, page.rows).length > 0) return undefined
     const rows = page.rows.filter(row => !this.isOverdue(row))
     return rows.length === 0 && page.more ? undefined : { rows, more: page.more }
   }
@@ -40,8 +51,9 @@ export class UnexpiredRows {
   /** Gets past the overdue rows at the start of a scan. @returns the range to read again @throws THROTTLED */
   async advance(topicId: number, range: KeyRange, reverse: boolean): Promise<KeyRange> {
     const rows = this.machine.heads(topicId, range, pageRowsMax, reverse)
-    if (!this.broker.isReadOnly) {
-      await this.delete(topicId, rows.filter(this.isOverdue))
+    const deletable = this.deletable(topicId, rows)
+    if (deletable.length > 0) {
+      await this.delete(topicId, deletable)
       return range
     }
     await this.broker.clock.sleep(0)
@@ -50,8 +62,42 @@ export class UnexpiredRows {
     return reverse ? { from: range.from, to: key } : { from: keyAfter(key), to: range.to }
   }
 
-  /** Deletes the overdue rows that checks cover, which would fail them. @throws THROTTLED */
-  async deleteCovered(tables: readonly TableChecks[]): Promise<void> {
+  /** Returns conditions for apply that hold if these hold without the overdue rows. @throws THROTTLED, LIMIT_EXCEEDED */
+  async prepare(conditions: Conditions): Promise<Conditions> {
+    await this.deleteCovered(conditions.tables)
+    if (this.wait.kind !== 'ahead') return conditions
+    let hasHeld = false
+    const tables = conditions.tables.map(({ topicId, checks }) => ({
+      topicId,
+      checks: checks.map(check => {
+        if (!this.machine.covered(topicId, check).some(this.isOverdue)) return check
+        hasHeld = true
+        return this.checkStored(topicId, check)
+      }),
+    }))
+    if (!hasHeld) return conditions
+    const stored: Conditions = { ...conditions, tables, ignoresExpiry: true }
+    if (checkedRows(stored) > commitCheckedRowsMax) throw tooManyHeld()
+    return stored
+  }
+
+  /** Translates a check of the visible rows to one of the stored rows. */
+  private checkStored(topicId: number, check: Check): Check {
+    const range = 'key' in check ? rangeOfKey(check.key) : check
+    const rows = this.machine.heads(topicId, range, commitCheckedRowsMax + 1)
+    if (rows.length > commitCheckedRowsMax) throw tooManyHeld()
+    const isTrue = holds(
+      check,
+      rows.filter(row => !this.isOverdue(row)),
+    )
+    const newest = isTrue ? Math.max(...rows.map(({ revision }) => revision)) : noRevision
+    return 'key' in check
+      ? { ...check, revision: newest }
+      : { ...check, count: rows.length, newest }
+  }
+
+  /** Deletes the overdue rows that checks cover, which would fail them. */
+  private async deleteCovered(tables: readonly TableChecks[]): Promise<void> {
     const { broker, machine } = this
     const expiring = tables.filter(({ topicId }) => machine.stats(topicId).expiring > 0)
     // A lease may have ended on another broker. Only a commit that would otherwise fail pays for catching up.
@@ -59,7 +105,10 @@ export class UnexpiredRows {
       checks.some(check => !holds(check, machine.covered(topicId, check)))
     if (expiring.some(wouldFail)) await broker.fresh()
     for (const { topicId, checks } of expiring) {
-      const rows = checks.flatMap(check => machine.covered(topicId, check)).filter(this.isOverdue)
+      const rows = this.deletable(
+        topicId,
+        checks.flatMap(check => machine.covered(topicId, check)),
+      )
       if (rows.length > 0) await this.delete(topicId, rows)
     }
   }
@@ -69,7 +118,7 @@ export class UnexpiredRows {
     const { broker, machine, now } = this
     if (!broker.isReadOnly) {
       await this.deleteCovered(conditions.tables)
-      return machine.test(conditions, now)
+      if (this.wait.kind !== 'ahead') return machine.test(conditions, now)
     }
     const live = new Map<Check, readonly RowHead[]>()
     for (const { topicId, checks } of conditions.tables)
@@ -93,6 +142,12 @@ export class UnexpiredRows {
   private readonly isOverdue = (row: Row | RowHead): boolean =>
     this.machine.isOverdue(row, this.now)
 
+  private deletable<R extends Row | RowHead>(topicId: number, rows: readonly R[]): readonly R[] {
+    const { broker, now, wait } = this
+    if (broker.isReadOnly) return []
+    return rows.filter(row => this.isOverdue(row) && !isHeld(broker, topicId, row, { now, wait }))
+  }
+
   private async delete(topicId: number, rows: readonly RowHead[]): Promise<void> {
     const { clock } = this.broker
     const leftMs = this.deadline - clock.now()
@@ -103,4 +158,14 @@ export class UnexpiredRows {
     if (leftMs <= 0) throttle()
     await withTimeout(clock, leftMs, deleteOverdue(this.broker, topicId, rows), throttle)
   }
+}
+
+function tooManyHeld(): LogloomError {
+  return new LogloomError(
+    'LIMIT_EXCEEDED',
+    `with the expired rows that are kept after a jump of the clock, the commit checks more than ` +
+      `${commitCheckedRowsMax} rows (commitCheckedRowsMax)`,
+    { limit: commitCheckedRowsMax },
+    { hint: 'check a smaller range or, if the clock is right, run `logloom log confirm-time`' },
+  )
 }

@@ -1,20 +1,28 @@
+import { deletionWaitMs } from '../../state/time/clock-wait.ts'
+import { hasMovedTimes } from '../../state/time/corrections.ts'
 import type { ClockGuard } from './clock-guard.ts'
 
 type Task = (signal: AbortSignal) => Promise<void>
 
 /**
- * Returns a periodic task that runs `scan` on the maintenance leader, once after each correction of log time. A new
- * process repeats the scan while deadlines of the previous time may lie ahead, because the last one may have failed.
+ * Returns a periodic task that runs `scan` on the maintenance leader, once after each correction of log time. After a
+ * jump back, it runs when `wait` has ended. A new process repeats a recent scan, because the last one may have failed.
  */
 export function afterCorrection(
   broker: { readonly clockGuard: ClockGuard; readonly isOldest: boolean },
+  wait: 'wait' | 'scheduleWait',
   scan: Task,
 ): Task {
-  const { corrections, now } = broker.clockGuard
-  let scannedEpoch = corrections.all.some(({ from }) => from > now) ? 0 : corrections.epoch
+  const { clockGuard } = broker
+  const { corrections, now } = clockGuard
+  const isRecent = corrections.all.some(
+    each => hasMovedTimes(each) && now < Math.max(each.from, each.to) + deletionWaitMs,
+  )
+  let scannedEpoch = isRecent ? 0 : corrections.epoch
   return async signal => {
     const { epoch } = corrections
-    if (!broker.isOldest || epoch === scannedEpoch || broker.clockGuard.isLogAhead) return
+    if (!broker.isOldest || epoch === scannedEpoch) return
+    if (clockGuard.isLogAhead || clockGuard[wait].kind === 'behind') return
     await scan(signal)
     scannedEpoch = epoch
   }

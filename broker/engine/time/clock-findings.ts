@@ -3,9 +3,8 @@
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
 import { type Finding, finding } from '../../host/health.ts'
+import { deletionWaitMs, scheduleWaitMs } from '../../state/time/clock-wait.ts'
 import type { ClockGuard } from './clock-guard.ts'
-
-const command = '`logloom log confirm-time`'
 
 /** `canConfirm` is false if this broker would reject that command. */
 export function clockFindings(
@@ -13,26 +12,45 @@ export function clockFindings(
   clock: Clock,
   canConfirm: boolean,
 ): readonly Finding[] {
-  const { doubtMs, hasTrustedPeer, isDoubted, isLogAhead, now } = guard
-  if (!isDoubted) {
-    const pause = `retention ignores the downtime before this boot for ${Math.ceil(doubtMs / 60_000)} more min`
-    return doubtMs === 0
-      ? []
-      : [finding('CLOCK_JUMP_WAIT', `${pause}, in case the clock is wrong: ${command} ends that`)]
-  }
+  const { isLogAhead, now, status } = guard
   const [system, used] = [formatIsoSeconds(clock.wall()), formatIsoSeconds(now)]
   const where = canConfirm ? '' : ' on a writable broker, once all nodes are upgraded'
-  const remedy = `correct this machine's clock or, if ${system} is right, run ${command}${where}`
-  if (isLogAhead) {
+  const confirm = `run \`logloom log confirm-time\`${where}`
+  const remedy = `correct this machine's clock or, if ${system} is right, ${confirm}`
+  if (status.kind === 'overruled') {
+    const text = `correct this machine's clock, which shows ${system}: the broker uses ${used}, like the other brokers`
+    return [finding('CLOCK_OVERRULED', text)]
+  }
+  if (status.kind === 'undecided') {
+    const cause = 'until all nodes are upgraded and most of their clocks agree'
+    return [finding('CLOCK_UNDECIDED', `${remedy}: the broker uses ${used} ${cause}`)]
+  }
+  if (isLogAhead && status.kind === 'following' && now - clock.wall() > guard.toleranceMs) {
     return [
-      finding(
-        'CLOCK_BEHIND_LOG',
-        `${remedy}: log time is ahead, at ${used}, so expiry and schedules are late`,
-      ),
+      finding('CLOCK_BEHIND_LOG', `${remedy}: log time is ahead, at ${used}, so expiry is late`),
     ]
   }
-  const source = hasTrustedPeer
-    ? "the other brokers' clocks"
-    : 'the time that has elapsed while a broker was running'
-  return [finding('CLOCK_OVERRULED', `${remedy}: the broker uses ${used}, based on ${source}`)]
+  const wait = describeWait(guard)
+  if (wait === undefined) return []
+  const text = `check that the clock is right, at ${system}: ${wait}; to end the wait now, ${confirm}`
+  return [finding('CLOCK_JUMP_WAIT', text)]
+}
+
+function describeWait(guard: ClockGuard): string | undefined {
+  const { downtime, isLogAhead, now, scheduleWait, status, wait } = guard
+  if (status.kind === 'jumped') return `it has jumped from ${formatIsoSeconds(now)}`
+  if (isLogAhead) return `log time is ahead, at ${formatIsoSeconds(now)}, and runs at half speed`
+  const schedules =
+    scheduleWait.kind === 'none'
+      ? ''
+      : `, and older schedules until ${formatIsoSeconds(scheduleWait.since + scheduleWaitMs)}`
+  if (wait.kind === 'behind') {
+    const [from, until] = [now + wait.ms, wait.since + deletionWaitMs].map(each =>
+      formatIsoSeconds(each),
+    )
+    return `without its jump back it would be ${from}, so older TTLs are kept until ${until}${schedules}`
+  }
+  if (downtime === undefined) return undefined
+  const [from, until] = [now - downtime.ms, downtime.until].map(each => formatIsoSeconds(each))
+  return `without downtime or a jump it would be ${from}, so deletion by age waits until ${until}${schedules}`
 }

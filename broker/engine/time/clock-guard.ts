@@ -1,84 +1,111 @@
-// Decides which time a broker uses, and when it doubts the system clock (docs/adr/0017-doubted-clocks.md).
+// A broker's time, and the commands that make log time follow the system clock (docs/adr/0017-doubted-clocks.md).
 //
-// A starting broker takes the time from the running brokers, or else from the machine's uptime. After a reboot it has
-// neither, and knows only the earliest possible time: log time. It then accepts a clock that a few days of downtime
-// explain, and otherwise continues from log time until the clock is corrected or confirmed.
+//   time         new schedules: the system clock, unless the other nodes overrule it
+//   now          new timestamps and TTLs: the same, but never before log time
+//   expiryTime   what has expired for a read: the same, but one fast clock in a cluster moves it only a little
+//   clientTime   tokens, which other programs check by their own clocks
+//   wait         what has expired, but is not deleted or delivered yet
+//
+// The getters have no effects. Only `start`, `stamp`, `onApplied` and `check` change the state.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
+import { assert } from '../../../wire/assert.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { formatIsoSeconds } from '../../../wire/text/iso-time.ts'
-import type { ClockState } from '../../host/boot-clock.ts'
+import type { ClockState, ClockStore } from '../../host/boot-clock.ts'
 import type { Command, Decision } from '../../state/commands.ts'
-import { longRunLevel } from '../../state/feature-level.ts'
-import { noStamp, type Session } from '../../state/sessions.ts'
-import type { StateMachine } from '../../state/state-machine.ts'
-import type { CorrectTime, Downtime, ReportClock } from '../../state/time/commands.ts'
+import { clockJumpsLevel, longRunLevel } from '../../state/feature-level.ts'
+import { noStamp } from '../../state/sessions.ts'
+import {
+  type ClockWait,
+  deletionWaitMs,
+  findWait,
+  isProvisional,
+  scheduleWaitMs,
+} from '../../state/time/clock-wait.ts'
+import type {
+  CorrectTime,
+  Jump,
+  ReportClock,
+  UnverifiedDowntime,
+} from '../../state/time/commands.ts'
 import { clockLeadMsMax, type TimeCorrections } from '../../state/time/corrections.ts'
-import { type ClockReading, lowerMedian, type PeerClock } from './peer-clock.ts'
+import { type ClockStatus, following, nextClockStatus } from './clock-status.ts'
+import { OtherClocks, type OtherClocksOptions } from './other-clocks.ts'
+import { type ClockReading, lowerMedian } from './peer-clock.ts'
 import { WallClock } from './wall-clock.ts'
 
-export interface ClockGuardOptions {
+export interface ClockGuardOptions extends OtherClocksOptions {
   readonly clock: Clock
-  readonly machine: StateMachine
+  readonly store: ClockStore | undefined
   readonly jumpMaxMs: number
-  /** Undefined if other brokers share the log, and their clocks cannot be read. */
-  readonly peers: (() => readonly PeerClock[]) | undefined
-  readonly session: () => Session | undefined
+  /** The feature level that the log has, or that the next `open` finalizes. */
+  readonly reachableLevel: () => number
   readonly propose: (command: Command) => Promise<Decision>
-}
-
-/** The time since a reboot, while nothing has confirmed it. */
-interface Unverified {
-  /** Log time at the reboot. */
-  readonly since: number
-  /** Added to the monotonic clock, it gives the time if there was no downtime. */
-  readonly earliestOffset: number
-  /** The monotonic time from which a trusted clock counts as verified. */
-  readonly until: number
 }
 
 /** How often {@link ClockGuard.check} must be called. */
 export const clockCheckMs = 1000
-/** A long weekend. */
-const downtimeMsMax = 4 * 86_400_000
-/** Long enough for NTP or an operator to correct the clock after a reboot. */
-const unverifiedMs = 3_600_000
 /** Smaller differences from log time are clock skew. */
 export const skewMsMax = 60_000
-/** An idle log gets an entry this often, so that a reboot does not take idle time for downtime. */
+/** An idle log gets an entry this often, so that a broker without a directory takes little idle time for downtime. */
 export const idleStampMs = 6 * 3_600_000
+/** Before `clockJumpsLevel`, a broker accepts a limited downtime, which retention ignores for a while. */
+const legacy = { downtimeMsMax: 4 * 86_400_000, waitMs: 3_600_000 }
 
 export class ClockGuard {
+  /** A larger difference between two times is a jump. */
+  readonly toleranceMs: number
   private readonly options: ClockGuardOptions
   private readonly wall: WallClock
-  private unverified: Unverified | undefined
-  /** Log time when this broker began to doubt its clock. */
-  private doubtedAfter: number | undefined
-  /** The epoch of the wall clock; undefined until {@link start}. */
+  private readonly others: OtherClocks
+  private lastStatus = following
+  /** The epoch of the wall clock. It stays undefined on a read-only broker, which uses the system clock. */
   private epoch: number | undefined
+  /** The machine has rebooted, and its clock has not agreed with log time since. */
+  private isRebooted = false
+  private legacyDowntime: UnverifiedDowntime | undefined
+  private checking: Promise<void> | undefined
 
   constructor(options: ClockGuardOptions) {
     this.options = options
-    this.wall = new WallClock(options.clock, options.jumpMaxMs)
+    this.toleranceMs = Math.max(options.jumpMaxMs, 2 * clockLeadMsMax)
+    this.wall = new WallClock(options.clock, this.toleranceMs)
+    this.others = new OtherClocks(options, this.toleranceMs)
   }
 
-  /** Sets the time after the replay. `saved` is from an earlier process since the machine's boot. */
+  /** Continues from the latest time that is known to have passed. `saved` is from an earlier process. */
   start(saved: ClockState | undefined): void {
-    const { clock, machine } = this.options
+    const { clock, machine, reachableLevel, source } = this.options
     const { logTime } = machine
+    const system = Math.floor(clock.wall())
     this.epoch = this.corrections.epoch
-    const known = (saved?.epoch ?? this.epoch) === this.epoch ? saved : undefined
-    const running = lowerMedian(this.readings().map(({ time }) => time))
-    const rebooted = { since: logTime, earliest: logTime, remainingMs: unverifiedMs }
-    const isOver = known?.isTrusted === true && (known.unverified?.remainingMs ?? 0) <= 0
-    const own = (known ?? running) === undefined ? rebooted : known?.unverified
-    const logged = this.loggedPeriod(running ?? known?.time ?? clock.wall())
-    if (logTime > 0) this.setUnverified(logged ?? (isOver ? undefined : own))
-    this.wall.set(
-      running ??
-        known?.time ??
-        lowerMedian(this.plausibleClocks()) ??
-        Math.min(clock.wall(), logTime),
+    this.others.ignoreStamps()
+    const own = (saved?.epoch ?? this.epoch) === this.epoch ? saved : undefined
+    const running = lowerMedian(this.others.brokerTimes)
+    const known = running ?? (logTime === 0 ? system : Math.max(logTime, own?.time ?? 0))
+    this.isRebooted = logTime > 0 && running === undefined && (own?.isRebooted ?? own === undefined)
+    const ms = system - known
+    const isLegacy = this.isRebooted && reachableLevel() < clockJumpsLevel
+    const isPlausible = ms > this.toleranceMs && ms <= legacy.downtimeMsMax
+    if (isLegacy && isPlausible && (!source || this.others.isMajority(system, known))) {
+      this.legacyDowntime = { after: logTime, ms: Math.ceil(ms), until: system + legacy.waitMs }
+    }
+    this.wall.set(this.legacyDowntime === undefined ? known : system)
+    this.lastStatus = { kind: 'undecided', after: machine.time.doubtedAfter ?? logTime }
+  }
+
+  get status(): ClockStatus {
+    const { clock, machine } = this.options
+    const disagrees = this.epoch !== undefined && this.wall.distrusted
+    return nextClockStatus(
+      this.lastStatus,
+      disagrees && {
+        logTime: machine.logTime,
+        hasMajority: this.others.isMajority(clock.wall(), this.time),
+        hasTrustedPeer: this.hasTrustedPeer,
+        isSupported: machine.level >= clockJumpsLevel,
+      },
     )
   }
 
@@ -86,101 +113,103 @@ export class ClockGuard {
     return this.options.machine.time.corrections
   }
 
-  /** The broker's own time, ms since the epoch. It follows the system clock unless that is doubted. */
   get time(): number {
-    const { wall } = this
-    const { clock, machine } = this.options
-    let time = wall.now()
-    // The other brokers have continued while this machine was suspended, or are too old to doubt their clocks.
-    const isOvertaken = wall.distrusted && time < machine.logTime - clockLeadMsMax
-    if (isOvertaken && (this.hasTrustedPeer || machine.level < longRunLevel)) {
-      time = wall.set(Math.min(machine.logTime, Math.max(time, clock.wall())))
-    }
-    const isDoubted = wall.distrusted || this.isBehindLog(time)
-    this.doubtedAfter = isDoubted ? (this.doubtedAfter ?? machine.logTime) : undefined
-    return time
+    return this.epoch === undefined ? Math.floor(this.options.clock.wall()) : this.wall.now()
   }
 
-  /** Log time, or the broker's time if that is ahead. Log time alone stops when there are no writes. */
   get now(): number {
     const { time } = this
     const { logTime } = this.options.machine
-    return this.isBehindLog(time) ? this.wall.stamp(logTime) : Math.max(time, logTime)
+    return logTime - time > skewMsMax ? this.wall.stampAt(logTime) : Math.max(time, logTime)
   }
 
-  /** Deadlines up to this time have passed. One fast clock among several moves it by `clockLeadMsMax` at most. */
   get expiryTime(): number {
     const { logTime, sessions } = this.options.machine
     const { time } = this
-    if (this.isBehindLog(time)) return time
+    if (this.isLogAhead) return Math.min(time, Math.floor(this.clientTime))
     const isShared = sessions.live.size > 1 && this.epoch !== undefined
     return Math.max(logTime, isShared ? Math.min(time, logTime + clockLeadMsMax) : time)
   }
 
-  /** The best estimate of the clients' clocks: the system clock, unless other brokers show that it is wrong. */
   get clientTime(): number {
-    const isWrong = this.doubtedAfter !== undefined && this.hasTrustedPeer
-    return isWrong ? this.time : this.options.clock.wall()
+    return this.status.kind === 'overruled' ? this.time : this.options.clock.wall()
+  }
+
+  /** The wait of deletion by age. */
+  get wait(): ClockWait {
+    return findWait(this.options.machine.time.history, this.expiryTime)
+  }
+
+  /** The wait of the schedules from before a jump. */
+  get scheduleWait(): ClockWait {
+    return findWait(this.options.machine.time.history, this.expiryTime, scheduleWaitMs)
   }
 
   /** Either log time or the system clock is wrong, so nothing may expire by log time. */
   get isLogAhead(): boolean {
-    return this.isBehindLog(this.time)
+    const { clock, machine } = this.options
+    if (machine.logTime - clock.wall() <= skewMsMax) return false
+    const isBehind = this.status !== following || machine.logTime - this.time > skewMsMax
+    return isBehind && !this.hasTrustedPeer
+  }
+
+  get isDoubted(): boolean {
+    return this.status !== following || this.isLogAhead
+  }
+
+  /** Whether another broker trusts its clock. */
+  get hasTrustedPeer(): boolean {
+    return this.others.hasTrusted
   }
 
   /** Whether a correction may follow that changes the times which are taken now. */
   get isProvisional(): boolean {
-    return (this.unverified ?? this.loggedPeriod(this.time)) !== undefined || this.isDoubted
+    return this.isDoubted || isProvisional(this.options.machine.time.history, this.now)
   }
 
-  /** The part of log time that may not have passed, and does not count toward the age of records. */
-  get downtime(): Downtime | undefined {
-    const { now, earliest, unverified } = this
-    if (this.isLogAhead)
-      return { after: Number.MAX_SAFE_INTEGER, ms: now - this.time + clockLeadMsMax }
-    if (unverified === undefined || now - earliest <= this.options.jumpMaxMs) return undefined
-    return { after: unverified.since, ms: Math.ceil(now - earliest) }
+  /** The part of log time that may not have passed. It does not count toward the age of records until `until`. */
+  get downtime(): UnverifiedDowntime | undefined {
+    const { now, wait } = this
+    const jump = wait.kind === 'ahead' ? wait : undefined
+    if (this.isLogAhead) {
+      const ms = now - this.expiryTime + clockLeadMsMax + (jump?.ms ?? 0)
+      return { after: Number.MAX_SAFE_INTEGER, ms, until: now + clockCheckMs }
+    }
+    if (jump) return { after: jump.after, ms: jump.ms, until: jump.since + deletionWaitMs }
+    const old = this.legacyDowntime ?? this.options.machine.time.unverified
+    return old !== undefined && now < old.until && old.ms > this.toleranceMs ? old : undefined
   }
 
   /** How much longer there is a {@link downtime}, at least. */
   get doubtMs(): number {
-    return this.downtime === undefined ? 0 : Math.max(clockCheckMs, this.remainingMs)
+    const { downtime } = this
+    return downtime === undefined ? 0 : Math.max(clockCheckMs, downtime.until - this.now)
   }
 
-  /** For the other brokers. Undefined while this one does not know the time. */
+  /** This broker's time for the other brokers, unless it doubts its clock. */
   get reading(): ClockReading | undefined {
-    const { isDoubted, time } = this
-    if (this.isLogAhead || (isDoubted && this.unverified !== undefined)) return undefined
-    return { time, epoch: this.corrections.epoch, isTrusted: !isDoubted }
+    return this.isDoubted ? undefined : this.state
   }
 
-  /** For the next process. */
-  get state(): ClockState {
-    const { time, earliest, remainingMs, unverified } = this
-    return {
-      time,
-      epoch: this.corrections.epoch,
-      isTrusted: !this.isDoubted,
-      ...(unverified && { unverified: { since: unverified.since, earliest, remainingMs } }),
-    }
+  /** This broker's time for the next process. */
+  get state(): ClockState & ClockReading {
+    return { time: this.time, epoch: this.corrections.epoch, isTrusted: !this.isDoubted }
   }
 
-  /** The timestamp for a new entry. */
+  /** Returns the timestamp for a new entry. */
   stamp(): number {
-    return this.wall.stamp(this.now)
+    this.lastStatus = this.status
+    return this.wall.stamp(this.options.machine.logTime)
   }
 
-  /** The commands that follow `open`. If the time is known again, they correct what was written in doubt. */
+  /** Returns the commands that follow `open`. */
   openCommands(): readonly Command[] {
-    const { level, logTime, time: log } = this.options.machine
-    const { isDoubted, time } = this
+    const level = this.options.reachableLevel()
     if (level < longRunLevel) return []
-    const endsDoubt = !isDoubted || time - logTime > skewMsMax
-    const isInDoubt = log.doubtedAfter !== undefined && this.epoch !== undefined
-    if (isInDoubt && endsDoubt && this.options.peers !== undefined && !this.hasTrustedPeer) {
-      return [{ type: 'correctTime', epoch: this.corrections.epoch, time, ...this.periodAt(time) }]
-    }
-    return isDoubted || this.corrections.epoch > 0 ? [this.report()] : []
+    const report = this.report(level)
+    if (this.isRebooted && level >= clockJumpsLevel) return [{ ...report, isBoot: true }]
+    if (this.legacyDowntime !== undefined) return [{ ...report, unverified: this.legacyDowntime }]
+    return this.status !== following || report.epoch > 0 ? [report] : []
   }
 
   /** Adopts a correction. It MUST be called after each entry, so that no stamp with the old time follows a report. */
@@ -188,29 +217,22 @@ export class ClockGuard {
     const { all, epoch } = this.corrections
     if (this.epoch === undefined || this.epoch === epoch) return
     this.epoch = epoch
-    const { machine, session } = this.options
-    // A correction that came with this broker's `open` has its time, and verifies nothing.
-    if (session()?.id === epoch) return
-    const time = this.wall.set(Math.max(machine.logTime, all.at(-1)?.to ?? 0))
-    this.setUnverified(this.loggedPeriod(time))
-    this.doubtedAfter = undefined
+    this.wall.set(Math.max(this.options.machine.logTime, all.at(-1)?.to ?? 0))
+    this.others.ignoreStamps()
+    this.lastStatus = following
+    this.legacyDowntime = undefined
   }
 
-  /** Follows a clock that was corrected after a reboot, and reports whether the clock is doubted. */
-  async check(): Promise<void> {
-    const { machine, propose, session } = this.options
-    const wasSet = this.unverified !== undefined && (await this.verify(this.unverified))
-    const own = session()
-    if (own === undefined) return
-    const isUnlogged = this.mustLogPeriod && this.loggedPeriod(this.time) === undefined
-    const hasChanged =
-      wasSet || isUnlogged || own.stamp === noStamp || own.isDoubted !== this.isReportedDoubt
-    if (hasChanged && machine.level >= longRunLevel) await propose(this.report())
-    else if (this.time - own.stamp > idleStampMs) await propose({ type: 'stamp' })
+  /** Makes log time follow a jump, and reports the clock to the other brokers. Concurrent calls share the work. */
+  check(): Promise<void> {
+    this.checking ??= this.runCheck().finally(() => {
+      this.checking = undefined
+    })
+    return this.checking
   }
 
   /**
-   * Sets log time to the system clock, which must agree with the operator's `time`.
+   * Sets log time to the system clock, which must agree with the operator's `time`, and ends the wait.
    * @returns the new and the previous log time
    * @throws INVALID_REQUEST, CONFLICT, or as `Broker.propose`
    */
@@ -227,125 +249,75 @@ export class ClockGuard {
       )
     }
     const previous = this.now
-    const decision = await propose(this.correction(system))
+    // A jump that is in flight would conflict with this correction.
+    await this.check()
+    const correction = this.correction({ isConfirmed: true })
+    const decision = await propose(correction)
     if (!decision.ok) throw new LogloomError(decision.code, decision.message)
-    return { time: system, previous }
+    return { time: correction.time, previous }
   }
 
-  get isDoubted(): boolean {
-    return this.isLogAhead || this.wall.distrusted
+  private async runCheck(): Promise<void> {
+    const { machine, propose, session, source } = this.options
+    this.wall.advance()
+    this.lastStatus = this.status
+    // Old readings could outvote a jump that the others have just made.
+    if (this.lastStatus.kind === 'jumped') await source?.refreshClocks()
+    const hasAdopted = this.adoptOthersTime()
+    if (session() === undefined) return
+    // It is rejected only if another broker has corrected the time first.
+    if (this.status.kind === 'jumped') await propose(this.correction({}))
+    if (this.status === following) this.isRebooted = false
+    const [own, report] = [session(), this.report(machine.level)]
+    if (own === undefined) return
+    const hasChanged =
+      hasAdopted ||
+      own.stamp === noStamp ||
+      own.isDoubted !== (report.doubtedAfter !== undefined) ||
+      Math.abs((own.clockOffsetMs ?? 0) - (report.offsetMs ?? 0)) > this.toleranceMs / 2
+    if (hasChanged && machine.level >= longRunLevel) await propose(report)
+    else if (this.time - own.stamp > idleStampMs) await propose({ type: 'stamp' })
   }
 
-  /** With a trusted peer, this broker's stamps are right although its system clock is wrong. */
-  private get isReportedDoubt(): boolean {
-    return this.isDoubted && !this.hasTrustedPeer
-  }
-
-  /** Whether another broker trusts its clock. */
-  get hasTrustedPeer(): boolean {
-    return this.readings().some(({ isTrusted }) => isTrusted)
-  }
-
-  private get earliest(): number {
-    return this.options.clock.now() + (this.unverified?.earliestOffset ?? -Infinity)
-  }
-
-  private get remainingMs(): number {
-    return Math.max(0, (this.unverified?.until ?? -Infinity) - this.options.clock.now())
-  }
-
-  private isBehindLog(time: number): boolean {
-    return this.options.machine.logTime - time > skewMsMax && !this.hasTrustedPeer
-  }
-
-  private readings(): readonly ClockReading[] {
-    const { epoch } = this.corrections
-    const peers = this.options.peers?.() ?? []
-    return peers.flatMap(({ broker }) => (broker?.epoch === epoch ? [broker] : []))
-  }
-
-  /** The nodes' system clocks that some downtime explains. */
-  private plausibleClocks(): readonly number[] {
-    const { clock, jumpMaxMs, peers } = this.options
-    const { earliest, unverified } = this
-    const latest = unverified ? earliest + Math.max(downtimeMsMax, jumpMaxMs) : Infinity
-    const clocks = [clock.wall(), ...(peers?.() ?? []).map(({ system }) => system)]
-    return clocks.filter(time => time >= earliest - skewMsMax && time <= latest)
-  }
-
-  /** @returns whether it has changed the time without a correction */
-  private async verify(unverified: Unverified): Promise<boolean> {
-    const { clock, jumpMaxMs, machine, peers, propose } = this.options
+  /** The others may have continued while this machine was suspended. @returns whether the time has changed */
+  private adoptOthersTime(): boolean {
     const { time } = this
-    const trusted = this.readings().flatMap(reading => (reading.isTrusted ? [reading.time] : []))
-    const agreed = lowerMedian(this.isDoubted ? trusted : [...trusted, time])
-    if (agreed !== undefined) {
-      const differs = Math.abs(agreed - time) > Math.max(jumpMaxMs, skewMsMax)
-      if (differs) this.wall.set(agreed)
-      if (differs || this.remainingMs === 0) this.unverified = undefined
-      return differs
-    }
-    const corrected = clock.wall()
-    const agreeing = this.plausibleClocks().filter(each => Math.abs(each - corrected) <= skewMsMax)
-    if (peers === undefined || 2 * agreeing.length <= machine.sessions.live.size) return false
-    this.unverified = { ...unverified, until: clock.now() + unverifiedMs }
-    if (machine.level < longRunLevel) this.wall.set(corrected)
-    else await propose({ ...this.correction(corrected), ...this.periodAt(corrected) })
-    return false
+    const isFollowing = this.status === following
+    const times = [...this.others.brokerTimes, ...(isFollowing ? [time] : [])]
+    const agreed = Math.max(this.options.machine.logTime, lowerMedian(times) ?? time)
+    if (Math.abs(agreed - time) <= (isFollowing ? this.toleranceMs : clockLeadMsMax)) return false
+    this.wall.set(agreed)
+    return true
   }
 
-  /** Whether other processes need to know that the time is unverified. */
-  private get mustLogPeriod(): boolean {
-    if (this.remainingMs === 0 || this.isDoubted) return false
-    return this.downtime !== undefined || (this.options.peers?.().length ?? 0) > 0
-  }
-
-  private setUnverified(period: ClockState['unverified']): void {
-    const now = this.options.clock.now()
-    this.unverified = period && {
-      since: period.since,
-      earliestOffset: period.earliest - now,
-      until: now + period.remainingMs,
-    }
-  }
-
-  /** The unverified period that a broker has recorded in the log, unless it is over at `time`. */
-  private loggedPeriod(time: number): ClockState['unverified'] {
-    const { now, unverified } = this.options.machine.time
-    if (unverified === undefined || Math.max(time, now) >= unverified.until) return undefined
-    const { after: since, ms, until } = unverified
-    return {
-      since,
-      earliest: Math.max(since, now - ms),
-      remainingMs: Math.min(until - time, unverifiedMs),
-    }
-  }
-
-  /** This broker's unverified period, for the log. */
-  private periodAt(time: number): Pick<CorrectTime, 'unverified'> {
-    if (this.unverified === undefined) return {}
-    const [ms, until] = [Math.ceil(time - this.earliest), Math.ceil(time + this.remainingMs)]
-    return { unverified: { after: this.unverified.since, ms, until } }
-  }
-
-  private report(): ReportClock {
+  private report(level: number): ReportClock {
+    const { clock, source } = this.options
+    const { status } = this
     const { epoch } = this.corrections
-    const period = this.mustLogPeriod && this.periodAt(this.time)
+    assert(epoch === this.epoch, 'a broker adopts a correction before it reports its clock', epoch)
+    if (status.kind === 'following') return { type: 'reportClock', epoch }
+    const hasOffset = source === undefined && level >= clockJumpsLevel
     return {
       type: 'reportClock',
       epoch,
-      ...period,
-      ...(this.isReportedDoubt && this.doubtedPeriod()),
+      ...(status.kind !== 'overruled' && { doubtedAfter: status.after }),
+      ...(hasOffset && { offsetMs: Math.floor(clock.wall()) - this.time }),
     }
   }
 
-  private correction(time: number): CorrectTime {
-    const { epoch } = this.corrections
-    return { type: 'correctTime', epoch, time: Math.floor(time), ...this.doubtedPeriod() }
-  }
-
-  private doubtedPeriod(): { readonly doubtedAfter: number } {
-    const { logTime } = this.options.machine
-    return { doubtedAfter: this.unverified?.since ?? this.doubtedAfter ?? logTime }
+  private correction(flags: Pick<Jump, 'isConfirmed'>): CorrectTime {
+    const { clock, machine, store } = this.options
+    const { status, toleranceMs } = this
+    const time = Math.floor(clock.wall())
+    // Unlike the monotonic clock, the uptime counts the time for which the machine was suspended.
+    const wasSuspended = Math.abs((store?.load()?.time ?? -Infinity) - time) <= toleranceMs
+    const jump = { toleranceMs, isDowntime: this.isRebooted || wasSuspended, ...flags }
+    return {
+      type: 'correctTime',
+      epoch: this.corrections.epoch,
+      time,
+      ...(status.kind !== 'following' && { doubtedAfter: status.after }),
+      ...(machine.level >= clockJumpsLevel && { jump }),
+    }
   }
 }

@@ -1,21 +1,21 @@
-// The periodic work of a ClockGuard: its check, the log lines about a doubt, and saving the time for the next process.
+// The periodic work of a ClockGuard: its check, the log lines about its findings, and saving the time for the next
+// process.
 
 import { isNoSpace } from '../../../loglets/file/segment-create.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import type { ClockState } from '../../host/boot-clock.ts'
-import type { StateMachine } from '../../state/state-machine.ts'
 import type { BrokerOptions } from '../broker-options.ts'
 import { clockFindings } from './clock-findings.ts'
 import { type ClockGuard, skewMsMax } from './clock-guard.ts'
 
-/** What the broker knows of the time before it starts; undefined after a reboot. */
-export function loadClockState(
-  { clockStore, doubtMs = 0, expectedTime: time }: BrokerOptions,
-  { logTime }: StateMachine,
-): ClockState | undefined {
+/** After a reboot, the time since the last save counts as downtime. */
+const saveEveryMs = 120_000
+
+/** What the broker knows of the time before it starts. */
+export function loadClockState(options: BrokerOptions): ClockState | undefined {
+  const { clockStore, doubtMs = 0, expectedTime: time } = options
   if (time === undefined) return clockStore?.load()
-  if (doubtMs === 0) return { time }
-  return { time, unverified: { since: logTime, earliest: logTime, remainingMs: doubtMs } }
+  return doubtMs === 0 ? { time } : undefined
 }
 
 /** Calls of the result run one after the other. */
@@ -23,26 +23,25 @@ export function clockTask(
   guard: ClockGuard,
   { clock, clockStore, logger }: BrokerOptions,
 ): () => Promise<void> {
-  let wasDoubted = false
-  let saved = { key: '', offset: 0 }
+  let loggedCode: string | undefined
+  let saved = { epoch: -1, time: 0, at: 0 }
   const queue = new SerialQueue()
   const run = async (): Promise<void> => {
     await guard.check()
-    const { isDoubted } = guard
-    if (isDoubted && !wasDoubted) {
-      logger?.warn(
-        { hint: clockFindings(guard, clock, true)[0]?.text },
-        'the system clock is doubted',
-      )
-    } else if (!isDoubted && wasDoubted) logger?.info({}, 'the system clock is trusted again')
-    wasDoubted = isDoubted
-    const { state } = guard
-    const key = `${state.epoch} ${state.isTrusted} ${state.unverified?.since}`
-    const offset = state.time - clock.now()
-    if (key === saved.key && Math.abs(offset - saved.offset) <= skewMsMax) return
+    const [{ code, text: hint } = {}] = clockFindings(guard, clock, true)
+    if (code !== loggedCode) {
+      if (code === undefined) logger?.info({}, 'the system clock is trusted again')
+      else logger?.warn({ code, hint }, 'the system clock is doubted')
+    }
+    loggedCode = code
+    const [{ state }, at] = [guard, clock.now()]
+    const elapsedMs = at - saved.at
+    const isCurrent =
+      state.epoch === saved.epoch && Math.abs(saved.time + elapsedMs - state.time) <= skewMsMax
+    if (!state.isTrusted || (isCurrent && elapsedMs < saveEveryMs)) return
     try {
       await clockStore?.save(state)
-      saved = { key, offset }
+      saved = { ...state, at }
     } catch (error) {
       // Health reports the full disk. Until a retry succeeds, a start counts as a reboot.
       if (!isNoSpace(error)) throw error

@@ -12,6 +12,7 @@ import { isMissing, readBatches } from '../../engine/read/batch-reads.ts'
 import { readWithRefresh } from '../../engine/read/read-with-refresh.ts'
 import { isRemoteAt } from '../../engine/remote-gaps.ts'
 import type { Move } from '../../state/commands.ts'
+import { pausedMs } from '../../state/topics/retained-batches.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange } from '../../state/transactions/history.ts'
 import { flushMoves, MoveGroup, type MoverOptions } from './mover.ts'
@@ -57,7 +58,9 @@ export class AbortedBatches {
     if (oldest === undefined) return false
     const { from, to } = oldest
     const last = machine.topics.floor(partition, to - 1)
-    if (last && machine.topics.appendTime(last) + abortedRetentionMs > now()) return false
+    const appendedAt = last ? machine.topics.appendTime(last) : -Infinity
+    const keptMs = abortedRetentionMs + pausedMs(this.options.downtime?.(), appendedAt)
+    if (appendedAt + keptMs > now()) return false
     const aborted = history.abortedIn(partition, from, to)
     const group = new MoveGroup<Move>()
     const flush = (): Promise<boolean> => flushMoves(this.options, group)

@@ -22,6 +22,7 @@ import { isRemoteAt } from '../../engine/remote-gaps.ts'
 import type { Move } from '../../state/commands.ts'
 import { integrityLevel } from '../../state/feature-level.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
+import { pausedMs } from '../../state/topics/retained-batches.ts'
 import {
   cleanupPolicy,
   deleteRetentionMs,
@@ -379,6 +380,7 @@ export class Compaction {
     const { time } = this
     let left = bytes - compaction.bytes
     const maxLagMs = maxCompactionLagMs(topic)
+    const downtime = this.options.downtime?.()
     let isOverdue: boolean | undefined
     return entry => {
       const { base, length } = entry
@@ -387,7 +389,8 @@ export class Compaction {
       // An overdue pass takes all dirty batches, so that the next one is not due before the lag has passed again.
       isOverdue ??= timestamp + maxLagMs <= time
       const isTail = (left < tail.bytes || left <= 0) && timestamp + tail.ms > time
-      return (isOverdue || !isTail) && timestamp + lagMs <= time && base < end
+      const keptUntil = timestamp + lagMs + (lagMs > 0 ? pausedMs(downtime, timestamp) : 0)
+      return (isOverdue || !isTail) && keptUntil <= time && base < end
     }
   }
 

@@ -31,10 +31,12 @@ export const revokeSubject: OpHandler<'revokeSubject'> = async (context, request
   const isJwt = minter === jwtMinter
   const lifetimeMs = tokenLifetimeMs(isJwt, request)
   broker.levels.require('revokeSubject', subjectsLevel)
-  const { clientTime } = broker.clockGuard
+  const { clientTime, wait } = broker.clockGuard
   const latestIat = Math.floor((clientTime + settings.jwtClockToleranceMs) / 1000)
   const time = isJwt ? (latestIat + 1) * 1000 : Math.floor(Math.max(broker.now, clientTime))
-  const keep = lifetimeMs === undefined ? {} : { keepMs: lifetimeMs + clockMarginMs }
+  // It must not expire at once if a clock that was set back returns.
+  const marginMs = clockMarginMs + (wait.kind === 'behind' ? wait.ms : 0)
+  const keep = lifetimeMs === undefined ? {} : { keepMs: lifetimeMs + marginMs }
   const decision = await broker.propose({ type: 'revokeSubject', minter, subject, time, ...keep })
   if (!decision.ok) {
     if (decision.code !== 'LIMIT_EXCEEDED') throw rejectionError(decision)

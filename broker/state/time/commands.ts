@@ -6,6 +6,10 @@ export type ReportClock = {
   readonly epoch: number
   readonly doubtedAfter?: number
   readonly unverified?: UnverifiedDowntime
+  /** How far the proposer's system clock is ahead of log time, if brokers have no other way to compare clocks. */
+  readonly offsetMs?: number
+  /** The proposer's machine has rebooted. Only the report that follows `open` says so. */
+  readonly isBoot?: true
 }
 
 /** Sets log time once its entry has been applied. */
@@ -15,6 +19,17 @@ export type CorrectTime = {
   readonly time: number
   readonly doubtedAfter?: number
   readonly unverified?: UnverifiedDowntime
+  /** It is set from `clockJumpsLevel` on. */
+  readonly jump?: Jump
+}
+
+export type Jump = {
+  /** A smaller gap needs no wait. */
+  readonly toleranceMs: number
+  /** Whether the machine was off or suspended, so that the clock may have been right before and after the jump. */
+  readonly isDowntime: boolean
+  /** An operator has confirmed the new time. */
+  readonly isConfirmed?: true
 }
 
 /** Retention does not count `ms` toward the age of the batches that were appended until the log time `after`. */

@@ -8,9 +8,11 @@ import { shiftRateWindows } from '../share/delivery-limit.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TransactionMachine } from '../transactions/transaction-machine.ts'
 import { correctedTime, isStep, type TimeCorrection } from './corrections.ts'
+import type { LogTime } from './log-time.ts'
 
 interface TimedState
   extends Pick<StateParts, 'applications' | 'groups' | 'producers' | 'shares' | 'topics'> {
+  readonly time: LogTime
   readonly restores: RestoreMachine
   readonly security: SecurityMachine
   readonly transactions: TransactionMachine
@@ -21,15 +23,22 @@ const revocationLeadMsMax = 301_000
 
 export function correctState(state: TimedState, correction: TimeCorrection): void {
   const { applications, groups, producers, restores, shares, topics, transactions } = state
-  correctRevocations(state, correction.to)
-  if (!isStep(correction)) return
+  const isJump = correction.moves !== undefined
+  // A clock that is wrongly set back must not make revoked tokens valid again.
+  if (state.time.wait.kind === 'none') correctRevocations(state, correction.to)
+  if (!isStep(correction)) {
+    // A confirmation ends the wait.
+    if (isJump) applications.timeCorrected(correction)
+    return
+  }
   const correct = (time: number): number => correctedTime(correction, time)
-  // Locks, delays and holds keep their remaining time.
+  // Locks, delays, holds and transactions keep their remaining time.
   const stepMs = correction.to - correction.from
-  topics.correctTimes(correct)
+  // Watches and event streams identify a topic by its creation time, and must continue across a jump.
+  topics.correctTimes(correct, isJump)
   for (const producer of producers.all()) producers.touch(producer, correct(producer.lastSeen))
   for (const transaction of transactions.registry.open()) {
-    transaction.startedAt = correct(transaction.startedAt)
+    transaction.startedAt = isJump ? transaction.startedAt + stepMs : correct(transaction.startedAt)
     transactions.registry.changed(transaction)
   }
   groups.restartTimeouts(correction.to)

@@ -3,6 +3,9 @@
 //
 //   forward   ── after ▒▒▒▒ from ─────────► ▒▒▒▒ to     times of the doubted period move with log time
 //   back      ───────────── to ◄── ▒▒▒▒▒▒▒▒▒▒▒ from     times that are now in the future become `to`
+//
+// From `clockJumpsLevel` on, a correction can undo an earlier one (clock-wait.ts). It then moves the times that were
+// taken since, and with them the earlier correction's `to`, so that the times before it are as they were.
 
 export interface TimeCorrection {
   /** The last position that was applied with the previous time. */
@@ -12,6 +15,17 @@ export interface TimeCorrection {
   readonly to: number
   /** Times up to this one were right. */
   readonly after: number
+  /** It is set from `clockJumpsLevel` on. */
+  readonly moves?: readonly TimeMove[]
+  /** With `moves`: `to` after the later moves. No earlier time is later. */
+  readonly ceiling?: number
+}
+
+/** The times that were taken after the position `lsn`, from the log time `time` on, were wrong by `-ms`. */
+export interface TimeMove {
+  readonly lsn: number
+  readonly time: number
+  readonly ms: number
 }
 
 /** How far a broker's time may be ahead of log time, which lags by a heartbeat or two. */
@@ -24,7 +38,13 @@ export function isStep({ from, to }: TimeCorrection): boolean {
   return Math.abs(to - from) > clockLeadMsMax
 }
 
-/** Maps a time that was taken before the correction. */
+/** False if it changes at most the times of the last seconds, as after a downtime. */
+export function hasMovedTimes(correction: TimeCorrection): boolean {
+  const { after, from, to, moves } = correction
+  return isStep(correction) && (to < from || moves?.length !== 0 || from - after > clockLeadMsMax)
+}
+
+/** Maps a time that was taken before the correction, at an unknown position. */
 export function correctedTime(correction: TimeCorrection, time: number): number {
   const { after, from, to } = correction
   if (!isStep(correction)) return time
@@ -42,7 +62,21 @@ export class TimeCorrections {
   }
 
   add(correction: TimeCorrection): void {
-    this.all = [...this.all.filter(isStep), correction].slice(-correctionsMax)
+    const { moves } = correction
+    const kept = this.all.filter(isStep).map(each => {
+      const { ceiling, lsn } = each
+      return ceiling === undefined ? each : { ...each, ceiling: ceiling + sumMoves(moves, lsn + 1) }
+    })
+    if (kept.length >= correctionsMax) {
+      kept.splice(
+        Math.max(
+          0,
+          kept.findIndex(each => !hasMovedTimes(each)),
+        ),
+        1,
+      )
+    }
+    this.all = [...kept, correction]
   }
 
   /** An upper bound for a time whose log position is unknown. */
@@ -53,6 +87,18 @@ export class TimeCorrections {
   /** Maps a time that was taken at log position `lsn`. */
   correct(time: number, lsn: number): number {
     if (lsn > this.epoch) return time
-    return this.all.reduce((at, each) => (lsn <= each.lsn ? correctedTime(each, at) : at), time)
+    let [at, latest] = [time, Infinity]
+    for (const each of this.all) {
+      if (lsn > each.lsn || !isStep(each)) continue
+      const { ceiling = Infinity, from, moves, to } = each
+      const isByPosition = moves !== undefined && (moves.length > 0 || to < from)
+      at = isByPosition ? at + sumMoves(moves, lsn) : correctedTime(each, at)
+      latest = Math.min(latest, ceiling)
+    }
+    return Math.min(at, latest)
   }
+}
+
+function sumMoves(moves: readonly TimeMove[] | undefined, lsn: number): number {
+  return moves?.reduce((sum, move) => (lsn > move.lsn ? sum + move.ms : sum), 0) ?? 0
 }

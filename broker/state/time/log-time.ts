@@ -4,12 +4,23 @@
 // that were in flight therefore cannot bring the previous time back.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
+import type { CommandType } from '../commands.ts'
 import { noStamp, type Session, type Sessions } from '../sessions.ts'
-import type { CorrectTime, ReportClock, UnverifiedDowntime } from './commands.ts'
-import { isStep, type TimeCorrection, type TimeCorrections } from './corrections.ts'
+import {
+  applyClockEvent,
+  type ClockEvent,
+  type ClockHistory,
+  type ClockWait,
+  findWait,
+  noHistory,
+} from './clock-wait.ts'
+import type { CorrectTime, Jump, ReportClock, UnverifiedDowntime } from './commands.ts'
+import { isStep, type TimeCorrection, type TimeCorrections, type TimeMove } from './corrections.ts'
 
 /** A longer step forward is no downtime: the log began on a clock that was not set. */
 const unsetClockMs = 3650 * 86_400_000
+/** No log is older, so a later clock was set. */
+const unsetClockBefore = Date.UTC(2020, 0)
 /** Two opposite steps that differ by less cancel each other. */
 const undoMarginMs = 60_000
 
@@ -18,7 +29,8 @@ export class LogTime {
   now = 0
   /** Set while only brokers with a doubted clock have written since this time. */
   doubtedAfter: number | undefined
-  /** For brokers that start or become maintenance leader before its end. */
+  history = noHistory
+  /** Before `clockJumpsLevel`, this takes the place of `history`. */
   unverified: UnverifiedDowntime | undefined
   readonly corrections: TimeCorrections
   private readonly sessions: Sessions
@@ -32,6 +44,7 @@ export class LogTime {
     this.now = row.time as number
     this.doubtedAfter = row.doubtedAfter as number | undefined
     this.unverified = row.unverified as UnverifiedDowntime | undefined
+    this.history = (row.clockHistory as ClockHistory | undefined) ?? noHistory
     this.corrections.all = (row.corrections as TimeCorrection[] | undefined) ?? []
   }
 
@@ -42,8 +55,19 @@ export class LogTime {
       time,
       ...(doubtedAfter !== undefined && { doubtedAfter }),
       ...(unverified && { unverified }),
+      ...(this.history !== noHistory && { clockHistory: this.history }),
       ...(corrections.epoch > 0 && { corrections: corrections.all }),
     }
+  }
+
+  get wait(): ClockWait {
+    return findWait(this.history, this.now)
+  }
+
+  /** Whether the command deletes by age, and its broker proposed it before it knew of a jump. */
+  isStaleDeletion(type: CommandType, session: number): boolean {
+    if (type !== 'retain' && type !== 'sweepGroups' && type !== 'sweepShareGroups') return false
+    return this.sessions.live.get(session)?.stamp === noStamp && this.wait.kind === 'ahead'
   }
 
   /** Called for each entry of the session, before its commands. */
@@ -56,12 +80,13 @@ export class LogTime {
   /** `stamp` replaces the session's, even if it is lower. */
   report(
     session: Session,
-    { epoch, doubtedAfter, unverified }: ReportClock,
+    { epoch, doubtedAfter, isBoot, offsetMs, unverified }: ReportClock,
     stamp = this.now,
   ): void {
     if (epoch !== this.corrections.epoch) return
     this.unverified = unverified ?? this.unverified
-    this.sessions.setClock(session, stamp, doubtedAfter !== undefined)
+    this.sessions.setClock(session, stamp, doubtedAfter !== undefined, offsetMs)
+    if (isBoot) this.transition({ type: 'boot', lsn: session.id, time: Math.max(this.now, stamp) })
     this.doubtedAfter = doubtedAfter === undefined ? undefined : this.earliest(doubtedAfter)
     if (this.doubtedAfter === this.now) this.tick()
   }
@@ -72,15 +97,9 @@ export class LogTime {
   }
 
   /** The command's epoch MUST be the current one. */
-  correct({ time: to, doubtedAfter, unverified }: CorrectTime, lsn: number): TimeCorrection {
-    const from = this.now
-    const last = this.corrections.all.findLast(isStep)
-    let after = to - from > unsetClockMs ? 0 : this.earliest(doubtedAfter)
-    // A step back to a slow clock has given its time to all recent data.
-    const undoesLast =
-      last !== undefined && Math.abs(to - from + last.to - last.from) < undoMarginMs
-    if (undoesLast && to > from) after = Math.min(after, last.to - 1)
-    const correction = { lsn, from, to, after }
+  correct({ time: to, doubtedAfter, jump, unverified }: CorrectTime, lsn: number): TimeCorrection {
+    const step = { lsn, from: this.now, to, after: this.earliest(doubtedAfter) }
+    const correction = jump === undefined ? this.stepWithoutWait(step) : this.jump(step, jump)
     this.unverified = unverified
     this.corrections.add(correction)
     if (isStep(correction)) this.now = to
@@ -88,6 +107,38 @@ export class LogTime {
       this.sessions.setClock(session, noStamp, false)
     }
     return correction
+  }
+
+  private jump(step: TimeCorrection, jump: Jump): TimeCorrection {
+    const { from, to } = step
+    const after = from < unsetClockBefore && to - from > unsetClockMs ? 0 : step.after
+    const moves = isStep(step) ? this.transition({ type: 'jump', ...jump, ...step, after }) : []
+    if (jump.isConfirmed) this.transition({ type: 'confirm' })
+    this.doubtedAfter = undefined
+    // A step back has given its own time to the later times in memory.
+    const undone = this.corrections.all.filter(({ lsn }) => lsn >= (moves[0]?.lsn ?? Infinity))
+    const movedAfter = [
+      ...moves.map(({ time }) => time - 1),
+      ...undone.map(({ ceiling = from }) => ceiling - 1),
+    ]
+    return { ...step, after: Math.min(after, ...movedAfter), moves, ceiling: to }
+  }
+
+  /** Before `clockJumpsLevel`, only a confirmation or a reboot corrects log time. */
+  private stepWithoutWait(step: TimeCorrection): TimeCorrection {
+    const { from, to } = step
+    const last = this.corrections.all.findLast(isStep)
+    const after = to - from > unsetClockMs ? 0 : step.after
+    // A step back to a slow clock has given its time to all recent data.
+    const undoesLast =
+      last !== undefined && Math.abs(to - from + last.to - last.from) < undoMarginMs
+    return { ...step, after: undoesLast && to > from ? Math.min(after, last.to - 1) : after }
+  }
+
+  private transition(event: ClockEvent): readonly TimeMove[] {
+    const { history, moves } = applyClockEvent(this.history, event)
+    this.history = history
+    return moves
   }
 
   private earliest(doubtedAfter = this.now): number {

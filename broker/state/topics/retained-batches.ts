@@ -43,8 +43,7 @@ export function retained(
   const end = lastStableOffset(partition)
   for (const entry of topics.entriesFrom(partition, from)) {
     const appendedAt = topics.appendTime(entry)
-    const pausedMs = downtime !== undefined && appendedAt <= downtime.after ? downtime.ms : 0
-    const isOld = ms >= 0 && appendedAt + pausedMs + ms < time
+    const isOld = ms >= 0 && appendedAt + pausedMs(downtime, appendedAt) + ms < time
     const isOverSize = bytes >= 0 && remainingBytes - entry.length >= bytes
     if ((!isOld && !isOverSize) || entry.base >= end || batches === batchesMax) break
     if (entry.base + entry.span > trimLimit) break
@@ -53,6 +52,11 @@ export function retained(
     from = entry.base + entry.span
   }
   return { from, batches }
+}
+
+/** The time that does not count toward the age of a batch. */
+export function pausedMs(downtime: Downtime | undefined, appendedAt: number): number {
+  return downtime !== undefined && appendedAt <= downtime.after ? downtime.ms : 0
 }
 
 /** The partition's start offset after deleting each batch stored below log position `before`, and all earlier ones. */

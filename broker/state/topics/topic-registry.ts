@@ -242,9 +242,9 @@ export class TopicRegistry {
   }
 
   /** Maps the log times outside the batch index. */
-  correctTimes(correct: (time: number) => number): void {
+  correctTimes(correct: (time: number) => number, keepsCreatedAt: boolean): void {
     for (const topic of this.byId.values()) {
-      const createdAt = correct(topic.createdAt)
+      const createdAt = keepsCreatedAt ? topic.createdAt : correct(topic.createdAt)
       if (createdAt !== topic.createdAt) this.dirtyTopics.add(topic.id)
       topic.createdAt = createdAt
       for (const partition of topic.partitions) {

@@ -1,29 +1,35 @@
-// The operator's reboots and clock faults. Only a long downtime, or a wrong time that was confirmed, may need the
-// command `log confirm-time`; health must return to `ok` after the others once the clocks are right.
+// Machines stop and continue in each way, with right and wrong clocks. New work follows the clock of the majority.
+// Once the clocks are right, health is `ok` without a command, and nothing has ended early.
 
 import { check } from '../service/checks.ts'
 import { dayMs, SimDeadlines } from './sim-deadlines.ts'
 import type { SimDeployment } from './sim-deployment.ts'
 
-const faults = [
-  'skew',
-  'jump',
-  'reboot',
-  'outage',
-  'outage',
-  'longOutage',
-  'wrongConfirmation',
-] as const
+/**
+ * | stop | the process | the monotonic clock | the uptime | the system clock |
+ * |---|---|---|---|---|
+ * | `none` | continues | runs | runs | runs |
+ * | `restart` | ends | | runs | runs |
+ * | `reboot` | ends | | restarts | runs |
+ * | `replace` | ends, and loses its saved time | | restarts | runs |
+ * | `suspend` | continues | stops | runs | runs |
+ * | `pauseVm` | continues | stops | stops | stops, until NTP corrects it |
+ */
+export const stops = ['none', 'restart', 'reboot', 'replace', 'suspend', 'pauseVm'] as const
+type Stop = (typeof stops)[number]
+
+const faults = ['outage', 'outage', 'outage', 'outage', 'minority', 'acceptedError'] as const
 /** From a time zone to a clock that was never set. */
-const errorsMs = [0.4, 2, 8, 30, 3000, -0.4, -30, -19_000].map(days => days * dayMs)
-/** The manual's limit. */
-const downtimeMsMax = 4 * dayMs
+const errorsMs = [0.4, 1, 8, 30, 3000, -0.4, -30, -19_000].map(days => days * dayMs)
+const downtimesMs = [0, 900_000, 3 * dayMs, 12 * dayMs, 400 * dayMs]
 
 export class SimClocks {
+  /** The time that has passed outside the simulation while the machines were up. */
+  uptimeMs = 0
   private readonly deployment: SimDeployment
   private readonly deadlines: SimDeadlines
   private readonly errors = new Map<string, number>()
-  /** The time that has passed while all machines were off. */
+  /** The time that has passed outside the simulation. */
   private downtimeMs = 0
 
   constructor(deployment: SimDeployment) {
@@ -37,16 +43,16 @@ export class SimClocks {
 
   async change(): Promise<void> {
     const { deadlines, deployment } = this
-    const fault = deployment.rng.pick(faults)
+    const { rng } = deployment
     await deadlines.add()
     await deadlines.checkExpired()
-    deployment.count(`clocks: ${fault}`)
-    await this[fault]()
-    await deployment.operator.untilHealthy()
-    await deadlines.checkKept()
-    await deadlines.checkTime()
-    // This ends the hour in which retention ignores a downtime.
-    await this.confirm()
+    await this.runFault()
+    if (rng.chance(0.3)) {
+      deployment.count('clocks: a fault during the wait')
+      deadlines.restart()
+      await this.runFault()
+    }
+    await this.endWait(0)
     await deadlines.checkExpired()
     await deadlines.checkKept()
   }
@@ -59,139 +65,146 @@ export class SimClocks {
     return this.deployment.operator.nodes
   }
 
-  /** One clock is ahead by less than `clockJumpMaxMs`, so its broker follows it. */
-  private async skew(): Promise<void> {
-    const { clock, rng } = this.deployment
-    if (this.nodes.length === 1) return this.jump()
-    this.setError([rng.pick(this.nodes)], 550_000)
-    await clock.sleep(4000)
-    await this.deadlines.checkKept()
-    this.errors.clear()
+  private async runFault(): Promise<void> {
+    const { deadlines, deployment } = this
+    const fault = deployment.rng.pick(faults)
+    deployment.count(`clocks: ${fault}`)
+    await this[fault]()
+    await this.settle()
+    await deployment.operator.untilHealthy()
+    await deadlines.checkKept()
+    await deadlines.checkTime(0)
+    await deadlines.checkProgress()
   }
 
-  private async jump(): Promise<void> {
-    const { rng } = this.deployment
-    const nodes = this.nodes.slice(rng.int(this.nodes.length))
-    await this.confirm()
-    this.setError(nodes, rng.pick(errorsMs))
-    if (rng.chance(0.4)) await this.restart(rng.pick(nodes))
-    await this.work('degraded')
-    await this.correct()
-  }
-
-  /** One machine after the other boots with a wrong clock. */
-  private async reboot(): Promise<void> {
-    const { deployment, nodes } = this
-    const { rng } = deployment
-    if (nodes.length === 1) return this.outage()
-    const errorMs = rng.pick(errorsMs)
-    for (const node of nodes.slice(0, 1 + rng.int(2))) {
-      await deployment.powerOff(node)
-      this.setError([node], errorMs)
-      await this.start([node])
-    }
-    await this.work('degraded')
-    await this.correct()
-  }
-
-  /** Up to a weekend, after which none, one or all of the clocks are wrong. */
+  /** All machines stop, and continue with the same clock. */
   private async outage(): Promise<void> {
     const { deadlines, deployment, nodes } = this
     const { rng } = deployment
-    const downtimeMs = rng.pick([0, 900_000, 3 * dayMs])
-    const errorMs = rng.pick([0, 0, -downtimeMs, ...errorsMs])
-    const wrong = rng.chance(0.5) ? nodes : [rng.pick(nodes)]
-    const isPlausible = downtimeMs + errorMs >= 0 && downtimeMs + errorMs <= downtimeMsMax
-    await this.leaveOff(downtimeMs)
-    this.setError(wrong, errorMs)
-    // Nothing tells this clock from a longer downtime.
-    if (isPlausible && wrong.length === nodes.length)
-      deadlines.allowUntil(this.now + errorMs, false)
-    if (errorMs !== 0) deadlines.restartStreams()
-    await this.start(nodes)
-    if (rng.chance(0.3)) {
-      await this.leaveOff(0)
-      await this.start(nodes)
+    const stop = rng.pick(stops)
+    const isBoot = stop === 'reboot' || stop === 'replace'
+    const downtimeMs = stop === 'none' ? 0 : rng.pick(downtimesMs)
+    let errorMs = rng.chance(0.35) ? 0 : rng.pick([-downtimeMs, ...errorsMs])
+    // Nothing tells a slow clock from a shorter pause.
+    if (stop === 'suspend' || stop === 'pauseVm') errorMs = Math.abs(errorMs)
+    // Soon after a boot, a pause looks like NTP's first correction.
+    if (stop === 'pauseVm' || (stop === 'suspend' && errorMs > 0)) deadlines.restart()
+    deadlines.restart('stream')
+    await this.interrupt(stop, downtimeMs, errorMs)
+    if (errorMs === 0) return this.work(0)
+    if (rng.chance(0.3)) await this.interrupt(isBoot ? 'reboot' : 'restart', 0, errorMs)
+    await this.work(errorMs)
+    if (rng.chance(0.2)) {
+      errorMs = rng.pick(errorsMs)
+      this.setError(nodes, errorMs)
+      await this.work(errorMs)
     }
-    await this.work(isPlausible ? 'any' : 'degraded')
-    if (isPlausible && errorMs > 0) deadlines.keepTimes(this.now + errorMs, false)
     await this.correct()
   }
 
-  private async longOutage(): Promise<void> {
-    const { rng } = this.deployment
-    await this.leaveOff(rng.pick([5, 12, 400]) * dayMs)
-    this.deadlines.restartStreams()
-    await this.start(this.nodes)
-    await this.work('degraded')
-    if (rng.chance(0.5)) {
-      await this.leaveOff(0)
-      await this.start(this.nodes)
-      await this.work('degraded')
+  /** One machine stops or has a wrong clock, while the others continue. */
+  private async minority(): Promise<void> {
+    const { deadlines, deployment, nodes } = this
+    const { clock, rng } = deployment
+    if (nodes.length < 3) return this.outage()
+    const node = rng.pick(nodes)
+    const stop = rng.pick(['none', 'restart', 'reboot', 'skew', 'sigstop'] as const)
+    if (stop === 'sigstop') return deployment.pause(node, 20_000)
+    if (stop === 'restart') await deployment.stop(node, 'SIGTERM')
+    if (stop === 'reboot') await deployment.powerOff(node)
+    // A broker follows a clock that is ahead by less than `clockJumpMaxMs`.
+    this.setError([node], stop === 'skew' ? 550_000 : rng.pick(errorsMs))
+    await this.start([node])
+    if (stop !== 'skew') {
+      await this.work(0)
+      check(deployment.findingCodes(node).includes('CLOCK_OVERRULED'), `${node} is not overruled`)
+      deployment.count('clocks: a node was overruled')
+      return this.correct()
     }
-    await this.confirm()
-  }
-
-  /** Leaves log time ahead, as a wrong clock did in earlier releases. */
-  private async wrongConfirmation(): Promise<void> {
-    const { rng } = this.deployment
-    const errorMs = rng.pick([0.1, 6, 300]) * dayMs
-    this.setError(this.nodes, errorMs)
-    this.deadlines.allowUntil(this.now + errorMs, true)
-    await this.confirm(errorMs)
-    await this.work('any')
-    this.deadlines.keepTimes(this.now + errorMs, true)
-    const reboots = rng.chance(0.5)
-    if (reboots) await this.leaveOff(0)
+    await clock.sleep(4000)
+    await deadlines.checkKept()
     this.errors.clear()
-    if (reboots) await this.start(this.nodes)
-    await this.work('degraded')
-    this.deadlines.keepTimes(this.now + errorMs, false)
-    await this.confirm()
+    await deployment.powerOff(node)
+    await this.start([node])
   }
 
-  /** Clients use the cluster while the fault lasts. */
-  private async work(health: 'degraded' | 'any'): Promise<void> {
+  /** The clocks are wrong for longer than the wait. */
+  private async acceptedError(): Promise<void> {
     const { deadlines, deployment } = this
+    const errorMs = deployment.rng.pick([0.1, 6, 300, -50]) * dayMs
+    this.setError(this.nodes, errorMs)
+    await this.settle()
+    await this.endWait(errorMs)
+    deadlines.allowUntil(this.now + errorMs)
+    await this.work(errorMs)
+    deadlines.keepTimes(this.now + Math.abs(errorMs))
+    await this.interrupt(deployment.rng.pick(['none', 'reboot']), 0, 0)
+    await this.work(0)
+    await this.endWait(0)
+  }
+
+  private async interrupt(stop: Stop, downtimeMs: number, errorMs: number): Promise<void> {
+    const { deployment, nodes } = this
+    deployment.count(`clocks: ${stop}`)
+    // A write in the last moment before a jump may count as one after it.
+    await deployment.clock.sleep(3000)
+    await Promise.all(
+      nodes.map(async node => {
+        if (stop === 'restart')
+          await deployment.stop(node, deployment.rng.pick(['SIGTERM', 'SIGKILL']))
+        if (stop === 'reboot' || stop === 'replace')
+          await deployment.powerOff(node, stop === 'replace')
+      }),
+    )
+    deployment.print(`${downtimeMs / dayMs} days pass`)
+    this.downtimeMs += downtimeMs
+    if (stop === 'restart' || stop === 'suspend') this.uptimeMs += downtimeMs
+    this.setError(nodes, errorMs)
+    await this.start(nodes)
+  }
+
+  /** Clients use the cluster while its time is `errorMs` ahead. */
+  private async work(errorMs: number): Promise<void> {
+    const { deadlines } = this
+    await this.settle()
+    await deadlines.checkTime(errorMs)
     await deadlines.add()
     await deadlines.checkSizeLimit()
-    await deployment.clock.sleep(4000)
-    await deadlines.checkKept()
-    for (const node of health === 'any' ? [] : this.nodes) {
-      const problems = await deployment.problems(node)
-      check(/clock/.test(problems.join()), `${node} does not report the clocks: ${problems.join()}`)
-    }
+    await deadlines.checkKept(errorMs)
+    if (errorMs !== 0) deadlines.keepTimes(this.now + Math.abs(errorMs), 'result')
   }
 
   private async correct(): Promise<void> {
-    const { clock, rng } = this.deployment
+    const { deployment } = this
     for (const node of this.errors.keys()) {
       this.errors.delete(node)
-      this.deployment.print(`the clock of ${node} is right`)
-      if (rng.chance(0.3)) await this.restart(node)
-      await clock.latency(2000)
+      deployment.print(`the clock of ${node} is right`)
+      if (deployment.rng.chance(0.3)) await deployment.stop(node, 'SIGTERM')
+      await this.start([node])
+      await deployment.clock.latency(2000)
     }
   }
 
-  private async confirm(errorMs = 0): Promise<void> {
-    this.deployment.print('confirm the time')
-    await this.deadlines.send('confirmTime', { time: Math.floor(this.now + errorMs) }, ['CONFLICT'])
+  private async endWait(errorMs: number): Promise<void> {
+    const { deadlines, deployment } = this
+    const isConfirmed = deployment.rng.chance(0.5)
+    deployment.count(isConfirmed ? 'clocks: a confirmation' : 'clocks: a day passes')
+    const time = Math.floor(this.now + errorMs)
+    if (isConfirmed) await deadlines.send('confirmTime', { time }, ['CONFLICT'])
+    else await this.interrupt('restart', dayMs, errorMs)
+    await this.settle()
+    const codes = this.nodes.flatMap(node => deployment.findingCodes(node))
+    check(!codes.includes('CLOCK_JUMP_WAIT'), 'the wait has not ended')
+  }
+
+  /** Each broker checks its clock once a second. */
+  private settle(): Promise<void> {
+    return this.deployment.clock.sleep(4000)
   }
 
   private setError(nodes: readonly string[], errorMs: number): void {
     this.deployment.print(`the clocks of ${nodes.join()} are ${errorMs / dayMs} days ahead`)
     for (const node of nodes) this.errors.set(node, errorMs)
-  }
-
-  private async leaveOff(ms: number): Promise<void> {
-    await Promise.all(this.nodes.map(node => this.deployment.powerOff(node)))
-    this.deployment.print(`${ms / dayMs} days pass`)
-    this.downtimeMs += ms
-  }
-
-  private async restart(node: string): Promise<void> {
-    await this.deployment.stop(node, 'SIGTERM')
-    await this.start([node])
   }
 
   private async start(nodes: readonly string[]): Promise<void> {

@@ -19,6 +19,7 @@ interface Item {
   keptUntil: number
   /** Its lifetime has begun by then: a correction may restart it. */
   startedBy?: number | undefined
+  wrongStart?: number
 }
 
 /** What reboots take, and log time's lag. */
@@ -50,27 +51,28 @@ export class SimDeadlines {
     await this.acquire()
   }
 
-  /** The brokers cannot know that this time is wrong. Records are safe from it unless it `isConfirmed`. */
-  allowUntil(time: number, isConfirmed: boolean): void {
+  /** The brokers have accepted this time, although it may be wrong. */
+  allowUntil(time: number): void {
+    for (const item of this.items) if (item.keptUntil <= time) item.keptUntil = 0
+  }
+
+  /** The next fault may restart the lifetime of the items, or of those of one kind. */
+  restart(kind?: Item['kind']): void {
+    for (const item of this.items) if (item.kind === (kind ?? item.kind)) item.startedBy = undefined
+  }
+
+  /** The items, or those of one kind, may count their lifetime from this wrong time. */
+  keepTimes(time: number, kind?: Item['kind']): void {
     for (const item of this.items) {
-      if (item.keptUntil <= time && (isConfirmed || item.kind !== 'record')) item.keptUntil = 0
+      if (item.kind === (kind ?? item.kind)) item.wrongStart = Math.max(item.wrongStart ?? 0, time)
     }
   }
 
-  /** A stream's deadline does not show a use within a minute of the last one, so a step forward restarts its TTL. */
-  restartStreams(): void {
-    for (const item of this.items) if (item.kind === 'stream') item.startedBy = undefined
-  }
-
-  /** The new results keep their expiry time after a step back from `time`, and so do jobs if it `isConfirmed`. */
-  keepTimes(time: number, isConfirmed: boolean): void {
+  /** While the clocks are `errorMs` ahead, reads skip what has expired by them. */
+  async checkKept(errorMs = 0): Promise<void> {
     for (const item of this.items) {
-      if (item.kind === 'result' || (isConfirmed && item.kind === 'job')) item.startedBy ??= time
-    }
-  }
-
-  async checkKept(): Promise<void> {
-    for (const item of this.items) {
+      const isHidden = item.kind !== 'record' && item.kind !== 'job'
+      if (isHidden && item.keptUntil <= this.now() + errorMs) continue
       const leftMs = item.keptUntil - this.now()
       check(leftMs <= 0 || (await this.exists(item)), `${item.name} ended ${leftMs} ms early`)
     }
@@ -80,18 +82,35 @@ export class SimDeadlines {
   async checkExpired(): Promise<void> {
     for (const item of this.items) {
       item.startedBy ??= this.now()
-      if (this.now() < item.startedBy + item.lifetimeMs + toleranceMs) continue
+      const startedBy = Math.max(item.startedBy, item.wrongStart ?? 0)
+      if (this.now() < startedBy + item.lifetimeMs + toleranceMs) continue
       await this.until(`the end of ${item.name}`, async () => !(await this.exists(item)))
       this.items.delete(item)
       this.deployment.count(`a ${item.kind} ended on time`)
     }
   }
 
-  /** Log time is right, a repeating job runs, and locks expire. */
-  async checkTime(): Promise<void> {
+  /** New timestamps, schedules and TTLs follow clocks that are `errorMs` ahead. */
+  async checkTime(errorMs: number): Promise<void> {
     const { timestamp } = await this.send('publish', { records: [{ topic: 'sized', value }] })
-    const errorMs = timestamp - this.now()
-    check(Math.abs(errorMs) < toleranceMs, `health is ok, but log time is off by ${errorMs} ms`)
+    const offMs = timestamp - this.now() - errorMs
+    check(Math.abs(offMs) < toleranceMs, `log time differs from the clocks by ${offMs} ms`)
+    const short = { name: `short-${this.serial++}`, lifetimeMs: 1000, keptUntil: 0 }
+    const at = Math.floor(this.now() + errorMs + 1000)
+    await this.send('commitJobs', {
+      jobs: [{ type: 'add', topic: 'jobs', id: short.name, value, at }],
+    })
+    for (const kind of ['row', 'stream'] as const) await this.create({ ...short, kind })
+    for (const kind of ['job', 'row', 'stream'] as const) {
+      await this.until(
+        `the end of a new ${kind}`,
+        async () => !(await this.exists({ ...short, kind })),
+      )
+    }
+  }
+
+  /** A repeating job runs, and locks expire. */
+  async checkProgress(): Promise<void> {
     const { end } = await this.offsets('ticks')
     await this.until('a repeating job', async () => (await this.offsets('ticks')).end > end)
     await this.until('the end of a lock', () => this.acquire())

@@ -1,6 +1,7 @@
 // The `operator` scenario: test/support/operator/operator.ts works on simulated machines while a producer writes. The
 // oracle reads the disks after each step and every few seconds. SIMULATION_LOG=1 prints the steps and the nodes' logs.
 
+import type { ClockGuard } from '../../../broker/engine/time/clock-guard.ts'
 import type { BrokerLogger } from '../../../broker/host/logger.ts'
 import { runAfter } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -55,11 +56,15 @@ export async function operatorScenario(seed: number): Promise<RunResult> {
   return { digest: world.digest(), events: world.events, states: deployment.states }
 }
 
-/** Only reboots and clock faults, also on a single node. */
-export async function clocksScenario(seed: number): Promise<RunResult> {
+/** Only reboots and clock faults, also on a single node. It calls `observe` at random moments. */
+export async function clocksScenario(
+  seed: number,
+  observe?: (guard: ClockGuard) => void,
+): Promise<RunResult> {
   const world = new World(seed)
   const deployment = new SimDeployment(world, seed % 3 === 0 ? 3 : 1)
-  await runServices(world, () => deployment.run(['changeClocks', 'changeClocks', 'changeClocks']))
+  if (observe) deployment.observeClocks(observe).catch(error => world.fail(error))
+  await runServices(world, () => deployment.run(['changeClocks', 'changeClocks']))
   return { digest: world.digest(), events: world.events, states: deployment.states }
 }
 
@@ -178,6 +183,7 @@ export class SimDeployment implements Deployment {
         strict: this.strict,
         logger: this.loggerOf(name),
         wallMs: () => this.clocks.offsetMs(name),
+        uptimeMs: () => this.clocks.uptimeMs,
         flags: {
           retentionCheckIntervalMs: 2000,
           peers: nodes.map(node => `${node}=${peerUrlOf(node)}`),
@@ -198,9 +204,30 @@ export class SimDeployment implements Deployment {
     await this.machines.get(name)?.stop(signal)
   }
 
-  async powerOff(name: string): Promise<void> {
+  async powerOff(name: string, losesSavedTime = false): Promise<void> {
     await this.stop(name, this.rng.pick(['SIGTERM', 'SIGKILL']))
-    this.machines.get(name)?.reboot()
+    this.machines.get(name)?.reboot(losesSavedTime)
+  }
+
+  async pause(name: string, ms: number): Promise<void> {
+    const resume = this.machines.get(name)?.pause()
+    await this.clock.sleep(ms)
+    resume?.()
+  }
+
+  findingCodes(name: string): readonly string[] {
+    return (
+      this.machines
+        .get(name)
+        ?.node?.broker.health()
+        .findings.map(({ code }) => code) ?? []
+    )
+  }
+
+  async observeClocks(observe: (guard: ClockGuard) => void): Promise<void> {
+    for (; ; await this.clock.latency(200)) {
+      for (const { node } of this.machines.values()) if (node) observe(node.broker.clockGuard)
+    }
   }
 
   changeClocks(): Promise<void> {

@@ -41,6 +41,8 @@ export interface MachineOptions {
   readonly logger: BrokerLogger
   /** How far its system clock is ahead of the simulation's. */
   readonly wallMs?: () => number
+  /** The same for its uptime. */
+  readonly uptimeMs?: () => number
   readonly flags: Partial<Settings>
   /** Read at each start. */
   readonly topology?: () => Partial<Pick<Settings, 'rack' | 'label'>>
@@ -59,7 +61,9 @@ export class SimMachine {
   private readonly diskMs: number
   private level = 1
   private boot = 0
-  private savedClock: { readonly boot: number; readonly state: ClockState } | undefined
+  private savedClock:
+    | { readonly boot: number; readonly at: number; readonly state: ClockState }
+    | undefined
   private process: Process | undefined
   private shutDown: (() => Promise<void>) | undefined
   private onExit = (): void => {}
@@ -98,19 +102,28 @@ export class SimMachine {
   }
 
   /** The process MUST have stopped. */
-  reboot(): void {
+  reboot(losesSavedTime = false): void {
     this.boot++
+    if (losesSavedTime) this.savedClock = undefined
+  }
+
+  /** Like SIGSTOP. @returns a function that resumes the process */
+  pause(): () => void {
+    const { process } = this
+    process?.pause()
+    return () => process?.resume()
   }
 
   private clockStore(): ClockStore {
-    const { world } = this.options
+    const uptime = (): number => this.options.world.now + (this.options.uptimeMs?.() ?? 0)
     return {
-      load: () =>
-        this.savedClock?.boot === this.boot
-          ? advanceClockState(this.savedClock.state, world.now)
-          : undefined,
+      load: () => {
+        const saved = this.savedClock
+        if (saved?.boot === this.boot) return advanceClockState(saved.state, uptime() - saved.at)
+        return saved && { ...saved.state, isRebooted: true }
+      },
       save: async state => {
-        this.savedClock = { boot: this.boot, state: advanceClockState(state, -world.now) }
+        this.savedClock = { boot: this.boot, at: uptime(), state }
       },
     }
   }

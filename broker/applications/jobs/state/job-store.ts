@@ -145,6 +145,14 @@ export class JobStore {
     return this.mutableCounters(topicId).nextSequence++
   }
 
+  /** Tells the existing schedules from later ones. */
+  markJump(): void {
+    for (const [topicId, { nextSequence }] of [...this.byTopic].sort(([a], [b]) => a - b)) {
+      this.mutableCounters(topicId).sequenceAtJump = nextSequence
+    }
+    this.flush()
+  }
+
   /** Writes the counters that have changed. */
   flush(): void {
     for (const topicId of this.changed)

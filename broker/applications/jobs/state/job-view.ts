@@ -110,10 +110,21 @@ export class JobView {
     return { topicId: failed.id, partition: 0, offset: failedOffset }
   }
 
+  /** Whether a finished job's row has expired only because the clock has jumped. It is hidden, but not deleted yet. */
+  isHeld(topicId: number, row: JobRow): boolean {
+    if (row.finishedAt === undefined) return false
+    const { now, wait } = this.host.time()
+    if (wait.kind !== 'ahead') return false
+    const finishedAt = this.host.topics.timeCorrections.latest(row.finishedAt)
+    const overdueMs = now - finishedAt - row.keepMs
+    const isInGap = finishedAt <= wait.after && overdueMs >= 0 && overdueMs < wait.ms
+    return isInGap && !this.isUnfinished(topicId, row)
+  }
+
   /** The id of a job that will never complete can be added again. */
   exists(topicId: number, id: string): boolean {
     const row = this.row(topicId, id)
-    if (row === undefined) return false
+    if (row === undefined || this.isHeld(topicId, row)) return false
     return row.state === 'scheduled' || row.state === 'completed' || this.isUnfinished(topicId, row)
   }
 }

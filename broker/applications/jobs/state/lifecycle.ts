@@ -12,6 +12,7 @@
 
 import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { ActionPublish, ApplicationHost, PartitionOffset } from '../../../application-api.ts'
+import { type ClockWait, clockJumpsLevel } from '../../../application-api.ts'
 import {
   type DueJob,
   type JobAction,
@@ -20,7 +21,7 @@ import {
   type ResolvedJob,
 } from './commands.ts'
 import { resolve } from './failed-jobs.ts'
-import type { JobStore } from './job-store.ts'
+import type { JobStore, StoredRow } from './job-store.ts'
 import { JobView } from './job-view.ts'
 import {
   type Cancellation,
@@ -159,7 +160,7 @@ export class Lifecycle {
 
   /** Deletes up to `limit` expired rows, or postpones them if their jobs are unfinished. @returns how many */
   expire(topicId: number, time: number, limit: number): number {
-    const expired = this.store.scan(topicId, { from: expiryKey(0), to: expiryKey(time + 1) }, limit)
+    const expired = this.findExpired(topicId, time, this.host.time().wait, limit)
     for (const [indexKey] of expired) {
       const key = expiringRowKey(indexKey)
       const row = this.store.get<JobRow | Cancellation>(topicId, key) as JobRow | Cancellation
@@ -170,11 +171,26 @@ export class Lifecycle {
       }
       const isNeeded =
         key[0] === sections.ids
-          ? this.view.isUnfinished(topicId, row as JobRow)
+          ? this.view.isUnfinished(topicId, row as JobRow) ||
+            this.view.isHeld(topicId, row as JobRow)
           : this.view.recordState(topicId, row as Cancellation) !== 'gone'
       this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
     }
     return expired.length
+  }
+
+  /** Returns rows of the expiry index. It skips those whose time lies in a gap of the clock. */
+  findExpired(topicId: number, time: number, wait: ClockWait, limit: number): readonly StoredRow[] {
+    const scan = (from: number, to: number): readonly StoredRow[] =>
+      from > to
+        ? []
+        : this.store.scan(topicId, { from: expiryKey(from), to: expiryKey(to + 1) }, limit)
+    if (wait.kind !== 'ahead') return scan(0, time)
+    const verified = time - wait.ms
+    return [...scan(0, verified), ...scan(Math.max(0, verified + 1, wait.resumedAt), time)].slice(
+      0,
+      limit,
+    )
   }
 
   /** Undefined unless the job finished while log time was behind. */
@@ -220,8 +236,9 @@ export class Lifecycle {
     if (letter === undefined) return
     const { byId, timeCorrections } = this.host.topics
     // In a topic that was deleted and created again, the offset is another job's.
-    if ((byId.get(letter.topicId)?.createdAt ?? 0) > timeCorrections.latest(row.finishedAt ?? 0))
-      return
+    const createdAt = byId.get(letter.topicId)?.createdAt ?? 0
+    const wasClockAhead = createdAt > this.host.time().now && this.host.level() >= clockJumpsLevel
+    if (createdAt > timeCorrections.latest(row.finishedAt ?? 0) && !wasClockAhead) return
     resolve(this.store, letter.topicId, letter.offset)
   }
 

@@ -17,12 +17,14 @@ import {
   type ApplyContext,
   done,
   isHidden,
+  isStep,
   type Outcome,
   type PreparedAction,
   type Rejection,
   rejected,
   rejectedUnstored,
   type StateApplication,
+  type TimeCorrection,
   type TopicRules,
   type TopicState,
   unknownTopic,
@@ -165,6 +167,10 @@ export class JobMachine implements ApplicationMachine {
       this.store.flush()
       return result
     }
+  }
+
+  timeCorrected(correction: TimeCorrection): void {
+    if (correction.moves !== undefined && isStep(correction)) this.store.markJump()
   }
 
   snapshot(): ApplicationSnapshot | undefined {

@@ -4,7 +4,12 @@
 import { keyAfter } from '../../../../wire/bytes/key-range.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
 import { workersGroupName } from '../../../../wire/jobs.ts'
-import { type ApplicationHost, latin1Of, unpackTrusted } from '../../../application-api.ts'
+import {
+  type ApplicationHost,
+  latin1Of,
+  unpackTrusted,
+  unverifiedMs,
+} from '../../../application-api.ts'
 import type { RemovalFilter } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { Lifecycle } from './lifecycle.ts'
@@ -102,7 +107,8 @@ export class Removal {
     }
     if ('isDropped' in filter) {
       const { keptUntil = Infinity } = row as JobRow
-      return keptUntil <= time && !this.lifecycle.view.isUnfinished(topicId, row as JobRow)
+      const hasExpired = keptUntil + unverifiedMs(this.host.time().wait) <= time
+      return hasExpired && !this.lifecycle.view.isUnfinished(topicId, row as JobRow)
     }
     if (key[0] === sections.due) {
       return (

@@ -93,6 +93,8 @@ export type Counters = {
   /** The number of offsets in the resolved ranges. */
   resolved: number
   nextSequence: number
+  /** `nextSequence` at the last jump of the clock. */
+  sequenceAtJump?: number
   /** The rows with `keptUntil`. */
   unindexed?: number
 }

@@ -1,7 +1,16 @@
 // When a stream expires. A stream with a TTL expires between `ttlMs` and `ttlMs + slack` after its last use, so that a
 // busy one needs a new deadline only once per slack.
 
-import { clockLeadMsMax, numberOf, type TopicState } from '../../../application-api.ts'
+import {
+  type ClockWait,
+  clockLeadMsMax,
+  deletionWaitMs,
+  hasMovedTimes,
+  isStep,
+  numberOf,
+  type TimeCorrection,
+  type TopicState,
+} from '../../../application-api.ts'
 import { streamKeys, streamStateOf } from './stream-topics.ts'
 
 /** How long a stream waits for its initial content, in case its broker fails in between. */
@@ -31,4 +40,23 @@ export function deadlineOf(topic: TopicState, time: number): number | null {
 export function extendsAfter(topic: TopicState, deadline: number | null): number {
   const ttlMs = ttlMsOf(topic)
   return deadline === null || !Number.isFinite(ttlMs) ? Infinity : deadline - ttlMs
+}
+
+/** Whether the deadline may come from a use at a time that the correction has shown to be wrong. */
+export function mayHaveWrongTime(
+  topic: TopicState,
+  deadline: number | null,
+  correction: TimeCorrection,
+): boolean {
+  const { after, from, to } = correction
+  if (!isStep(correction)) return false
+  if (hasMovedTimes(correction)) return extendsAfter(topic, deadline) > (to < from ? to : after)
+  return (deadline ?? 0) > (deadlineOf(topic, after) ?? 0)
+}
+
+/** When a stream from before a jump of the clock may be deleted; null if that is at its deadline. */
+export function findHoldEnd(deadline: number | null, wait: ClockWait): number | null {
+  if (deadline === null || wait.kind !== 'ahead') return null
+  const end = Math.min(deadline + wait.ms, wait.since + deletionWaitMs)
+  return end > deadline ? end : null
 }

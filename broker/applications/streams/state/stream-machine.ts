@@ -38,7 +38,7 @@ import {
   streamsPerCommandMax,
   type Writer,
 } from './commands.ts'
-import { deadlineOf, extendsAfter, timeOf } from './deadlines.ts'
+import { deadlineOf, extendsAfter, findHoldEnd, mayHaveWrongTime, timeOf } from './deadlines.ts'
 import { StreamRows, type WriterRow } from './stream-rows.ts'
 import {
   checkStreamLimits,
@@ -129,14 +129,28 @@ export class StreamMachine implements ApplicationMachine {
     ]
   }
 
-  /** Restarts the TTL of the streams whose last use may have had the wrong time. */
-  timeCorrected({ after, from, to }: TimeCorrection): void {
+  /** Whether the stream has expired, and is kept only in case the clock returns. */
+  isHeld(topicId: number, now: number): boolean {
+    if (this.host.time().wait.kind !== 'ahead') return false
+    const { deadline, heldUntil, lease } = this.rows.get(topicId)
+    return Boolean(heldUntil) && !lease && (deadline ?? Infinity) <= now
+  }
+
+  /** Restarts the TTL of the streams whose last use may have had the wrong time, and holds the others. */
+  timeCorrected(correction: TimeCorrection): void {
+    const { wait } = this.host.time()
     for (const topicId of this.rows.due(Number.MAX_SAFE_INTEGER - 1, Infinity)) {
       const topic = this.find(topicId)
-      const { deadline, isRestored } = this.rows.get(topicId)
-      if (topic === undefined || isRestored) this.rows.update(topicId, { deadline: atOnce })
-      else if (extendsAfter(topic, deadline) > (to < from ? to : after)) {
-        this.rows.update(topicId, { deadline: deadlineOf(topic, to) })
+      const { deadline, heldUntil: before = null, isRestored } = this.rows.get(topicId)
+      if (topic === undefined || isRestored) {
+        this.rows.update(topicId, { deadline: atOnce })
+        continue
+      }
+      const isWrong = mayHaveWrongTime(topic, deadline, correction)
+      const corrected = isWrong ? deadlineOf(topic, correction.to) : deadline
+      const heldUntil = corrected === deadline ? findHoldEnd(deadline, wait) : null
+      if (isWrong || heldUntil !== before) {
+        this.rows.update(topicId, { deadline: corrected, ...(heldUntil !== null && { heldUntil }) })
       }
     }
   }
@@ -210,7 +224,9 @@ export class StreamMachine implements ApplicationMachine {
   private create(command: CreateStream, context: ApplyContext): Outcome {
     const { topic: name, config, creator, now } = command
     const existing = this.host.managedTopics.get(name)
-    if (existing !== undefined) {
+    if (existing !== undefined && this.isHeld(existing.id, context.time))
+      this.delete(existing, context)
+    else if (existing !== undefined) {
       if (isHidden(existing)) return topicRestoring(name, existing.restore?.id ?? '')
       const created = creator !== null && creator === this.rows.get(existing.id).creator
       return { ok: true, result: { topicId: existing.id, created } }
@@ -306,6 +322,7 @@ export class StreamMachine implements ApplicationMachine {
   /** @returns the number of streams that have expired */
   private expire(time: number, context: ApplyContext): number {
     if (this.host.isHeld(context.time)) return 0
+    const { wait } = this.host.time()
     let expired = 0
     for (const topicId of this.rows.due(time, streamsPerCommandMax)) {
       const topic = this.host.topics.byId.get(topicId) as TopicState
@@ -314,9 +331,13 @@ export class StreamMachine implements ApplicationMachine {
       const deadline = deadlineOf(topic, time)
       // On a slow link, the heartbeats that restart the TTL can wait behind other data.
       const isPiping = Boolean(lease) && (deadline ?? Infinity) > time
+      // A fixed time inside the gap may come from a client whose clock is right.
+      const isInGap = wait.kind === 'ahead' && (deadline ?? Infinity) < wait.resumedAt
+      const heldUntil = (isInGap && !isDeleted && findHoldEnd(deadline, wait)) || 0
       if (isHidden(topic)) this.rows.update(topicId, { deadline: time + restoringMs })
       else if (!isDeleted && (isRestored || isPiping))
         this.rows.update(topicId, { deadline, isRestored: false })
+      else if (heldUntil > time) this.rows.update(topicId, { heldUntil })
       else {
         this.delete(topic, context)
         if (!isDeleted) expired++

@@ -17,6 +17,8 @@ import { latin1Of, type Rows, unpackTrusted } from '../../../application-api.ts'
 export type StreamRow = {
   /** Unix time in ms; null if it never expires. */
   readonly deadline: number | null
+  /** After a jump of the clock, the stream is hidden from `deadline` on, and deleted only at this time. */
+  readonly heldUntil?: number | null
   readonly creator: string | null
   readonly writers: number
   /** It came from a snapshot, and `deadline` is only when to start its TTL. */
@@ -51,22 +53,24 @@ export class StreamRows {
 
   update(topicId: number, change: Partial<StreamRow>): void {
     const before = this.get(topicId)
-    const after = { ...before, ...change }
+    const released = 'deadline' in change && 'heldUntil' in before && { heldUntil: null }
+    const after = { ...before, ...released, ...change }
     this.rows.put(topicKey(0, topicId), packFrame(after))
     if (after.lease !== before.lease) {
       if (before.lease) this.rows.delete(attachmentKey(before.lease, topicId))
       if (after.lease) this.rows.put(attachmentKey(after.lease, topicId), noValue)
     }
-    if (after.deadline === before.deadline) return
-    if (before.deadline !== null) this.rows.delete(deadlineKey(before.deadline, topicId))
-    if (after.deadline !== null) this.rows.put(deadlineKey(after.deadline, topicId), noValue)
+    const [from, to] = [before.heldUntil ?? before.deadline, after.heldUntil ?? after.deadline]
+    if (to === from) return
+    if (from !== null) this.rows.delete(deadlineKey(from, topicId))
+    if (to !== null) this.rows.put(deadlineKey(to, topicId), noValue)
   }
 
   /** The stream must have no lease. */
   delete(topicId: number): void {
-    const { deadline, writers } = this.get(topicId)
+    const { deadline, heldUntil, writers } = this.get(topicId)
     this.rows.delete(topicKey(0, topicId))
-    if (deadline !== null) this.rows.delete(deadlineKey(deadline, topicId))
+    if (deadline !== null) this.rows.delete(deadlineKey(heldUntil ?? deadline, topicId))
     if (writers > 0) this.rows.deleteRange(writerRange(topicId))
   }
 

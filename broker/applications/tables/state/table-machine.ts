@@ -76,6 +76,11 @@ export interface PageOptions {
   readonly bytesMax?: number
 }
 
+export interface ExpiryCursor {
+  readonly expiresAt: number
+  readonly key?: Uint8Array
+}
+
 /** Records that no row of the table has a revision below `before` any longer. */
 export type RowsRewritten = {
   readonly type: 'rowsRewritten'
@@ -102,6 +107,8 @@ export class TableMachine implements ApplicationMachine {
   onAppended:
     | ((topicId: number, baseOffset: number, records: readonly TableRecord[]) => void)
     | undefined
+  /** Called inside apply, like `onAppended`. */
+  timeCorrected?: () => void
   readonly topics: TopicHooks<readonly TableRecord[]> = {
     owns: isTable,
     checkChange: checkTableChange,
@@ -249,15 +256,20 @@ export class TableMachine implements ApplicationMachine {
       for (const [key] of this.scan(prefix, limit - found.length))
         found.push(this.head(topicId, key.subarray(prefix.length)) as RowHead)
     }
-    const from = expiryKey(topicId, 0)
-    const to = expiryKey(topicId, Math.floor(now) + 1)
     // A row may be in both indexes.
     const revisions = new Set(found.map(({ revision }) => revision))
-    for (const [key] of this.rows.range({ from, to, limit: limit - found.length })) {
-      const head = this.head(topicId, key.subarray(from.length)) as RowHead
-      if (!revisions.has(head.revision)) found.push(head)
-    }
-    return found
+    const expired = this.expired(topicId, { expiresAt: 0 }, now, limit - found.length)
+    return [...found, ...expired.filter(({ revision }) => !revisions.has(revision))]
+  }
+
+  /** Up to `limit` rows that have expired by `now`, in the order of their expiry times and keys from `start` on. */
+  expired(topicId: number, start: ExpiryCursor, now: number, limit: number): readonly RowHead[] {
+    if (start.expiresAt > now) return []
+    const from = expiryKey(topicId, start.expiresAt, start.key)
+    const to = expiryKey(topicId, Math.floor(now) + 1)
+    return this.rows
+      .range({ from, to, limit })
+      .map(([key]) => this.head(topicId, key.subarray(to.length)) as RowHead)
   }
 
   private withValue(topicId: number, head: RowHead): Row {

@@ -10,9 +10,11 @@
 import { LogloomError } from '../../../../wire/errors.ts'
 import { type KeyRange, keyAfter, rangeOfPrefix } from '../../../../wire/tables.ts'
 import type { Call, Caller, PartitionState, TopicState } from '../../../application-api.ts'
+import { deletionWaitMs, isStep } from '../../../application-api.ts'
 import type { PushScheduler, PushSource } from '../../../gateway/push-scheduler.ts'
 import { deferRequest } from '../../../load/request-scheduler.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
+import { hasMissedJump, isHeld } from '../held-rows.ts'
 import { type ClientRow, lookup } from '../lookup.ts'
 import { requireRows } from '../permissions.ts'
 import { tableState } from '../state/table-machine.ts'
@@ -25,7 +27,7 @@ import type { ChangeListener, Watchers } from './watchers.ts'
 /** Queue limits: for the changes of one event loop iteration or one read, and while the watcher cannot push. */
 const queueBytesMax = 2 << 20
 const stalledQueueBytesMax = 16 << 10
-/** On a read-only broker, the least time between two snapshots, and what each row adds to it. */
+/** The least time between two snapshots because of expiry, and what each row adds to it. */
 const reloadIntervalMs = 1000
 const reloadMsPerRow = 0.1
 /** A smaller replay is never replaced by a snapshot. */
@@ -93,6 +95,10 @@ export class Watcher implements PushSource, ChangeListener {
   private snapshot = { expiresAt: Infinity, rows: 0 }
   private cancelReload: (() => void) | undefined
   private readonly leaveQueue: (() => void) | undefined
+  /** The position of the last jump of the clock that this watcher knows of. */
+  private jumpLsn: number | undefined
+  /** Rows may have expired or returned without a record, so a snapshot follows the changes. */
+  private owesSnapshot: boolean
   private isQueued: boolean
   private isReading = false
   private isEnded = false
@@ -112,6 +118,9 @@ export class Watcher implements PushSource, ChangeListener {
     this.credit = credit
     this.unsent = from === undefined ? this.rows : undefined
     this.next = from ?? 0
+    this.jumpLsn = this.lastJumpLsn
+    this.owesSnapshot =
+      from !== undefined && this.hasExpiringRows && hasMissedJump(broker, topic.id, from)
     this.snapshotBytes = options.snapshotBytes ?? 0
     this.stopListening = watchers.add(topic.id, keys, this)
     this.isQueued = isQueued
@@ -138,7 +147,9 @@ export class Watcher implements PushSource, ChangeListener {
   }
 
   reportProgress(): void {
-    this.owesPosition ||= this.reported !== this.partition.next
+    this.owesSnapshot ||= this.jumpLsn !== this.lastJumpLsn && this.hasExpiringRows
+    this.jumpLsn = this.lastJumpLsn
+    this.owesPosition ||= this.owesSnapshot || this.reported !== this.partition.next
     this.reauthorize()
     if (this.owesPosition) this.options.scheduler.pumpSoon(this)
   }
@@ -162,7 +173,8 @@ export class Watcher implements PushSource, ChangeListener {
   pump(): void {
     if (this.isQueued) return
     this.boundQueue()
-    const isIdle = this.isAtTail && this.queue.length === 0 && !this.owesPosition
+    const isIdle =
+      this.isAtTail && this.queue.length === 0 && !this.owesPosition && !this.owesSnapshot
     if (this.isReading || (isIdle && this.rest === undefined) || this.credit <= 0) return
     this.guard(() => {
       if (!this.mayPush) {
@@ -177,10 +189,28 @@ export class Watcher implements PushSource, ChangeListener {
       }
       // Queueing starts before the reads do, or a watcher of a busy table would never reach the end of the log.
       this.queueFrom ??= this.partition.next
-      if (this.isAtTail) this.replayedBytes = 0
-      if (this.isAtTail) this.sendChanges(this.takeQueue(), this.partition.next, true)
+      if (this.isAtTail) this.sendQueue()
       else this.readSoon()
     })
+  }
+
+  private sendQueue(): void {
+    this.replayedBytes = 0
+    this.sendChanges(this.takeQueue(), this.partition.next, true)
+    if (!this.owesSnapshot) return
+    this.owesSnapshot = false
+    this.unsent = this.rows
+    this.options.scheduler.pumpSoon(this)
+  }
+
+  private get lastJumpLsn(): number | undefined {
+    return this.watchers.context.broker.clockGuard.corrections.all.findLast(isStep)?.lsn
+  }
+
+  private get hasExpiringRows(): boolean {
+    return (
+      this.watchers.context.broker.machineOf(tableState).stats(this.options.topic.id).expiring > 0
+    )
   }
 
   private get mayPush(): boolean {
@@ -235,20 +265,28 @@ export class Watcher implements PushSource, ChangeListener {
       this.snapshotBytes = (reset ? 0 : this.snapshotBytes) + bytesOf(changes)
       this.replayedBytes = 0
       this.guard(() => this.send(changes, isComplete, reset))
-      if (this.watchers.context.broker.isReadOnly) this.reloadAtExpiry(rows, reset)
+      this.reloadAtExpiry(rows, reset)
     } finally {
       caller.output.release(call)
     }
   }
 
-  /** A read-only broker cannot delete a row that expires, so the watch gets a new snapshot without it. */
+  /** If a row will expire without being deleted, the watch then gets a new snapshot without it. */
   private reloadAtExpiry(page: readonly ClientRow[], isFirstPage: boolean): void {
     const { broker, timers } = this.watchers.context
     if (isFirstPage) this.snapshot = { expiresAt: Infinity, rows: 0 }
     const { snapshot } = this
     snapshot.rows += page.length
-    for (const { expiresAt = Infinity } of page)
-      snapshot.expiresAt = Math.min(snapshot.expiresAt, expiresAt)
+    const { wait } = broker.clockGuard
+    const waitEnd = wait.kind === 'ahead' ? wait.since + deletionWaitMs : 0
+    for (const row of page) {
+      const { expiresAt: now = Infinity } = row
+      if (now >= snapshot.expiresAt) continue
+      const isKept =
+        broker.isReadOnly ||
+        (now < waitEnd && isHeld(broker, this.options.topic.id, row, { now, wait }))
+      if (isKept) snapshot.expiresAt = now
+    }
     this.cancelReload?.()
     if (this.isEnded || this.unsent !== undefined || snapshot.expiresAt === Infinity) return
     const delayMs = Math.max(
@@ -256,7 +294,7 @@ export class Watcher implements PushSource, ChangeListener {
       reloadIntervalMs + snapshot.rows * reloadMsPerRow,
     )
     this.cancelReload = timers.after(delayMs, () => {
-      this.unsent = this.rows
+      this.owesSnapshot = true
       this.options.scheduler.pumpSoon(this)
     })
   }

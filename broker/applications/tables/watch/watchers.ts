@@ -14,7 +14,7 @@ const progressIntervalMs = 5000
 export interface ChangeListener {
   /** Called inside apply, so it must only queue the change. */
   onChange(change: Change): void
-  /** Called periodically, and when the table is deleted. */
+  /** Called periodically, when log time is corrected, and when the table is deleted. */
   reportProgress(): void
 }
 
@@ -38,7 +38,9 @@ export class Watchers {
     this.waitQueues = new WaitQueues(context, (topicId, bytes, onChange) =>
       this.add(topicId, { bytes, isPrefix: false }, { onChange, reportProgress: () => {} }, false),
     )
-    context.broker.machineOf(tableState).onAppended = (...append) => this.dispatch(...append)
+    const machine = context.broker.machineOf(tableState)
+    machine.onAppended = (...append) => this.dispatch(...append)
+    machine.timeCorrected = () => this.reportProgress()
   }
 
   /** Only a client's watch counts in {@link count}. @returns a function that removes the listener */
@@ -82,14 +84,19 @@ export class Watchers {
     }
   }
 
+  private reportProgress(): void {
+    for (const { listeners } of this.tables.values()) {
+      for (const each of listeners) each.reportProgress()
+    }
+  }
+
   private scheduleProgress(): void {
     if (this.isTimerSet || this.count === 0) return
     this.isTimerSet = true
     this.context.timers.after(progressIntervalMs, () => {
       this.isTimerSet = false
       this.history.clear()
-      for (const { listeners } of this.tables.values())
-        for (const each of listeners) each.reportProgress()
+      this.reportProgress()
       this.scheduleProgress()
     })
   }
