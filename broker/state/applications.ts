@@ -3,6 +3,7 @@
 
 import { isInternalTopicName } from '../../wire/topic-name.ts'
 import {
+  type ApplicationHost,
   type ApplicationMachine,
   type ApplicationSnapshot,
   type CommandDefinition,

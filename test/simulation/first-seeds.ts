@@ -1,6 +1,8 @@
 // The seeds of each scenario that run for every commit, from seed 1. There are two tables of similar cost, one for each
 // of two test workers.
 
+import { stops } from './operator/sim-clocks.ts'
+
 export interface FirstSeeds {
   readonly seeds: number
   /** States that these seeds must reach at least once; a run that never reaches them proves little. */
@@ -349,8 +351,7 @@ export const commandSeeds: SeedTable = {
       'finishRestore RESTORE_INCOMPLETE',
       'restored a cleaned topic: retained',
       'restored a cleaned topic: table',
-      'import { stops } from './operator/sim-clocks.ts'
-import during faults',
+      'import during faults',
       'import of an outdated row',
       'import of overlapping batches',
       'import starts inside a batch',

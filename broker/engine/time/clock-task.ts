@@ -31,7 +31,7 @@ export function clockTask(
     const [{ code, text: hint } = {}] = clockFindings(guard, clock, true)
     if (code !== loggedCode) {
       if (code === undefined) logger?.info({}, 'the system clock is trusted again')
-      else logger?.warn({ code, hint }, 'the system clock is doubted')
+      else logger?.warn({ finding: code, hint }, 'the system clock is doubted')
     }
     loggedCode = code
     const [{ state }, at] = [guard, clock.now()]

@@ -39,8 +39,8 @@ export interface Gap {
 export interface ClockHistory {
   /** The oldest gap is first. */
   readonly gaps: readonly Gap[]
-  /** The time of the last reboot, which moves like `changedAt`. */
-  readonly bootedAt?: number
+  /** The gap of the last reboot, and the time of that, which moves like `changedAt`. */
+  readonly boot?: { readonly lsn: number; readonly time: number }
 }
 
 export type ClockEvent =
@@ -75,6 +75,9 @@ interface Waiting {
   readonly since: number
 }
 
+/** How much of a jump each gap takes, in ms. */
+type Shares = ReadonlyMap<Gap | undefined, number>
+
 export const noHistory: ClockHistory = { gaps: [] }
 const noWait: ClockWait = { kind: 'none' }
 
@@ -99,8 +102,7 @@ export function unverifiedMs(wait: ClockWait): number {
 
 /** Whether a jump may follow that moves the times which are taken at `time`. */
 export function isProvisional(history: ClockHistory, time: number): boolean {
-  const hasJumped = (gap: Gap): boolean => !isEmpty(gap) && isRecent(gap, time)
-  return isBooting(history, time) || history.gaps.some(hasJumped)
+  return dropAccepted(history, time).length > 0
 }
 
 /** The transition function. */
@@ -110,94 +112,117 @@ export function applyClockEvent(history: ClockHistory, event: ClockEvent): Trans
   }
   if (event.type === 'boot') {
     const { lsn, time } = event
-    const isBehind = findWait(history, time).kind === 'behind'
-    const gaps = isBehind ? history.gaps : addGap(history.gaps, lsn, time, time)
-    return { history: { gaps, bootedAt: time }, moves: [] }
+    // The clock may have been slow since the previous reboot.
+    const earlier = findBootGap(history, time)
+    const gaps = earlier === undefined ? addGap(history, lsn, time, time) : history.gaps
+    return { history: { gaps, boot: { lsn: earlier?.lsn ?? lsn, time } }, moves: [] }
   }
-  const { after, from, lsn, to } = event
-  const stepMs = to - from
-  if (stepMs < 0) {
-    const gaps = addGap(history.gaps, lsn, from, from)
-    return resize({ ...history, gaps }, event, gap => (isRecent(gap, from) ? gap.ms : 0))
-  }
-  if (undoesJumps(history, event)) return resize(history, event, gap => gap.undoneMs)
-  const wasSlow =
-    findWait(history, from).kind === 'behind' || (isBooting(history, from) && !event.isDowntime)
-  if (wasSlow) return resize(history, event, gap => (isRecent(gap, from) ? gap.undoneMs : 0))
-  return resize({ ...history, gaps: addGap(history.gaps, lsn, after, from) }, event, () => 0)
+  return event.to < event.from ? jumpBack(history, event) : jumpForward(history, event)
 }
 
-/** Whether a jump forward is about as long as the last jumps back. */
-function undoesJumps(history: ClockHistory, { from, to, toleranceMs }: JumpEvent): boolean {
+/** The newest gaps shrink first, which makes the least data older. */
+function jumpBack(history: ClockHistory, event: JumpEvent): Transition {
+  const { from, lsn, to } = event
+  const gaps = addGap(history, lsn, from, from)
+  const open = gaps.filter(gap => gap.ms > 0 && isRecent(gap, from)).reverse()
+  return resize({ ...history, gaps }, event, divide(from - to, open, 'ms', gaps.at(-1)))
+}
+
+/** The jump is a new gap, unless it shows that the clock was slow. It then undoes jumps back. */
+function jumpForward(history: ClockHistory, event: JumpEvent): Transition {
+  const { after, from, isDowntime, lsn, to } = event
+  const undoneFrom = findUndoneJump(history, event)
+  const open = history.gaps.filter(
+    gap => isRecent(gap, from) || gap.lsn >= (undoneFrom?.lsn ?? lsn),
+  )
+  const negative = open.filter(({ ms }) => ms < 0)
+  const signs = [undoneFrom, negative[0], isDowntime ? undefined : findBootGap(history, from)]
+  const slowSince = history.gaps.find(gap => signs.includes(gap))
+  if (slowSince === undefined) {
+    const gaps = addGap(history, lsn, after, from)
+    return resize({ ...history, gaps }, event, new Map([[gaps.at(-1), to - from]]))
+  }
+  // No gap is really negative. Of the others, the oldest grow first, which makes the most data younger.
+  const order = [...negative.toReversed(), ...open.filter(({ ms }) => ms >= 0)]
+  return resize(history, event, divide(to - from, order, 'undoneMs', slowSince))
+}
+
+/** Returns the gap since which the clock has gone back about as far as it now jumps forward. */
+function findUndoneJump(
+  history: ClockHistory,
+  { from, to, toleranceMs }: JumpEvent,
+): Gap | undefined {
   let undoneMs = 0
-  return dropAccepted(history.gaps, from)
-    .toReversed()
-    .some(gap => {
-      undoneMs += gap.undoneMs
-      return undoneMs > 0 && Math.abs(to - from - undoneMs) <= Math.max(toleranceMs, undoneMs / 10)
-    })
+  return dropAccepted(history, from).findLast(gap => {
+    undoneMs += gap.undoneMs
+    return undoneMs > 0 && Math.abs(to - from - undoneMs) <= Math.max(toleranceMs, undoneMs / 10)
+  })
 }
 
-/** Divides a jump among the gaps, newest first, up to `shareMax` for each. The newest one also takes the rest. */
-function resize(
-  { bootedAt, gaps }: ClockHistory,
-  { from, lsn, to, toleranceMs }: JumpEvent,
-  shareMax: (gap: Gap) => number,
-): Transition {
-  const stepMs = to - from
-  let restMs = Math.abs(stepMs)
-  const shares = new Map<Gap, number>()
-  for (const gap of gaps.toReversed()) {
-    const share = Math.min(restMs, Math.max(0, shareMax(gap)))
+/** Each gap takes as much of `ms` as its field `limit` allows, and `last` takes the rest. */
+function divide(ms: number, gaps: readonly Gap[], limit: 'ms' | 'undoneMs', last?: Gap): Shares {
+  const shares = new Map<Gap | undefined, number>()
+  let restMs = ms
+  for (const gap of gaps) {
+    const share = Math.min(restMs, gap[limit])
     shares.set(gap, share)
     restMs -= share
   }
+  return shares.set(last, (shares.get(last) ?? 0) + restMs)
+}
+
+/** Changes each gap by its share of the jump, and moves the times after it. */
+function resize({ boot, gaps }: ClockHistory, event: JumpEvent, shares: Shares): Transition {
+  const { from, lsn, to, toleranceMs } = event
+  const stepMs = to - from
+  const round = (ms: number): number => (Math.abs(ms) > toleranceMs ? ms : 0)
   const moves: TimeMove[] = []
   let movedMs = 0
   const resized = gaps.map((gap): Gap => {
-    const share = (shares.get(gap) ?? 0) + (gap === gaps.at(-1) ? restMs : 0)
+    const ms = Math.sign(stepMs) * (shares.get(gap) ?? 0)
     const after = gap.after + movedMs
-    if (share === 0)
+    if (ms === 0)
       return { ...gap, after, changedAt: isRecent(gap, from) ? gap.changedAt + stepMs : 0 }
-    const ms = Math.sign(stepMs) * share
     movedMs += ms
     if (gap.lsn < lsn) moves.push({ lsn: gap.lsn, time: gap.after + gap.ms, ms })
-    const round = (size: number): number => (Math.abs(size) > toleranceMs ? size : 0)
     const undoneMs = round(Math.max(0, gap.undoneMs - ms))
     return { lsn: gap.lsn, after, ms: round(gap.ms + ms), undoneMs, changedAt: to }
   })
-  assert(movedMs === stepMs, 'the gaps account for the whole jump of the clock', lsn)
-  const boot = bootedAt !== undefined && { bootedAt: bootedAt + stepMs }
-  return { history: { gaps: resized, ...boot }, moves }
+  assert(Math.abs(movedMs - stepMs) < 1, 'the gaps account for the whole jump of the clock', lsn)
+  const moved = boot && { boot: { ...boot, time: boot.time + stepMs } }
+  return { history: { gaps: resized, ...moved }, moves }
 }
 
-/** Appends an empty gap. At the limit, the oldest gap is added to the next one, which waits longer. */
-function addGap(all: readonly Gap[], lsn: number, after: number, time: number): readonly Gap[] {
-  const gaps = [...dropAccepted(all, time), { lsn, after, ms: 0, undoneMs: 0, changedAt: time }]
-  assert((all.at(-1)?.lsn ?? 0) <= lsn, 'the gaps are in the order of the log', lsn)
-  const [oldest, next, ...rest] = gaps
-  if (gaps.length <= gapsMax || oldest === undefined || next === undefined) return gaps
-  if (!isRecent(oldest, time)) return gaps.slice(1)
-  const changedAt = Math.max(oldest.changedAt, next.changedAt)
-  return [{ ...next, ms: oldest.ms + next.ms, changedAt }, ...rest]
+/** Appends an empty gap. At the limit, it merges the two gaps whose waits end closest to each other. */
+function addGap(history: ClockHistory, lsn: number, after: number, time: number): readonly Gap[] {
+  assert((history.gaps.at(-1)?.lsn ?? 0) <= lsn, 'the gaps are in the order of the log', lsn)
+  const gaps = [...dropAccepted(history, time), { lsn, after, ms: 0, undoneMs: 0, changedAt: time }]
+  if (gaps.length <= gapsMax) return gaps
+  // A merged gap waits as long as its later half, so the distance counts from the gap before the pair.
+  const spans = gaps
+    .slice(2, -1)
+    .map((gap, i) => Math.abs(gap.changedAt - (gaps[i] as Gap).changedAt))
+  const at = spans.indexOf(Math.min(...spans)) + 1
+  const [first, second] = gaps.slice(at) as [Gap, Gap]
+  const [ms, undoneMs] = [first.ms + second.ms, first.undoneMs + second.undoneMs]
+  return gaps.toSpliced(at, 2, { ...second, ms, undoneMs })
 }
 
 /** An accepted jump back is kept: if the clock returned later, all data would otherwise age by that jump. */
-function dropAccepted(gaps: readonly Gap[], time: number): readonly Gap[] {
-  const lastNegative = gaps.findLastIndex(({ ms }) => ms < 0)
-  return gaps.filter((gap, index) =>
-    isRecent(gap, time) ? !isEmpty(gap) : gap.undoneMs > 0 && index <= lastNegative,
-  )
+function dropAccepted(history: ClockHistory, time: number): readonly Gap[] {
+  const boot = findBootGap(history, time)
+  const lastNegative = history.gaps.findLastIndex(({ ms }) => ms < 0)
+  return history.gaps.filter((gap, index) => {
+    if (!isRecent(gap, time)) return gap.undoneMs > 0 && index <= lastNegative
+    return gap.ms !== 0 || gap.undoneMs > 0 || gap === boot
+  })
+}
+
+function findBootGap({ boot, gaps }: ClockHistory, time: number): Gap | undefined {
+  if (boot === undefined || time >= boot.time + bootMs) return undefined
+  return gaps.find(gap => gap.lsn === boot.lsn && isRecent(gap, time))
 }
 
 function isRecent({ changedAt }: Gap, time: number, waitMs = deletionWaitMs): boolean {
   return changedAt !== 0 && time < changedAt + waitMs
-}
-
-function isEmpty({ ms, undoneMs }: Gap): boolean {
-  return ms === 0 && undoneMs === 0
-}
-
-function isBooting({ bootedAt }: ClockHistory, time: number): boolean {
-  return bootedAt !== undefined && time < bootedAt + bootMs
 }

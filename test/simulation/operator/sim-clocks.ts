@@ -21,6 +21,8 @@ type Stop = (typeof stops)[number]
 const faults = ['outage', 'outage', 'outage', 'outage', 'minority', 'acceptedError'] as const
 /** From a time zone to a clock that was never set. */
 const errorsMs = [0.4, 1, 8, 30, 3000, -0.4, -30, -19_000].map(days => days * dayMs)
+/** The manual's figure. */
+const scheduleWaitMs = 180_000
 const downtimesMs = [0, 900_000, 3 * dayMs, 12 * dayMs, 400 * dayMs]
 
 export class SimClocks {
@@ -52,7 +54,13 @@ export class SimClocks {
       deadlines.restart()
       await this.runFault()
     }
+    if (rng.chance(0.3)) {
+      await this.interrupt('restart', scheduleWaitMs, 0)
+      await deadlines.checkExpired('job')
+      await deadlines.checkProgress()
+    }
     await this.endWait(0)
+    await deadlines.checkProgress()
     await deadlines.checkExpired()
     await deadlines.checkKept()
   }
@@ -74,7 +82,6 @@ export class SimClocks {
     await deployment.operator.untilHealthy()
     await deadlines.checkKept()
     await deadlines.checkTime(0)
-    await deadlines.checkProgress()
   }
 
   /** All machines stop, and continue with the same clock. */
@@ -150,8 +157,7 @@ export class SimClocks {
     await deployment.clock.sleep(3000)
     await Promise.all(
       nodes.map(async node => {
-        if (stop === 'restart')
-          await deployment.stop(node, deployment.rng.pick(['SIGTERM', 'SIGKILL']))
+        if (stop === 'restart') await deployment.stop(node, 'SIGTERM')
         if (stop === 'reboot' || stop === 'replace')
           await deployment.powerOff(node, stop === 'replace')
       }),

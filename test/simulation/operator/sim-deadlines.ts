@@ -79,8 +79,9 @@ export class SimDeadlines {
   }
 
   /** The time MUST be right. */
-  async checkExpired(): Promise<void> {
+  async checkExpired(kind?: Item['kind']): Promise<void> {
     for (const item of this.items) {
+      if (item.kind !== (kind ?? item.kind)) continue
       item.startedBy ??= this.now()
       const startedBy = Math.max(item.startedBy, item.wrongStart ?? 0)
       if (this.now() < startedBy + item.lifetimeMs + toleranceMs) continue
