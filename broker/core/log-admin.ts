@@ -2,6 +2,7 @@
 
 import type { SpecProperties } from '../../loglets/durability.ts'
 import { unnotifiedMirrors } from '../../loglets/mirror/primary-chain.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
 import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
 import { changeMirror, type MirrorChange } from '../engine/mirror/mirror-admin.ts'
@@ -13,6 +14,7 @@ import { type VerifyResult, verifyLog } from '../engine/verify-log.ts'
 import { packImage, type SnapshotImage } from '../snapshot/image.ts'
 import { copyState } from '../snapshot/state-copy.ts'
 import { disasterRecoveryLevel, longRunLevel } from '../state/feature-level.ts'
+import { deletionWaitMs } from '../state/time/clock-wait.ts'
 import type { Engine } from './engine.ts'
 
 export class LogAdmin {
@@ -120,6 +122,16 @@ export class LogAdmin {
   /** Captures the state for a snapshot. `security` includes API keys, ACLs and quotas. @throws LIMIT_EXCEEDED */
   async captureImage(security: boolean): Promise<SnapshotImage> {
     const { engine } = this
+    const { wait } = engine.clockGuard
+    // The snapshot would date all records by that clock, and retention would delete them after a restore.
+    if (wait.kind === 'behind' && wait.ms > deletionWaitMs) {
+      throw new LogloomError(
+        'LIMIT_EXCEEDED',
+        `the clock has jumped back by ${wait.ms} ms: the limit for a snapshot is ${deletionWaitMs}`,
+        { limit: deletionWaitMs, actual: wait.ms },
+        { hint: 'correct the clock or, if it is right, run `logloom log confirm-time`' },
+      )
+    }
     const { clock, defer } = engine.options
     const options = { clock, defer, pauseApply: () => engine.applier.pause() }
     return packImage(await runWithApplyPaused(copyState(engine.machine, security), options))

@@ -20,6 +20,8 @@ export interface ClockState {
   readonly isTrusted?: boolean
   /** The machine has rebooted since the save, so `time` lacks the downtime. */
   readonly isRebooted?: boolean
+  /** The time of the save. */
+  readonly savedAt?: number
 }
 
 /** Keeps a {@link ClockState} for the next process. */
@@ -36,8 +38,6 @@ interface BootRecord {
   /** The uptime at the save, in ms. Releases before 0.17.0 added up to an hour. */
   readonly doubtedUntil: number
   readonly state?: ClockState
-  /** The broker's time at the save. */
-  readonly savedAt?: number
 }
 
 export class BootClock implements ClockStore {
@@ -55,7 +55,8 @@ export class BootClock implements ClockStore {
     if (this.saved !== undefined) return advanceClockState(this.saved, uptimeMs())
     const record = readBootRecord(this.directory)
     if (record === undefined) return undefined
-    const { boot, bootedAt, doubtedUntil, savedAt, state } = record
+    const { boot, bootedAt, doubtedUntil, state } = record
+    const savedAt = state?.savedAt
     if (boot !== this.boot) {
       return savedAt === undefined ? undefined : { ...state, time: savedAt, isRebooted: true }
     }
@@ -65,7 +66,7 @@ export class BootClock implements ClockStore {
 
   async save(current: ClockState): Promise<void> {
     const now = uptimeMs()
-    const state = advanceClockState(current, -now)
+    const state = advanceClockState({ ...current, savedAt: current.time }, -now)
     this.saved = state
     const record: BootRecord = {
       // Without a boot id, as on macOS, each start counts as a reboot.
@@ -73,7 +74,6 @@ export class BootClock implements ClockStore {
       bootedAt: state.time,
       doubtedUntil: now,
       state,
-      savedAt: current.time,
     }
     await replaceFile(this.disk, '.', bootClockFile, [
       new TextEncoder().encode(`${JSON.stringify(record)}\n`),
@@ -94,8 +94,10 @@ export function lastStartOf(directory: string): number | undefined {
 function readBootRecord(directory: string): BootRecord | undefined {
   try {
     const record = JSON.parse(readFileSync(join(directory, bootClockFile), 'utf8')) as BootRecord
-    const { bootedAt, doubtedUntil, savedAt = 0, state } = record
-    return Number.isFinite(bootedAt + savedAt + doubtedUntil + (state ? state.time : 0))
+    const { bootedAt, doubtedUntil, state } = record
+    return Number.isFinite(
+      bootedAt + (state?.savedAt ?? 0) + doubtedUntil + (state ? state.time : 0),
+    )
       ? record
       : undefined
   } catch {

@@ -10,7 +10,6 @@ import {
   sweepShareGroupsOnce,
   sweepTokensOnce,
 } from './sweeps.ts'
-import { downtimeMs } from './task-context.ts'
 
 export interface PeriodicTasksOptions extends GroupSweepOptions {
   readonly log: VirtualLog
@@ -30,9 +29,7 @@ export async function runPeriodicTasks(
 ): Promise<void> {
   const { log, idleMs, intervalMs } = options
   await Promise.all([
-    tasks.every('producer-expiry', sweepMs, () =>
-      sweepProducersOnce(options, idleMs + downtimeMs(options)),
-    ),
+    tasks.every('producer-expiry', sweepMs, () => sweepProducersOnce(options, idleMs)),
     tasks.every('group-sweep', intervalMs, async () => {
       await sweepGroupsOnce(options)
       await sweepShareGroupsOnce(options)

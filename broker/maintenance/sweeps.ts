@@ -85,12 +85,14 @@ export async function sweepTokensOnce(context: TaskContext): Promise<number> {
 
 /** Removes producers that have been idle for `idleMs` (Kafka's producer.id.expiration.ms). */
 export async function sweepProducersOnce(
-  { machine, propose }: Pick<TaskContext, 'machine' | 'propose'>,
+  context: Pick<TaskContext, 'machine' | 'propose' | 'downtime'>,
   idleMs: number,
 ): Promise<number> {
+  const { machine, propose } = context
+  const time = machine.logTime - downtimeMs(context)
   const idle: number[] = []
   for (const producer of machine.producers.all())
-    if (machine.producers.isIdle(producer, machine.logTime, idleMs)) idle.push(producer.id)
+    if (machine.producers.isIdle(producer, time, idleMs)) idle.push(producer.id)
   for (let at = 0; at < idle.length; at += idsPerCommandMax)
     await propose({ type: 'expireProducers', ids: idle.slice(at, at + idsPerCommandMax), idleMs })
   return idle.length

@@ -47,7 +47,8 @@ const levels: LevelTable = {
   void: () => firstFeatureLevel,
   finalizeLevel: ({ level }) => level,
   beginTimeline: () => timelinesLevel,
-  reportClock: c => max(longRunLevel, ifSet(c.isBoot ?? c.offsetMs, clockJumpsLevel)),
+  reportClock: c =>
+    max(longRunLevel, ifSet(c.isBoot ?? c.stoppedAt ?? c.offsetMs, clockJumpsLevel)),
   correctTime: c => max(longRunLevel, ifSet(c.jump, clockJumpsLevel)),
   // The level gate also checks the level that the application states for the command.
   application: () => applicationsLevel,

@@ -436,7 +436,7 @@ export class StateMachine {
     this.pendingCorrection = undefined
     const correction = this.time.correct(command, lsn)
     for (const time of [correction.from, correction.to, correction.after]) this.hash.number(time)
-    correctState(this, correction)
+    correctState(this, correction, command.jump)
   }
 
   private decide(located: LocatedCommand, context: ApplyContext): Decision {

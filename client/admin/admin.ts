@@ -377,7 +377,7 @@ export class Admin {
   }
 
   /**
-   * Confirms that the broker's clock is right, and sets log time to it. What has expired by then is deleted.
+   * Confirms that the broker's clock is right, and ends the wait after a jump. What has expired by then is deleted.
    * @param time the current time in ms since 1970, such as `Date.now()`
    * @returns the new and the previous log time
    * @throws INVALID_REQUEST if the broker's clock differs from `time` by more than a minute

@@ -89,8 +89,10 @@ export const jobs: Application = {
           name: 'job-correction',
           consequence: 'jobs that were scheduled while log time was ahead run late',
           intervalMs: 1000,
-          run: afterCorrection(context.broker, 'scheduleWait', signal =>
-            scheduler.reschedule(signal),
+          run: afterCorrection(
+            context.broker,
+            ({ scheduleWait }) => scheduleWait.kind !== 'none',
+            signal => scheduler.reschedule(signal),
           ),
         },
       ],

@@ -23,14 +23,14 @@ export async function currentStream(
   checkStreamName(streamNameOf(name))
   await broker.fresh()
   const topic = broker.managedTopic(name)
-  if (topic !== undefined && isHeld(broker, topic.id)) throw unknownStream(name)
+  if (topic !== undefined && hasExpired(broker, topic.id)) throw unknownStream(name)
   if (topic !== undefined && topic.id === (topicId ?? topic.id)) return topic
   throw unknownStream(name, topic !== undefined)
 }
 
-/** See {@link StreamMachine.isHeld}. */
-export function isHeld(broker: ApplicationContext['broker'], topicId: number): boolean {
-  return broker.machineOf(streamState).isHeld(topicId, broker.clockGuard.expiryTime)
+/** See {@link StreamMachine.hasExpired}. */
+export function hasExpired(broker: ApplicationContext['broker'], topicId: number): boolean {
+  return broker.machineOf(streamState).hasExpired(topicId, broker.clockGuard.expiryTime)
 }
 
 export function unknownStream(topic: string, isRecreated = false): LogloomError {

@@ -21,7 +21,7 @@ import {
   topicRule,
 } from '../../application-api.ts'
 import { buildBatches, checkKeyBytes, checkValues, defaultContentType } from './content.ts'
-import { currentStream, isHeld, streamClosed } from './directory.ts'
+import { currentStream, hasExpired, streamClosed } from './directory.ts'
 import type { StreamExpiry } from './expiry.ts'
 import { findStreamIds } from './list.ts'
 import { mayAppend, mayCreate } from './permissions.ts'
@@ -233,7 +233,7 @@ const listOperation: ApplicationOperation<{ readonly prefix: string; readonly af
     const ids = await findStreamIds(broker.managedTopics, broker.clock, query)
     const page = ids.slice(0, streamsPerPageMax)
     const streams = page
-      .filter(id => !isHeld(broker, id))
+      .filter(id => !hasExpired(broker, id))
       .flatMap(id => broker.topicById(id) ?? [])
       .map(describeStream)
     return { streams, ...(ids.length > page.length && { after: page.at(-1) }) }

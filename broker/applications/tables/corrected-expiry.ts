@@ -18,6 +18,7 @@ import type { RowHead } from './state/row-format.ts'
 import { tableState } from './state/table-machine.ts'
 
 const pageRows = 100
+const isBehind = ({ wait }: ApplicationBroker['clockGuard']): boolean => wait.kind === 'behind'
 
 /** With `isRelative`, the expiry time is known to come from a TTL. */
 type CorrectedRow = RowHead & { readonly isRelative?: boolean }
@@ -49,7 +50,7 @@ export function expiryCorrectionTask(broker: ApplicationBroker): Task {
     name: 'row-expiry-correction',
     consequence: 'rows that were written while log time was ahead expire late',
     intervalMs: 1000,
-    run: afterCorrection(broker, 'wait', async signal => {
+    run: afterCorrection(broker, isBehind, async signal => {
       for (const topicId of machine.expiringTables()) {
         for (let from: Uint8Array = new Uint8Array(); broker.topicById(topicId) !== undefined; ) {
           const rows = machine.heads(topicId, { from }, pageRows)

@@ -96,7 +96,7 @@ export function addLogCommand(program: Command): void {
   )
   add(
     'confirm-time',
-    "confirm that the broker's clock is right, and set log time to it",
+    "confirm that the broker's clock is right, and end the wait after a jump",
     'confirm-time',
   ).action((_, command: Command) => confirmTime(globalsOf(command)))
   addMoveCommand(log)

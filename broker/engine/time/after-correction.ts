@@ -6,11 +6,11 @@ type Task = (signal: AbortSignal) => Promise<void>
 
 /**
  * Returns a periodic task that runs `scan` on the maintenance leader, once after each correction of log time. After a
- * jump back, it runs when `wait` has ended. A new process repeats a recent scan, because the last one may have failed.
+ * jump back, `mustWait` can postpone it. A new process repeats a recent scan, because the last one may have failed.
  */
 export function afterCorrection(
   broker: { readonly clockGuard: ClockGuard; readonly isOldest: boolean },
-  wait: 'wait' | 'scheduleWait',
+  mustWait: (guard: ClockGuard) => boolean,
   scan: Task,
 ): Task {
   const { clockGuard } = broker
@@ -20,9 +20,10 @@ export function afterCorrection(
   )
   let scannedEpoch = isRecent ? 0 : corrections.epoch
   return async signal => {
-    const { epoch } = corrections
-    if (!broker.isOldest || epoch === scannedEpoch) return
-    if (clockGuard.isLogAhead || clockGuard[wait].kind === 'behind') return
+    const { all, epoch } = corrections
+    const last = all.findLast(each => each.lsn > scannedEpoch && hasMovedTimes(each))
+    if (!broker.isOldest || last === undefined || clockGuard.isLogAhead) return
+    if (last.to < last.from && mustWait(clockGuard)) return
     await scan(signal)
     scannedEpoch = epoch
   }

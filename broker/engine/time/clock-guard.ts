@@ -64,6 +64,8 @@ export class ClockGuard {
   private epoch: number | undefined
   /** The machine has rebooted, and its clock has not agreed with log time since. */
   private isRebooted = false
+  /** When the previous process was last running, until this one has reported it. */
+  private stoppedAt: number | undefined
   private legacyDowntime: UnverifiedDowntime | undefined
   private checking: Promise<void> | undefined
 
@@ -85,6 +87,8 @@ export class ClockGuard {
     const running = lowerMedian(this.others.brokerTimes)
     const known = running ?? (logTime === 0 ? system : Math.max(logTime, own?.time ?? 0))
     this.isRebooted = logTime > 0 && running === undefined && (own?.isRebooted ?? own === undefined)
+    const wasWaiting = running === undefined && machine.time.wait.kind !== 'none'
+    this.stoppedAt = wasWaiting ? own?.savedAt : undefined
     const ms = system - known
     const isLegacy = this.isRebooted && reachableLevel() < clockJumpsLevel
     const isPlausible = ms > this.toleranceMs && ms <= legacy.downtimeMsMax
@@ -92,7 +96,7 @@ export class ClockGuard {
       this.legacyDowntime = { after: logTime, ms: Math.ceil(ms), until: system + legacy.waitMs }
     }
     this.wall.set(this.legacyDowntime === undefined ? known : system)
-    this.lastStatus = { kind: 'undecided', after: machine.time.doubtedAfter ?? logTime }
+    this.lastStatus = { kind: 'undecided', after: machine.time.doubtedAfter ?? this.writtenUntil }
   }
 
   get status(): ClockStatus {
@@ -101,7 +105,7 @@ export class ClockGuard {
     return nextClockStatus(
       this.lastStatus,
       disagrees && {
-        logTime: machine.logTime,
+        logTime: this.writtenUntil,
         hasMajority: this.others.isMajority(clock.wall(), this.time),
         hasTrustedPeer: this.hasTrustedPeer,
         isSupported: machine.level >= clockJumpsLevel,
@@ -175,7 +179,7 @@ export class ClockGuard {
       const ms = now - this.expiryTime + clockLeadMsMax + (jump?.ms ?? 0)
       return { after: Number.MAX_SAFE_INTEGER, ms, until: now + clockCheckMs }
     }
-    if (jump) return { after: jump.after, ms: jump.ms, until: jump.since + deletionWaitMs }
+    if (jump) return { after: jump.resumedAt - 1, ms: jump.ms, until: jump.since + deletionWaitMs }
     const old = this.legacyDowntime ?? this.options.machine.time.unverified
     return old !== undefined && now < old.until && old.ms > this.toleranceMs ? old : undefined
   }
@@ -208,6 +212,7 @@ export class ClockGuard {
     if (level < longRunLevel) return []
     const report = this.report(level)
     if (this.isRebooted && level >= clockJumpsLevel) return [{ ...report, isBoot: true }]
+    if (this.stoppedAt !== undefined) return [{ ...report, stoppedAt: this.stoppedAt }]
     if (this.legacyDowntime !== undefined) return [{ ...report, unverified: this.legacyDowntime }]
     return this.status !== following || report.epoch > 0 ? [report] : []
   }
@@ -257,6 +262,12 @@ export class ClockGuard {
     return { time: correction.time, previous }
   }
 
+  /** Log time, or nearly the present on an idle log. Later entries have a later time. */
+  private get writtenUntil(): number {
+    const { isShared, machine } = this.options
+    return isShared ? machine.logTime : Math.max(machine.logTime, this.time - clockCheckMs)
+  }
+
   private async runCheck(): Promise<void> {
     const { machine, propose, session, source } = this.options
     this.wall.advance()
@@ -265,6 +276,7 @@ export class ClockGuard {
     if (this.lastStatus.kind === 'jumped') await source?.refreshClocks()
     const hasAdopted = this.adoptOthersTime()
     if (session() === undefined) return
+    this.stoppedAt = undefined
     // It is rejected only if another broker has corrected the time first.
     if (this.status.kind === 'jumped') await propose(this.correction({}))
     if (this.status === following) this.isRebooted = false

@@ -2,7 +2,7 @@
 //
 // A broker cannot tell a week of downtime from a clock that is a week ahead. Log time follows the clock in both cases,
 // and the state remembers the *gap*: the part of log time that no broker has seen pass. A gap does not count toward
-// the age of older data until log time has run for a day since.
+// the age of older data until brokers have run for a day since.
 //
 //   a jump         ── old data ──┤      gap      ├── new data ──►
 //   it returns     ── old data ──┼── new data ──►                     the gap shrinks, and later times move with it
@@ -20,6 +20,8 @@ export const scheduleWaitMs = 3 * 60_000
 export const deletionWaitMs = 86_400_000
 /** A machine without a working hardware clock boots in the past, and NTP corrects it within this time. */
 const bootMs = 3_600_000
+/** A shorter downtime could be as long as an accepted jump back by chance. */
+const rareDowntimeMs = 30 * 86_400_000
 const gapsMax = 64
 
 /** All times are log times, in ms. */
@@ -28,11 +30,13 @@ export interface Gap {
   readonly lsn: number
   /** The latest time of the data before the gap. */
   readonly after: number
+  /** The time at which the log continued. */
+  readonly end: number
   /** Its size, which is negative if the clock went back. */
   readonly ms: number
   /** How much of it jumps back have taken away. */
   readonly undoneMs: number
-  /** When its size last changed, or 0 after a confirmation. Jumps move this time, so that they do not end the wait. */
+  /** When its size last changed, or 0 after a confirmation. Jumps and stops move it, so they do not end the wait. */
   readonly changedAt: number
 }
 
@@ -45,6 +49,8 @@ export interface ClockHistory {
 
 export type ClockEvent =
   | { readonly type: 'boot'; readonly lsn: number; readonly time: number }
+  /** No broker was running between these times, although the machine was. */
+  | { readonly type: 'stop'; readonly from: number; readonly to: number }
   | JumpEvent
   | { readonly type: 'confirm' }
 
@@ -92,7 +98,7 @@ export function findWait({ gaps }: ClockHistory, time: number, waitMs = deletion
   const ms = open.reduce((sum, gap) => sum + gap.ms, 0)
   const since = Math.max(...open.map(({ changedAt }) => changedAt))
   if (ms < 0) return { kind: 'behind', ms: -ms, since }
-  return { kind: 'ahead', ms, since, after: last.after, resumedAt: last.after + last.ms }
+  return { kind: 'ahead', ms, since, after: last.after, resumedAt: last.end }
 }
 
 /** The part of log time that may not have passed. */
@@ -109,6 +115,12 @@ export function isProvisional(history: ClockHistory, time: number): boolean {
 export function applyClockEvent(history: ClockHistory, event: ClockEvent): Transition {
   if (event.type === 'confirm') {
     return { history: { gaps: history.gaps.map(gap => ({ ...gap, changedAt: 0 })) }, moves: [] }
+  }
+  if (event.type === 'stop') {
+    const { from, to } = event
+    const extend = (gap: Gap): Gap =>
+      isRecent(gap, from) ? { ...gap, changedAt: Math.min(to, gap.changedAt + to - from) } : gap
+    return { history: { ...history, gaps: history.gaps.map(extend) }, moves: [] }
   }
   if (event.type === 'boot') {
     const { lsn, time } = event
@@ -136,11 +148,15 @@ function jumpForward(history: ClockHistory, event: JumpEvent): Transition {
     gap => isRecent(gap, from) || gap.lsn >= (undoneFrom?.lsn ?? lsn),
   )
   const negative = open.filter(({ ms }) => ms < 0)
-  const signs = [undoneFrom, negative[0], isDowntime ? undefined : findBootGap(history, from)]
+  const behindMs = negative.reduce((sum, { ms }) => sum - ms, 0)
+  const signs = isDowntime
+    ? [undoneFrom, to - from <= 2 * behindMs && negative[0]]
+    : [open.find(({ undoneMs }) => undoneMs > 0), findBootGap(history, from)]
   const slowSince = history.gaps.find(gap => signs.includes(gap))
   if (slowSince === undefined) {
     const gaps = addGap(history, lsn, after, from)
-    return resize({ ...history, gaps }, event, new Map([[gaps.at(-1), to - from]]))
+    const undone = gaps.filter(gap => negative.includes(gap))
+    return resize({ ...history, gaps }, event, divide(to - from, undone, 'undoneMs', gaps.at(-1)))
   }
   // No gap is really negative. Of the others, the oldest grow first, which makes the most data younger.
   const order = [...negative.toReversed(), ...open.filter(({ ms }) => ms >= 0)]
@@ -150,11 +166,12 @@ function jumpForward(history: ClockHistory, event: JumpEvent): Transition {
 /** Returns the gap since which the clock has gone back about as far as it now jumps forward. */
 function findUndoneJump(
   history: ClockHistory,
-  { from, to, toleranceMs }: JumpEvent,
+  { from, isDowntime, to, toleranceMs }: JumpEvent,
 ): Gap | undefined {
   let undoneMs = 0
   return dropAccepted(history, from).findLast(gap => {
     undoneMs += gap.undoneMs
+    if (isDowntime && !isRecent(gap, from) && undoneMs < rareDowntimeMs) return false
     return undoneMs > 0 && Math.abs(to - from - undoneMs) <= Math.max(toleranceMs, undoneMs / 10)
   })
 }
@@ -180,23 +197,25 @@ function resize({ boot, gaps }: ClockHistory, event: JumpEvent, shares: Shares):
   let movedMs = 0
   const resized = gaps.map((gap): Gap => {
     const ms = Math.sign(stepMs) * (shares.get(gap) ?? 0)
-    const after = gap.after + movedMs
-    if (ms === 0)
-      return { ...gap, after, changedAt: isRecent(gap, from) ? gap.changedAt + stepMs : 0 }
+    const moved = { ...gap, after: gap.after + movedMs, end: gap.end + movedMs + ms }
+    if (ms === 0) return { ...moved, changedAt: isRecent(gap, from) ? gap.changedAt + stepMs : 0 }
     movedMs += ms
-    if (gap.lsn < lsn) moves.push({ lsn: gap.lsn, time: gap.after + gap.ms, ms })
+    if (gap.lsn < lsn) moves.push({ lsn: gap.lsn, time: gap.end, ms })
     const undoneMs = round(Math.max(0, gap.undoneMs - ms))
-    return { lsn: gap.lsn, after, ms: round(gap.ms + ms), undoneMs, changedAt: to }
+    return { ...moved, ms: round(gap.ms + ms), undoneMs, changedAt: to }
   })
   assert(Math.abs(movedMs - stepMs) < 1, 'the gaps account for the whole jump of the clock', lsn)
-  const moved = boot && { boot: { ...boot, time: boot.time + stepMs } }
-  return { history: { gaps: resized, ...moved }, moves }
+  const movedBoot = boot && { boot: { ...boot, time: boot.time + stepMs } }
+  return { history: { gaps: resized, ...movedBoot }, moves }
 }
 
 /** Appends an empty gap. At the limit, it merges the two gaps whose waits end closest to each other. */
 function addGap(history: ClockHistory, lsn: number, after: number, time: number): readonly Gap[] {
   assert((history.gaps.at(-1)?.lsn ?? 0) <= lsn, 'the gaps are in the order of the log', lsn)
-  const gaps = [...dropAccepted(history, time), { lsn, after, ms: 0, undoneMs: 0, changedAt: time }]
+  const gaps = [
+    ...dropAccepted(history, time),
+    { lsn, after, end: time, ms: 0, undoneMs: 0, changedAt: time },
+  ]
   if (gaps.length <= gapsMax) return gaps
   // A merged gap waits as long as its later half, so the distance counts from the gap before the pair.
   const spans = gaps

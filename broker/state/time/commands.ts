@@ -10,6 +10,8 @@ export type ReportClock = {
   readonly offsetMs?: number
   /** The proposer's machine has rebooted. Only the report that follows `open` says so. */
   readonly isBoot?: true
+  /** In that report after a restart: when the proposer was last running, unless another broker is running. */
+  readonly stoppedAt?: number
 }
 
 /** Sets log time once its entry has been applied. */

@@ -7,12 +7,11 @@ import type { SecurityMachine } from '../security/security-machine.ts'
 import { shiftRateWindows } from '../share/delivery-limit.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { TransactionMachine } from '../transactions/transaction-machine.ts'
+import type { Jump } from './commands.ts'
 import { correctedTime, isStep, type TimeCorrection } from './corrections.ts'
-import type { LogTime } from './log-time.ts'
 
 interface TimedState
   extends Pick<StateParts, 'applications' | 'groups' | 'producers' | 'shares' | 'topics'> {
-  readonly time: LogTime
   readonly restores: RestoreMachine
   readonly security: SecurityMachine
   readonly transactions: TransactionMachine
@@ -21,11 +20,11 @@ interface TimedState
 /** A revocation of JWTs ends this long after its request at most: the largest `jwtClockToleranceMs`, and a second. */
 const revocationLeadMsMax = 301_000
 
-export function correctState(state: TimedState, correction: TimeCorrection): void {
+export function correctState(state: TimedState, correction: TimeCorrection, jump?: Jump): void {
   const { applications, groups, producers, restores, shares, topics, transactions } = state
-  const isJump = correction.moves !== undefined
+  const isJump = jump !== undefined
   // A clock that is wrongly set back must not make revoked tokens valid again.
-  if (state.time.wait.kind === 'none') correctRevocations(state, correction.to)
+  if (!isJump || jump.isConfirmed) correctRevocations(state, correction.to)
   if (!isStep(correction)) {
     // A confirmation ends the wait.
     if (isJump) applications.timeCorrected(correction)

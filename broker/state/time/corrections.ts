@@ -62,10 +62,10 @@ export class TimeCorrections {
   }
 
   add(correction: TimeCorrection): void {
-    const { moves } = correction
+    const { moves = [] } = correction
     const kept = this.all.filter(isStep).map(each => {
       const { ceiling, lsn } = each
-      return ceiling === undefined ? each : { ...each, ceiling: ceiling + sumMoves(moves, lsn + 1) }
+      return ceiling === undefined ? each : { ...each, ceiling: moveTime(moves, ceiling, lsn + 1) }
     })
     if (kept.length >= correctionsMax) {
       kept.splice(
@@ -92,13 +92,17 @@ export class TimeCorrections {
       if (lsn > each.lsn || !isStep(each)) continue
       const { ceiling = Infinity, from, moves, to } = each
       const isByPosition = moves !== undefined && (moves.length > 0 || to < from)
-      at = isByPosition ? at + sumMoves(moves, lsn) : correctedTime(each, at)
+      at = isByPosition ? moveTime(moves, at, lsn) : correctedTime(each, at)
       latest = Math.min(latest, ceiling)
     }
     return Math.min(at, latest)
   }
 }
 
-function sumMoves(moves: readonly TimeMove[] | undefined, lsn: number): number {
-  return moves?.reduce((sum, move) => (lsn > move.lsn ? sum + move.ms : sum), 0) ?? 0
+/** A restore or an import brings times from before the move's own, which must not become older. */
+function moveTime(moves: readonly TimeMove[], time: number, lsn: number): number {
+  return moves.reduceRight((at, move) => {
+    if (lsn <= move.lsn) return at
+    return Math.max(at + move.ms, Math.min(at, move.time + move.ms))
+  }, time)
 }

@@ -80,12 +80,14 @@ export class LogTime {
   /** `stamp` replaces the session's, even if it is lower. */
   report(
     session: Session,
-    { epoch, doubtedAfter, isBoot, offsetMs, unverified }: ReportClock,
+    { epoch, doubtedAfter, isBoot, offsetMs, stoppedAt = Infinity, unverified }: ReportClock,
     stamp = this.now,
   ): void {
     if (epoch !== this.corrections.epoch) return
     this.unverified = unverified ?? this.unverified
     this.sessions.setClock(session, stamp, doubtedAfter !== undefined, offsetMs)
+    const from = Math.max(this.now, stoppedAt)
+    if (from < stamp) this.transition({ type: 'stop', from, to: stamp })
     if (isBoot) this.transition({ type: 'boot', lsn: session.id, time: Math.max(this.now, stamp) })
     this.doubtedAfter = doubtedAfter === undefined ? undefined : this.earliest(doubtedAfter)
     if (this.doubtedAfter === this.now) this.tick()
@@ -98,7 +100,12 @@ export class LogTime {
 
   /** The command's epoch MUST be the current one. */
   correct({ time: to, doubtedAfter, jump, unverified }: CorrectTime, lsn: number): TimeCorrection {
-    const step = { lsn, from: this.now, to, after: this.earliest(doubtedAfter) }
+    // The only broker also knows for how long the log was idle.
+    const isKnown = jump !== undefined && this.sessions.live.size === 1
+    const after = isKnown
+      ? Math.min(this.now, doubtedAfter ?? this.now)
+      : this.earliest(doubtedAfter)
+    const step = { lsn, from: this.now, to, after }
     const correction = jump === undefined ? this.stepWithoutWait(step) : this.jump(step, jump)
     this.unverified = unverified
     this.corrections.add(correction)

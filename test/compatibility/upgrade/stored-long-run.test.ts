@@ -19,7 +19,7 @@ it.each(['with', 'without'])('a log with corrected times opens %s the state stor
   if (store === 'without') rmSync(join(data, 'state/store'), { recursive: true })
   const { url, broker } = await scene.broker({ data, logRetentionMs: -1 })
   expect(await broker.verifyLog()).toMatchObject({ ok: true })
-  expect(broker.health().status).toBe('degraded')
+  expect(broker.health().status).toBe('ok')
   const today = day((await broker.confirmTime(Date.now())).time)
   const { items } = await broker.read(broker.topicByName('days')?.id ?? 0, 0, 0, 1 << 20)
   expect(items.map(item => item.kind === 'batch' && day(item.timestamp))).toEqual(

@@ -48,7 +48,7 @@ export const operatorBugs: readonly PlantedBug[] = [
   {
     name: 'clocks: a clock that returns ages the data from before its jump back',
     file: 'broker/state/time/corrections.ts',
-    find: `ceiling + sumMoves(moves, lsn + 1)`,
+    find: `moveTime(moves, ceiling, lsn + 1)`,
     replace: `ceiling`,
     scenario: 'clocks',
   },

@@ -114,6 +114,7 @@ export class SimMachine {
     return () => process?.resume()
   }
 
+  /** Without `savedAt`, the uptime between two processes counts as running time, so a scenario can skip a day. */
   private clockStore(): ClockStore {
     const uptime = (): number => this.options.world.now + (this.options.uptimeMs?.() ?? 0)
     return {

@@ -130,7 +130,7 @@ export class StreamMachine implements ApplicationMachine {
   }
 
   /** Whether the stream has expired, and is kept only in case the clock returns. */
-  isHeld(topicId: number, now: number): boolean {
+  hasExpired(topicId: number, now: number): boolean {
     if (this.host.time().wait.kind !== 'ahead') return false
     const { deadline, heldUntil, lease } = this.rows.get(topicId)
     return Boolean(heldUntil) && !lease && (deadline ?? Infinity) <= now
@@ -224,9 +224,12 @@ export class StreamMachine implements ApplicationMachine {
   private create(command: CreateStream, context: ApplyContext): Outcome {
     const { topic: name, config, creator, now } = command
     const existing = this.host.managedTopics.get(name)
-    if (existing !== undefined && this.isHeld(existing.id, context.time))
+    const hasExpired = existing !== undefined && this.hasExpired(existing.id, context.time)
+    if (hasExpired && existing.config[streamKeys.expiresAt] !== config[streamKeys.expiresAt]) {
       this.delete(existing, context)
-    else if (existing !== undefined) {
+    } else if (existing !== undefined) {
+      // Many applications create their streams at each start, which must not delete them if the clock is wrong.
+      if (hasExpired) this.touch(existing, timeOf(now, context.time))
       if (isHidden(existing)) return topicRestoring(name, existing.restore?.id ?? '')
       const created = creator !== null && creator === this.rows.get(existing.id).creator
       return { ok: true, result: { topicId: existing.id, created } }
@@ -327,13 +330,15 @@ export class StreamMachine implements ApplicationMachine {
     for (const topicId of this.rows.due(time, streamsPerCommandMax)) {
       const topic = this.host.topics.byId.get(topicId) as TopicState
       const isDeleted = streamStateOf(topic) === 'deleted'
-      const { isRestored, lease } = this.rows.get(topicId)
+      const row = this.rows.get(topicId)
+      const { isRestored, lease } = row
       const deadline = deadlineOf(topic, time)
       // On a slow link, the heartbeats that restart the TTL can wait behind other data.
       const isPiping = Boolean(lease) && (deadline ?? Infinity) > time
       // A fixed time inside the gap may come from a client whose clock is right.
       const isInGap = wait.kind === 'ahead' && (deadline ?? Infinity) < wait.resumedAt
-      const heldUntil = (isInGap && !isDeleted && findHoldEnd(deadline, wait)) || 0
+      const heldUntil =
+        ((isInGap || row.heldUntil) && !isDeleted && findHoldEnd(row.deadline, wait)) || 0
       if (isHidden(topic)) this.rows.update(topicId, { deadline: time + restoringMs })
       else if (!isDeleted && (isRestored || isPiping))
         this.rows.update(topicId, { deadline, isRestored: false })

@@ -1,6 +1,6 @@
-// A broker process with a wrong clock deletes nothing and reports it, and an operator can set log time.
+// A broker process with a wrong clock follows it, but deletes nothing until the wait ends.
 
-import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { type Client, connect } from '../../../../client/index.ts'
@@ -14,6 +14,8 @@ const records = 20
 /** A data directory, and the clocks that its broker sees. */
 class Machine {
   url = ''
+  /** It is added to the uptime of the next process. */
+  uptimeDays = 0
   private readonly directory = temporaryDirectory()
   private readonly data = join(this.directory, 'data')
   private readonly file = join(this.directory, 'clocks.json')
@@ -24,8 +26,11 @@ class Machine {
     renameSync(`${this.file}.new`, this.file)
   }
 
+  readonly savedTime = (): string => readFileSync(join(this.data, 'clock.json'), 'utf8')
+
   reboot(): void {
-    rmSync(join(this.data, 'clock.json'))
+    const file = join(this.data, 'clock.json')
+    writeFileSync(file, readFileSync(file, 'utf8').replace('"boot":"', '"boot":"other '))
   }
 
   /** Runs a broker whose clock is `days` ahead, and then kills it. */
@@ -39,7 +44,10 @@ class Machine {
       let offsets = read()
       setInterval(() => { offsets = read() }, 50).unref()
       Date.now = () => wall() + offsets[0]
-      performance.now = () => monotonic() + offsets[1]`,
+      performance.now = () => monotonic() + offsets[1]
+      const os = require('os'), { uptime } = os
+      os.uptime = () => uptime() + ${this.uptimeDays * 86_400}
+      require('module').syncBuiltinESMExports()`,
     )
     const env = { NODE_OPTIONS: `--require ${module}` }
     const args = ['--retention-check-interval-ms', '20']
@@ -79,63 +87,134 @@ async function kept(client: Client, topic = 'old'): Promise<number> {
   return count(client, topic)
 }
 
-it.each(['restart', 'reboot'])(
-  'a clock that is eight days ahead after a %s is ignored',
-  async how => {
-    const machine = new Machine()
-    await machine.run(0, fill)
-    for (const days of [8, 8, 0]) {
-      if (how === 'reboot') machine.reboot()
-      await machine.run(days, async client => {
-        expect(await machine.health()).toMatch(
-          days > 0 ? /^degraded: correct this machine's clock/ : /^ok$/,
-        )
-        expect(await kept(client)).toBe(records)
-      })
-    }
-  },
-)
+const waits = /^ok: check that the clock is right.*deletion by age waits/
 
-it('a confirmation after a long downtime expires only what is old', async () => {
+/** Writes data of each kind that lasts for `ttlMs`. */
+async function add(client: Client, name: string, ttlMs: number): Promise<void> {
+  await client.admin().createTable('rows', { ifNotExists: true })
+  await client.table('rows').put(name, 'x', { ttlMs })
+  await client.stream(name).create({ ttlMs })
+  await client.jobs('mail').add('', { id: name, delayMs: ttlMs })
+}
+
+/** The kinds that reads find, without restarting a TTL. */
+async function find(client: Client, name: string): Promise<string> {
+  const { done } = await client.admin().listStreams(name).next()
+  const found = [
+    (await client.table('rows').get(name)) && 'row',
+    !done && 'stream',
+    (await client.jobs('mail').get(name))?.state === 'scheduled' && 'job',
+  ]
+  return found.filter(Boolean).join()
+}
+
+it.each([
+  ['reboot', 30],
+  ['restart', 30],
+  ['reboot', -20_000],
+])('a %s with a clock %d days ahead loses nothing once that is corrected', async (how, days) => {
   const machine = new Machine()
-  await machine.run(-30, fill)
-  machine.reboot()
-  await machine.run(0, client => fill(client, 'new'))
   await machine.run(0, async client => {
-    const key = client.admin().createToken({ principal: 'User:ann', ttlMs: 1000 })
-    await expect(key).rejects.toThrow('may be ahead')
+    await fill(client)
+    await add(client, 'day', dayMs)
+    // These end just after the jump, among new ones.
+    await add(client, 'month', 30 * dayMs + 3000)
+  })
+  if (how === 'reboot') machine.reboot()
+  await machine.run(days, async client => {
+    expect(await machine.health()).toMatch(/^ok: check that the clock is right/)
+    let watched: string[] = []
+    const watching = (async () => {
+      for await (const { rows } of client.table('rows').watch()) watched = [...rows.keys()]
+    })()
+    await add(client, 'new', dayMs)
+    await add(client, 'short', 3000)
+    await expect.poll(() => find(client, 'short')).toBe('')
+    await expect.poll(() => watched).toEqual(days > 0 ? ['new'] : ['day', 'month', 'new'])
+    expect(await find(client, 'day')).toBe(days > 0 ? 'job' : 'row,stream,job')
+    expect(await kept(client)).toBe(records)
+    machine.setClock(0)
+    await expect.poll(machine.health).toBe('ok')
+    for (const name of ['day', 'month', 'new'])
+      expect(await find(client, name)).toBe('row,stream,job')
+    await expect.poll(() => watched).toEqual(['day', 'month', 'new'])
+    const daysUntil = (time = 0): number => (time - Date.now()) / dayMs
+    await expect
+      .poll(async () => daysUntil((await client.jobs('mail').get('new'))?.dueAt))
+      .toBeCloseTo(1)
+    await expect
+      .poll(async () => daysUntil((await client.table('rows').get('new'))?.expiresAt))
+      .toBeCloseTo(1)
+    expect(await kept(client)).toBe(records)
+    await client.close()
+    await watching
+  })
+})
+
+it('after a month off, schedules wait for minutes, and deletion for a day of running time', async () => {
+  const machine = new Machine()
+  await machine.run(-30, async client => {
+    await fill(client)
+    await add(client, 'day', dayMs)
+  })
+  machine.reboot()
+  await machine.run(0, async client => {
+    expect(await runCli(['health', '--wait', '2', '--url', machine.url])).toMatchObject({ code: 0 })
+    await fill(client, 'new')
+    expect(await find(client, 'day')).toBe('job')
+    machine.setClock(0.003, 0.003)
+    await expect.poll(() => find(client, 'day')).toBe('')
+  })
+  machine.uptimeDays = 2
+  await machine.run(2, async client => {
+    expect(await machine.health()).toMatch(waits)
+    expect([await kept(client), await count(client, 'rows')]).toEqual([records, 1])
+    machine.setClock(3, 1)
+    await expect.poll(machine.health).toBe('ok')
+    expect([await kept(client), await kept(client, 'new')]).toEqual([0, records])
+    await expect.poll(() => count(client, 'rows')).toBe(2)
+  })
+})
+
+it('writes treat an expired row as absent during the wait, which a confirmation ends', async () => {
+  const machine = new Machine()
+  await machine.run(-30, async client => {
+    await fill(client)
+    for (const name of ['a', 'b', 'c']) await add(client, name, dayMs)
+    await client.stream('a').append('kept')
+  })
+  machine.reboot()
+  await machine.run(0, async client => {
+    const rows = client.table('rows')
+    await expect(rows.put('a', 'y', { ifRevision: 0 })).rejects.toMatchObject({ code: 'CONFLICT' })
+    await rows.put('a', 'y', { ifRevision: null })
+    await client.transaction(async tx => {
+      const keys: string[] = []
+      for await (const { key } of tx.list(rows)) keys.push(key)
+      tx.put(rows, 'keys', keys.join())
+    })
+    expect((await rows.get('keys'))?.value).toBe('a')
+    await client.stream('a').create({ ttlMs: dayMs, ifNotExists: true })
     const wrong = client.admin().confirmTime(Date.now() - dayMs)
     await expect(wrong).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
     expect(await kept(client)).toBe(records)
     expect(await runCli(['log', 'confirm-time', '--url', machine.url])).toMatchObject({ code: 0 })
-    expect([await kept(client), await kept(client, 'new')]).toEqual([0, records])
+    expect([await machine.health(), await kept(client)]).toEqual(['ok', 0])
+    await expect.poll(() => find(client, 'b')).toBe('')
+    expect(await client.admin().listStreams('a').next()).toMatchObject({ value: { end: 1 } })
   })
-  await machine.run(0, async () => expect(await machine.health()).toBe('ok'))
 })
 
-it('a weekend of downtime after an idle month needs no operator', async () => {
+it('a quick reboot after idle hours needs no wait', async () => {
   const machine = new Machine()
   await machine.run(0, async client => {
-    const tail = async (): Promise<number> => (await client.admin().describeLog()).tail
-    const before = await tail()
-    machine.setClock(30, 30)
-    await expect.poll(tail).toBeGreaterThan(before)
-  })
-  machine.reboot()
-  await machine.run(33, async client => {
-    await client.admin().createTopic('old', { config: { 'retention.ms': String(dayMs) } })
     await fill(client)
-    expect(await machine.health()).toMatch(/^ok: retention ignores the downtime/)
+    const saved = machine.savedTime()
+    machine.setClock(0.2, 0.2)
+    await expect.poll(machine.savedTime).not.toBe(saved)
   })
   machine.reboot()
-  await machine.run(36, async client => expect(await kept(client)).toBe(records))
-  machine.reboot()
-  await machine.run(36, async client => {
-    expect(await kept(client)).toBe(records)
-    machine.setClock(36.05, 0.05)
-    await expect.poll(machine.health).toBe('ok')
-    expect(await kept(client)).toBe(0)
-  })
+  await machine.run(0.201, async () => expect(await machine.health()).toBe('ok'))
 })
 
 it('a log whose time 0.10.0 has moved ahead keeps its data, and can be recovered', () =>
@@ -156,7 +235,7 @@ it('a log whose time 0.10.0 has moved ahead keeps its data, and can be recovered
     await machine.run(30, ahead, cli)
     await machine.run(0, async client => {
       const rows = client.table('rows')
-      expect(await machine.health()).toMatch(/^degraded: .*log time is ahead/)
+      expect(await machine.health()).toMatch(/^ok: .*its jump back/)
       expect(await kept(client)).toBe(records)
       expect(await rows.get('old')).toBeDefined()
       const ticks = await count(client, 'ticks')

@@ -103,6 +103,24 @@ it('a wrong clock at a boot leaves no trace once it is corrected', () => {
   fc.assert(property, { seed: 1 })
 })
 
+it('restored batches keep their time when a fast clock returns', () => {
+  const machine = new Machine()
+  const writtenAt = machine.trueTime - dayMs
+  machine.reboot(0, 30 * dayMs)
+  machine.run(60_000)
+  const { lsn = 0 } = machine.batches.at(-1) ?? {}
+  machine.setClock(0)
+  expect(machine.log.corrections.correct(writtenAt, lsn)).toBe(writtenAt)
+})
+
+it('a week off after a small jump back counts as downtime', () => {
+  const machine = new Machine()
+  machine.setClock(-hourMs)
+  machine.run(2 * hourMs)
+  machine.reboot(7 * dayMs, -hourMs)
+  expect(machine.appendTimes).toEqual(machine.batches.map(({ writtenAt }) => writtenAt))
+})
+
 it.each([8, 0.2])(
   'a machine that runs for %d hours a day deletes, and its state stays small',
   runs => {
