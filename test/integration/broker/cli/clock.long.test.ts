@@ -155,15 +155,15 @@ it('after a month off, schedules wait for minutes, and deletion for a day of run
   const machine = new Machine()
   await machine.run(-30, async client => {
     await fill(client)
-    await add(client, 'day', dayMs)
+    await add(client, 'week', 7 * dayMs)
   })
   machine.reboot()
   await machine.run(0, async client => {
     expect(await runCli(['health', '--wait', '2', '--url', machine.url])).toMatchObject({ code: 0 })
     await fill(client, 'new')
-    expect(await find(client, 'day')).toBe('job')
+    expect(await find(client, 'week')).toBe('job')
     machine.setClock(0.003, 0.003)
-    await expect.poll(() => find(client, 'day')).toBe('')
+    await expect.poll(() => find(client, 'week')).toBe('')
   })
   machine.uptimeDays = 2
   await machine.run(2, async client => {
@@ -201,7 +201,7 @@ it('writes treat an expired row as absent during the wait, which a confirmation 
     expect(await runCli(['log', 'confirm-time', '--url', machine.url])).toMatchObject({ code: 0 })
     expect([await machine.health(), await kept(client)]).toEqual(['ok', 0])
     await expect.poll(() => find(client, 'b')).toBe('')
-    expect(await client.admin().listStreams('a').next()).toMatchObject({ value: { end: 1 } })
+    expect(await client.admin().listStreams('a').next()).toMatchObject({ value: { endOffset: 1 } })
   })
 })
 

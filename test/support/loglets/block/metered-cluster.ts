@@ -61,14 +61,14 @@ export class MeteredCluster {
   }
 
   /** Its provider serves `s3://ADDRESS[?flush=…]`. */
-  addNode(name: string, options: NodeOptions = {}): MeteredNode {
+  addNode(name: string, options: NodeOptions = {}, wallMs?: () => number): MeteredNode {
     const {
       isMember = true,
       Provider = BlockLogletProvider,
       cacheBytesMax = 8 * this.store.blockBytes,
       splitter = () => undefined,
     } = options
-    const process = new Process(this.world)
+    const process = new Process(this.world, wallMs)
     const sequencing = {
       net: this.net.endpoint(name, process),
       self: name,

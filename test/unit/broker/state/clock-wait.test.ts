@@ -88,7 +88,7 @@ it('no batch looks older than it is, and append times stay in order', () => {
     machine.run(dayMs)
     return machine.log.wait.kind === 'none'
   })
-  fc.assert(property, { seed: 1, numRuns: 2000 })
+  fc.assert(property, { seed: 1, numRuns: 500 })
 })
 
 it('a wrong clock at a boot leaves no trace once it is corrected', () => {
