@@ -81,7 +81,16 @@ export class TimeCorrections {
 
   /** An upper bound for a time whose log position is unknown. */
   latest(time: number): number {
-    return this.all.reduce((at, each) => Math.max(at, correctedTime(each, at)), time)
+    let candidates = [time]
+    for (const each of this.all) {
+      if (each.moves === undefined) {
+        candidates = candidates.map(at => Math.max(at, correctedTime(each, at)))
+      } else if (candidates.some(at => correctedTime(each, at) !== at)) {
+        // After a jump back, a time occurs twice, so it may also have been taken after this correction.
+        candidates = [...new Set([time, ...candidates.map(at => correctedTime(each, at))])]
+      }
+    }
+    return Math.max(...candidates)
   }
 
   /** Maps a time that was taken at log position `lsn`. */

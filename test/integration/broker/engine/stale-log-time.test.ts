@@ -13,7 +13,7 @@ const dayMs = 86_400_000
 function brokersOn(cluster: MeteredCluster) {
   const metaStore = new MemoryMetaStore()
   return async (nodeId: string, wallMs = (): number => 0) => {
-    const { process, provider } = cluster.addNode(nodeId, wallMs)
+    const { process, provider } = cluster.addNode(nodeId, { wallMs })
     const ports = { clock: process, random: cluster.world.rng }
     const log = await VirtualLog.open({
       ...ports,

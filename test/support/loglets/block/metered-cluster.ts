@@ -26,6 +26,8 @@ export interface MeteredNode {
 }
 
 export interface NodeOptions {
+  /** How far the node's system clock is ahead. */
+  readonly wallMs?: () => number
   /** False for a process that the others do not know, and that does not know them. */
   readonly isMember?: boolean
   /** The class of another release. */
@@ -61,14 +63,14 @@ export class MeteredCluster {
   }
 
   /** Its provider serves `s3://ADDRESS[?flush=…]`. */
-  addNode(name: string, options: NodeOptions = {}, wallMs?: () => number): MeteredNode {
+  addNode(name: string, options: NodeOptions = {}): MeteredNode {
     const {
       isMember = true,
       Provider = BlockLogletProvider,
       cacheBytesMax = 8 * this.store.blockBytes,
       splitter = () => undefined,
     } = options
-    const process = new Process(this.world, wallMs)
+    const process = new Process(this.world, options.wallMs)
     const sequencing = {
       net: this.net.endpoint(name, process),
       self: name,
