@@ -306,7 +306,9 @@ export class ClockGuard {
     const { clock, source } = this.options
     const { status } = this
     const { epoch } = this.corrections
-    assert(epoch === this.epoch, 'a broker adopts a correction before it reports its clock', epoch)
+    // A read-only broker does not start its guard.
+    const adopted = this.epoch ?? epoch
+    assert(epoch === adopted, 'a broker adopts a correction before it reports its clock', epoch)
     if (status.kind === 'following') return { type: 'reportClock', epoch }
     const hasOffset = source === undefined && level >= clockJumpsLevel
     return {
