@@ -139,6 +139,8 @@ export class SimClocks {
   private async acceptedError(): Promise<void> {
     const { deadlines, deployment } = this
     const errorMs = deployment.rng.pick([0.1, 6, 300, -50]) * dayMs
+    // An accepted jump back into a downtime makes that downtime shorter for good.
+    if (errorMs < 0) await this.endWait(0)
     this.setError(this.nodes, errorMs)
     await this.settle()
     await this.endWait(errorMs)
