@@ -134,7 +134,7 @@ function originHeaders(
   { topic, partition, offset }: PartitionOffset,
   { group, deliveryCount, error }: FailureInfo,
 ): OriginHeaders {
-  const stack = errorStack(error)
+  const stack = stackWithCauses(error)
   return [
     ['__dlq.errors.topic', topic],
     ['__dlq.errors.partition', String(partition)],
@@ -143,10 +143,8 @@ function originHeaders(
     ...(deliveryCount === undefined
       ? []
       : [['__dlq.errors.delivery.count', String(deliveryCount)] as const]),
-    ['__dlq.errors.message', messageWithCauses(error)],
-    ...(stack === undefined
-      ? []
-      : [['__dlq.errors.stack', stack.slice(0, stackLengthMax)] as const]),
+    ['__dlq.errors.message', storedMessage(error)],
+    ...(stack === '' ? [] : [['__dlq.errors.stack', stack] as const]),
   ]
 }
 
@@ -158,10 +156,15 @@ export function errorMessage(error: unknown): string {
   return json ?? textOf(() => String(error)) ?? Object.prototype.toString.call(error)
 }
 
-/** The message, followed by those of its causes and of the members of an AggregateError. Its length is bounded. */
-export function messageWithCauses(error: unknown): string {
+/** Applications compare and display it, so it has nothing but the error's own message. */
+export function storedMessage(error: unknown): string {
+  return errorMessage(error).slice(0, messageLengthMax)
+}
+
+/** The stack, followed by a line for each cause and each member of an AggregateError. Its length is bounded. */
+export function stackWithCauses(error: unknown): string {
   const message = errorMessage(error)
-  // The message for an undecodable record is stable, and its cause may quote the value.
+  // The cause of an undecodable record may quote the value.
   const isUndecodable = tryRead(() => error instanceof LogloomError && 'offset' in error.details)
   const chain = new Set(isUndecodable ? [] : [error])
   let causes = ''
@@ -174,13 +177,10 @@ export function messageWithCauses(error: unknown): string {
     let text = errorMessage(each).slice(0, messageLengthMax / 4)
     if (code && !text.includes(code)) text = `${text} (${code})`.trimStart()
     // Wrappers often repeat the message of their cause.
-    if (!(message + causes).includes(text)) causes += `; caused by: ${text}`
+    if (!(message + causes).includes(text)) causes += `\ncaused by: ${text}`
   }
-  const kept = Math.max(messageLengthMax - causes.length, messageLengthMax / 4)
-  return (message === '' ? causes.slice(2) : message.slice(0, kept) + causes).slice(
-    0,
-    messageLengthMax,
-  )
+  causes = causes.slice(0, stackLengthMax / 2)
+  return (errorStack(error) ?? '').slice(0, stackLengthMax - causes.length) + causes
 }
 
 function linksOf(error: unknown) {

@@ -8,7 +8,7 @@ import { onAbort } from '../../wire/index.ts'
 import { failedTopicName, workersGroupName } from '../../wire/jobs.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Topic } from '../base/topic.ts'
-import { type DeadLetters, messageWithCauses } from '../consumer/dead-letter.ts'
+import { type DeadLetters, storedMessage } from '../consumer/dead-letter.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import type { Queue } from '../queue/queue.ts'
 import type { QueueRecord } from '../queue/queue-record.ts'
@@ -96,7 +96,7 @@ function failedJobs(client: JobClient, attempts: number): Pick<DeadLetters, 'sen
       }
       const id = jobIdOf(record)
       if (id === undefined) return client.options.deadLetters.send(to, record, failure, ack)
-      const error = messageWithCauses(failure.error)
+      const error = storedMessage(failure.error)
       const request = { tables: [], jobs: [{ ...actionOf('fail', id, record), error }] }
       const wrap = (own: Publisher): Publisher => client.options.committer.publisherOf(request, own)
       return client.options.deadLetters.send(to, record, failure, ack, wrap)

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { messageWithCauses } from '../../../../client/consumer/dead-letter.ts'
+import { stackWithCauses } from '../../../../client/consumer/dead-letter.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { client } = useMemoryBroker()
@@ -7,10 +7,11 @@ const refused = new AggregateError(['a', 'b'].map(host => new Error(`connect ${h
 const fetchError = new TypeError('fetch failed', {
   cause: Object.assign(refused, { code: 'ECONNREFUSED' }),
 })
-const described =
-  'fetch failed; caused by: (ECONNREFUSED); caused by: connect a; caused by: connect b'
+const stack = `${fetchError.stack}\ncaused by: (ECONNREFUSED)\ncaused by: connect a\ncaused by: connect b`
+const causesOf = (error: unknown): string[] =>
+  stackWithCauses(error).split('\ncaused by: ').slice(1)
 
-it('a failed job shows the causes of its error', async () => {
+it("a failed job has the handler's message, and the causes in its stack", async () => {
   const jobs = (await client()).jobs('calls')
   await jobs.add({}, { id: 'a' })
   const stop = new AbortController()
@@ -19,39 +20,64 @@ it('a failed job shows the causes of its error', async () => {
     onError: () => {},
     signal: stop.signal,
   })
-  await expect(jobs.result('a')).rejects.toThrow(described)
-  expect(await jobs.get('a')).toMatchObject({ error: described })
+  await expect(jobs.result('a')).rejects.toThrow(/fetch failed$/)
+  expect(await jobs.get('a')).toMatchObject({ error: 'fetch failed' })
   const failed = []
   for await (const job of jobs.list('failed')) failed.push(job)
-  expect(failed).toMatchObject([{ error: { message: described } }])
+  expect(failed).toMatchObject([{ error: { message: 'fetch failed', stack } }])
   stop.abort()
   await working
 })
 
+it.each(['consumer', 'queue'] as const)(
+  'the dead letter of a %s has them in its headers',
+  async kind => {
+    const app = await client()
+    await app.producer().send(kind, { value: 'a' })
+    const deadLetter = `${kind}.dead`
+    const options = { group: kind, topics: [kind], from: 'beginning' } as const
+    const stop = new AbortController()
+    const fail = (): Promise<never> => Promise.reject(fetchError)
+    const running =
+      kind === 'consumer'
+        ? app.consumer(options).run(fail, { deadLetter, retries: 0, signal: stop.signal })
+        : app
+            .queue({ ...options, deadLetter, deliveryCountLimit: 1 })
+            .run(fail, { signal: stop.signal })
+    for await (const letter of app.read(deadLetter, { from: 'beginning' })) {
+      expect(letter.header('__dlq.errors.message')).toBe('fetch failed')
+      expect(letter.header('__dlq.errors.stack')).toBe(stack)
+      break
+    }
+    stop.abort()
+    await running
+  },
+)
+
 it('describes cyclic, endless, repeated and unreadable causes', () => {
   const cyclic = new Error('a')
   cyclic.cause = new Error('b', { cause: cyclic })
-  expect(messageWithCauses(cyclic)).toBe('a; caused by: b')
+  expect(causesOf(cyclic)).toEqual(['b'])
   const endless = (depth: number): unknown => ({
     message: `${depth}`,
     get cause() {
       return endless(depth + 1)
     },
   })
-  expect(messageWithCauses(endless(0))).toMatch(/^0; .*caused by: 8$/)
-  expect(messageWithCauses(new Error('a: b', { cause: 'b' }))).toBe('a: b')
+  expect(causesOf(endless(0)).join('')).toBe('12345678')
+  expect(causesOf(new Error('a: b', { cause: 'b' }))).toEqual([])
   expect(
-    messageWithCauses({
+    stackWithCauses({
       message: 'a',
       get cause() {
         throw cyclic
       },
     }),
-  ).toBe('a')
-  expect(messageWithCauses(null)).toBe('null')
+  ).toBe('')
+  expect(stackWithCauses(null)).toBe('')
 })
 
-it('truncates a long message instead of its cause', () => {
-  const text = messageWithCauses(new Error('x'.repeat(5000), { cause: 'root' }))
-  expect([text.length, text.slice(-18)]).toEqual([1024, 'x; caused by: root'])
+it('truncates a long stack instead of its cause', () => {
+  const text = stackWithCauses(new Error('x'.repeat(5000), { cause: 'root' }))
+  expect([text.length, text.slice(-17)]).toEqual([4096, 'x\ncaused by: root'])
 })
