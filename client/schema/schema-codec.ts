@@ -5,7 +5,7 @@
 // that readers define the topic in the same way.
 
 import { copyExactJson, equalsExactJson, toJson } from './json-values.ts'
-import { childAt, isPlainObject } from './paths.ts'
+import { childAt, isPlainObject, replaceAt, valueAt } from './paths.ts'
 import { readBack, type StoredForm, type Validated } from './read-back.ts'
 import { type StandardSchema, schemaError, tryValidate, validate } from './standard-schema.ts'
 import { storeInput } from './stored-input.ts'
@@ -56,7 +56,7 @@ export function serializeWithSchema(schemas: TopicSchemas, value: unknown): stri
   if (isNewShape) waitForNextMillisecond()
 
   const validated = { output, validate: (json: unknown) => tryValidate(topic, reader, json) }
-  const { text, issues } = storesInput ? storeInput(validated, input) : storeOutput(validated)
+  const { text, issues } = (storesInput ? storeInput : storeOutput)(validated, input)
   if (issues.length > 0) {
     const [stored, hint] = explainFailure(schemas)
     throw schemaError(`a value for ${topic} would not read back equal ${stored}`, issues, hint)
@@ -65,13 +65,30 @@ export function serializeWithSchema(schemas: TopicSchemas, value: unknown): stri
   return text
 }
 
-function storeOutput(value: Validated): StoredForm {
+function storeOutput(value: Validated, input: unknown): StoredForm {
   const { output } = value
   // A fast path for the usual result of defaults and stripped keys: JSON that a second validation leaves unchanged.
   const copy = copyExactJson(output)
   const read = copy === undefined ? undefined : value.validate(copy)
   const isEqual = read !== undefined && !read.issues && equalsExactJson(output, read.value)
-  return isEqual ? { text: JSON.stringify(output), issues: [] } : readBack(value, toJson(output))
+  if (isEqual) return { text: JSON.stringify(output), issues: [] }
+  const json = toJson(output)
+  const stored = readBack(value, json)
+  // A schema that parses a number or a boolean from a string can read its output as a string. Unlike the input, that
+  // string cannot hold a secret that the schema has removed.
+  const parsed = stored.issues
+    .map(({ path }) => path)
+    .filter(
+      path =>
+        typeof valueAt(input, path) === 'string' &&
+        /number|boolean/.test(typeof valueAt(output, path)),
+    )
+  if (parsed.length === 0) return stored
+  const asStrings = readBack(
+    value,
+    replaceAt(json, parsed, path => String(valueAt(output, path))),
+  )
+  return asStrings.issues.length < stored.issues.length ? asStrings : stored
 }
 
 function explainFailure({ writer, reader, storesInput }: TopicSchemas): [string, hint: string] {
