@@ -29,6 +29,7 @@ import { backendOf } from '../durability.ts'
 import { type MetaStore, MetaStoreCorruptError } from '../metastore/metastore.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
+import { assertSuccessor } from './chain-invariants.ts'
 import { withUpdatedNotes } from './chain-notes.ts'
 import { findDrainingPlacement } from './draining.ts'
 import type { VirtualLogEvent } from './events.ts'
@@ -193,6 +194,7 @@ export class ChainView {
         throw misplaced
       }
       if (this.mayStartNotes || chain.notes !== undefined) next = withUpdatedNotes(chain, next)
+      assertSuccessor(chain, next)
       try {
         const conflicting = await this.write(next)
         if (conflicting === undefined) return { installed: true, chain: await this.adopted(next) }

@@ -7,6 +7,7 @@
 // step 1. Nothing is sealed before the new loglet exists. A crash after step 2 leaves a sealed last segment; any
 // process may then finish the reconfiguration.
 
+import { assert } from '../../wire/assert.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import {
   type Chain,
@@ -117,6 +118,8 @@ export async function reconfigure(
         .catch((error: Error) => onEvent({ type: 'unmarked', segment: from, error }))
     return { installed: true, sealed: from, opened: to, chain, sealMs, totalMs }
   }
+  const isUnused = chain.segments.every(({ id }) => id !== created.source.id)
+  assert(isUnused, 'the loser of a race deletes no loglet of the chain', expectedIndex)
   await lifecycle.discard(created.source)
   const result = lostRace(chain, request, sealMs, totalMs)
   onEvent({
@@ -154,6 +157,8 @@ async function findEnd(
   created: NewLoglet,
 ): Promise<SegmentEnd | undefined> {
   if (view.last !== reader) return undefined
+  const { index } = reader.segment
+  assert(index === request.expectedIndex, 'only the expected segment is sealed', index)
   try {
     const { loglet, segment } = reader
     if (loglet === undefined)

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { assert } from '../../wire/assert.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { Strict } from './strict.ts'
 import { World } from './world.ts'
@@ -36,6 +37,11 @@ it.each([
 ])('fails the seed at the log line %o %s', async (fields, message) => {
   const main = (strict: Strict) => strict.logger({ 'a job': ['THROTTLED'] }).warn(fields, message)
   await expect(run(main)).rejects.toThrow(message)
+})
+
+it('fails the seed at an assertion, even if the product catches it', async () => {
+  const attempt = async (): Promise<void> => assert(false, 'an invariant')
+  await expect(run(() => Promise.allSettled([attempt()]))).rejects.toThrow('an invariant')
 })
 
 it('fails the seed without progress', async () => {

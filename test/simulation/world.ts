@@ -7,6 +7,7 @@
 
 import { setImmediate } from 'node:timers'
 import type { Clock, Disk, DiskFile, Random } from '../../loglets/ports/ports.ts'
+import { assertionListeners } from '../../wire/assert.ts'
 
 interface Event {
   readonly time: number
@@ -121,13 +122,18 @@ export class World {
     this.failure ??= error
   }
 
-  /** Runs events until `main` settles. @throws an unhandled rejection; StalledError past `untilMs` of simulated time */
+  /**
+   * Runs events until `main` settles.
+   * @throws an unhandled rejection; a failed assertion, even if caught; StalledError past `untilMs` of simulated time
+   */
   async run(main: () => Promise<void>, untilMs: number): Promise<void> {
     const fail = (error: unknown): void => this.fail(error)
     process.on('unhandledRejection', fail)
+    assertionListeners.add(fail)
     try {
       await this.runEvents(main, untilMs)
     } finally {
+      assertionListeners.delete(fail)
       process.off('unhandledRejection', fail)
     }
   }

@@ -12,6 +12,7 @@
 // Response statuses: `promised`, `accepted`, `outbid` (a higher ballot was promised), `decided` (the instance is over),
 // `stranger` (this node is not a voter), `open` (response to a read or learn).
 
+import { assert } from '../../../wire/assert.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import type { Message, RpcNet } from '../../ports/net.ts'
 import { nodeClock } from '../../ports/node-clock.ts'
@@ -160,7 +161,9 @@ export class Acceptor {
     if (!this.hasVote(state)) return this.respond(state, 'stranger')
     const ballot = parseBallot(request.ballot)
     if (isBelow(ballot, state.promised)) return this.respond(state, 'outbid')
-    return this.respond(await this.store({ ...state, ...change(ballot) }), status)
+    const voted = { ...state, ...change(ballot) }
+    assertVote(state, voted, before.instance)
+    return this.respond(await this.store(voted), status)
   }
 
   private async learn(found: State, request: Message): Promise<Message> {
@@ -291,6 +294,16 @@ export class Acceptor {
           : { ballot: accepted.ballot, record: fromPlain(accepted.record) },
     }
   }
+}
+
+/** Checks a vote in the instance after `instance`, before it is stored. No request can violate these rules. */
+function assertVote(state: State, voted: State, instance: number): void {
+  const { decided, promised, accepted } = voted
+  assert(decided.instance === instance, 'a vote is for the first undecided instance', instance)
+  assert(!isBelow(promised, state.promised), 'the promised ballot never decreases', instance)
+  if (accepted === state.accepted) return
+  assert(accepted !== undefined, 'an accepted record is kept until the decision', instance)
+  assert(accepted.ballot === promised, 'accepting a ballot also promises it', instance)
 }
 
 type PlainRecord = Omit<PaxosRecord, 'value' | 'birth'> & {

@@ -7,6 +7,7 @@
 // the record.
 
 import { setMaxListeners } from 'node:events'
+import { assert } from '../../../wire/assert.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { AdaptiveTimeouts } from '../../adaptive-timeouts.ts'
 import { majority } from '../../majority.ts'
@@ -88,6 +89,8 @@ export class PaxosMetaStore implements ClusterMetaStore {
   private proposals = 0
   /** From `prepareWrite`. A ballot must never be used for two values, so one attempt takes it. */
   private prepared: Prepared | undefined
+  /** The ballots with which a record was proposed. */
+  private readonly usedBallots = new WeakSet<Ballot>()
 
   constructor(options: PaxosMetaStoreOptions) {
     this.options = options
@@ -239,8 +242,8 @@ export class PaxosMetaStore implements ClusterMetaStore {
     // A read must not rely on promises from before it began.
     const early = proposal === undefined ? undefined : this.prepared
     if (early !== undefined) this.prepared = undefined
-    const { ballot, promises } =
-      early?.instance === known.instance ? early : await this.prepare(known)
+    const prepared = early?.instance === known.instance ? early : await this.prepare(known)
+    const { promises } = prepared
     const rejection = rejectionOf(promises, known, 'promised')
     if (rejection !== undefined) return rejection
     let accepted: Reply['accepted']
@@ -253,12 +256,37 @@ export class PaxosMetaStore implements ClusterMetaStore {
     // A record that may have been decided must be proposed again, whichever node it came from.
     const record = accepted?.record ?? proposal
     if (record === undefined) return { kind: 'decided', record: known }
+    return this.propose(known, prepared, record)
+  }
+
+  /** Runs the second phase of the instance after `known`. */
+  private async propose(
+    known: PaxosRecord,
+    prepared: Prepared,
+    record: PaxosRecord,
+  ): Promise<Outcome> {
+    const { instance, ballot, promises } = prepared
+    assert(instance === known.instance, 'promises count only in their own instance', instance)
+    assert(
+      isQuorum(promises, known, 'promised'),
+      'a proposal has the promises of a quorum',
+      instance,
+    )
+    assert(!this.usedBallots.has(ballot), 'a ballot is used for one proposal', instance)
+    this.usedBallots.add(ballot)
     const acceptances = await this.callQuorum(known, paxosVerbs.accept, {
       before: recordMessage(known),
       ballot: ballotMessage(ballot),
       record: recordMessage(record),
     })
-    return rejectionOf(acceptances, known, 'accepted') ?? { kind: 'decided', record }
+    const rejection = rejectionOf(acceptances, known, 'accepted')
+    if (rejection !== undefined) return rejection
+    assert(
+      isQuorum(acceptances, known, 'accepted'),
+      'a quorum has accepted a decided record',
+      instance,
+    )
+    return { kind: 'decided', record }
   }
 
   private async prepare(known: PaxosRecord): Promise<Prepared> {
@@ -336,6 +364,10 @@ export class PaxosMetaStore implements ClusterMetaStore {
 function successor(record: PaxosRecord, id: string): PaxosRecord {
   const { instance, birth } = record
   return { ...record, instance: instance + 1, id, birth: instance === 0 ? id : birth }
+}
+
+function isQuorum(replies: readonly Reply[], { members }: PaxosRecord, status: string): boolean {
+  return 2 * replies.filter(reply => reply.status === status).length > members.length
 }
 
 /** Undefined if the quorum agreed; otherwise the reason why it did not. */
