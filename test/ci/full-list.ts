@@ -80,6 +80,8 @@ const fixedParts: TestList = {
     files: longFiles({ 'compatibility/upgrade': 'programs/planted-breaks' }),
     guard: '0.9.1',
   },
+  'guard-4771a2c0': { guard: 'level 23' },
+  'guard-140cb6b7': { guard: '0.15.0' },
   applications: {
     files: longFiles({
       'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry

@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest'
 import { programs as kafkaPrograms } from '../compatibility/kafka/programs.ts'
 import { events } from '../compatibility/recovery/events.ts'
+import { acceptedDifferences } from '../compatibility/upgrade/programs/accepted-differences.ts'
 import { suites } from '../compatibility/zookeeper/suites.ts'
 import { codeOf, importsOf, sourceFiles } from '../repo/sources.ts'
 import { fullList } from './full-list.ts'
@@ -94,6 +95,12 @@ it('lists each event of the recovery test once for each number of nodes', () => 
     .filter(([module]) => module === 'compatibility/recovery/main')
   const all = events.flatMap(({ name, sizes }) => sizes.flatMap(size => recoveries(size, name)))
   expect(listed.map(String).sort()).toEqual(all.map(String).sort())
+})
+
+it('runs the guard once for each release that has a list of accepted differences', () => {
+  const guarded = stages.flatMap(({ guard }) => guard ?? [])
+  expect(guarded.sort()).toEqual(Object.keys(acceptedDifferences).sort())
+  expect(guarded).toEqual(expect.arrayContaining(['0.9.1', 'level 23', '0.15.0', '0.16.0']))
 })
 
 it('retries no test', () => {

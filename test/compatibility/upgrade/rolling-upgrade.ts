@@ -50,6 +50,7 @@ export async function checkRollingUpgrade(
     | '0.12.0'
     | '0.13.0'
     | '0.14.0'
+    | '0.15.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -82,10 +83,11 @@ export async function checkRollingUpgrade(
           '0.12.0': [filteredReads, streamWriters],
           '0.13.0': [],
           '0.14.0': [placementGate(data), mirrors, imports],
+          '0.15.0': [timelinesGate()],
           [lastRelease]: [
             ungated(zookeeperSessions(cluster)),
             ungated(confirmedTime),
-            timelinesGate(),
+            ungated(timelinesGate()),
           ],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
