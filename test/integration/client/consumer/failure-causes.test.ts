@@ -35,21 +35,20 @@ it.each(['consumer', 'queue'] as const)(
     const app = await client()
     await app.producer().send(kind, { value: 'a' })
     const deadLetter = `${kind}.dead`
-    const options = { group: kind, topics: [kind], from: 'beginning' } as const
-    const stop = new AbortController()
+    const options = { groupId: kind, topics: [kind], from: 'beginning' } as const
     const fail = (): Promise<never> => Promise.reject(fetchError)
     const running =
       kind === 'consumer'
-        ? app.consumer(options).run(fail, { deadLetter, retries: 0, signal: stop.signal })
+        ? app.consumer(options).run(fail, { deadLetter })
         : app
             .queue({ ...options, deadLetter, deliveryCountLimit: 1 })
-            .run(fail, { signal: stop.signal })
+            .run(fail, { onError: () => {} })
     for await (const letter of app.read(deadLetter, { from: 'beginning' })) {
       expect(letter.header('__dlq.errors.message')).toBe('fetch failed')
       expect(letter.header('__dlq.errors.stack')).toBe(stack)
       break
     }
-    stop.abort()
+    await app.close()
     await running
   },
 )

@@ -53,7 +53,6 @@ async function expectStored([, schema, value, stored]: Case, options?: SchemaOpt
 describe("a schema that changes or rejects its output needs the option, and reads back with 'input'", () => {
   it.each<Case>([
     ['a transform', cents, 5, '5'],
-    ['a change of type', z.object({ n: z.string().transform(Number) }), { n: '1' }, '{"n":"1"}'],
     [
       'a reshaped object',
       z.object({ u: z.object({ p: z.string() }) }).transform(({ u }) => ({ name: u.p })),
@@ -82,7 +81,6 @@ describe("a schema that changes or rejects its output needs the option, and read
       { cents: 5 },
       /"at":\d+/,
     ],
-    ['a fallback that hides a rejection', z.string().transform(Number).catch(-1), '7', '"7"'],
     [
       'the time under another key',
       z.strictObject({ ms: z.number() }).transform(({ ms }) => ({ at: new Date(ms) })),
@@ -98,7 +96,6 @@ describe("a schema that changes or rejects its output needs the option, and read
       '{"a":1}',
     ],
     ['an instance with private fields', z.any().transform(n => new Money(n)), 5, '5'],
-    ['NaN from a transform', z.string().transform(Number), 'x', '"x"'],
     ['null from a transform', z.string().transform(() => null), 'x', '"x"'],
     [
       'a transform that throws on its output',
@@ -137,6 +134,34 @@ describe("a schema that changes or rejects its output needs the option, and read
     const [, schema, value] = sample
     expect(() => topic('t', schema).serialize(structuredClone(value))).toThrow(/option store/)
     await expectStored(sample, { store: 'input' })
+  })
+})
+
+describe('a number or a boolean that is parsed from a string', () => {
+  const parsed = z.string().transform(Number)
+
+  it.each<Case>([
+    [
+      'a number',
+      z.object({ parsed, n: z.number() }),
+      { parsed: '1.50', n: 2 },
+      '{"parsed":"1.5","n":2}',
+    ],
+    ['booleans', z.array(z.stringbool()), ['yes', '0'], '["true","false"]'],
+    ['a fallback that hides a rejection', parsed.catch(-1), '7', '"7"'],
+    ['NaN', parsed, 'a secret', '"NaN"'],
+    [
+      'removed digits',
+      z.string().transform(card => Number(card.slice(-4))),
+      '5555444433331234',
+      '"1234"',
+    ],
+    ['valibot', v.pipe(v.string(), v.transform(Number)), '01', '"1"'],
+  ])('is stored as the text of the output: %s', (...sample) => expectStored(sample))
+
+  it('needs the option if that text would read back as another value', () => {
+    const typed = topic('t', z.object({ parsed, price: parsed.pipe(cents) }))
+    expect(() => typed.serialize({ parsed: '1', price: '5' })).toThrow(/option store.*value\.price/)
   })
 })
 
