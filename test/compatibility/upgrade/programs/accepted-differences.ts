@@ -2,102 +2,16 @@
 // note in UPGRADING.md.
 
 import type { ReleaseName } from '../releases.ts'
+import { from091 } from './accepted/from-0.9.1.ts'
+import { from0160 } from './accepted/from-0.16.0.ts'
+import { fromLevel23 } from './accepted/from-level-23.ts'
+import { randomProducerIds } from './accepted/shared.ts'
 import type { AcceptedDifference } from './results.ts'
 
-const queue = 'test/client/queue/queue.test.ts: a queue'
-const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
-
-/** Level 23 has made these changes, and its programs rely on them. */
-const from091: readonly AcceptedDifference[] = [
-  {
-    reason: 'Dead letters are counted as `deadLettered`, not as `acknowledged`.',
-    checks: [
-      [`${queue} dead-letters a record once when it reaches the delivery limit`, 'isDone(3)'],
-      [
-        `${queue} dead-letters a record that crashes its members without processing it again`,
-        'isDone(1)',
-      ],
-      [`${queue} dead-letters undecodable records, and decodes typed topics`, 'isDone(3)'],
-      [`${queue} dead-letters an undecodable record immediately, and continues: run`, 'isDone(3)'],
-      [
-        'test/client/consumer/shutdown.test.ts: a queue settles rejections and transactional acknowledgments before it closes',
-        '[ 1, +0 ] to deeply equal [ 2, +0 ]',
-      ],
-    ],
-  },
-  {
-    reason: 'Dead letters have one more header, `__dlq.errors.stack`.',
-    checks: [
-      [
-        `${consumer} copies a failed record unchanged with its origin, and commits it`,
-        'consumer.test.ts:342',
-      ],
-      [`${consumer} dead-letters undecodable records`, '…(6)'],
-    ],
-  },
-  {
-    reason: 'Without `maxRecords`, a queue prefetches only once it has measured its handlers.',
-    checks: [[`${queue} releases prefetched records on close`, 'expected Set{}']],
-  },
-  {
-    reason: 'An unknown option that would change the result is an error instead of a warning.',
-    checks: [
-      [
-        'test/client/producer/record-validation.test.ts: an unknown option causes one warning per kind of call, with a suggestion',
-        'read has no option fromBeginning',
-      ],
-    ],
-  },
-  {
-    reason:
-      'These options also accept typed topics or an offset, so code that reads them back gets a wider type.',
-    checks: [
-      ['exports: logloom/client ConsumerOptions', 'onInvalid is not assignable'],
-      ['exports: logloom/client QueueOptions', 'deadLetter is not assignable'],
-      ['exports: logloom/client ReadOptions', 'until is not assignable'],
-      ['exports: logloom/client RunOptions', 'deadLetter is not assignable'],
-      ['exports: logloom/client SendBatchOptions', 'expect is not assignable'],
-    ],
-  },
-  {
-    reason: 'Snapshot pages and log events have new types, which an exhaustive switch must handle.',
-    checks: [
-      ['exports: logloom Broker', 'captureImage is not assignable'],
-      ['exports: logloom/loglets VirtualLogEvent', 'it is not assignable'],
-    ],
-  },
-  {
-    reason:
-      'Only consumers called `look`. It had no effect on a reader that an application could get.',
-    checks: [['exports: logloom/client Reader', 'look was removed']],
-  },
-  {
-    reason:
-      'Not in 0.9.1, so no program reads them. Its `Settings` takes its keys from `settingsTable`, here the new one.',
-    checks: [
-      'assumeLoss',
-      'fromStorage',
-      'label',
-      'offsetJump',
-      'promote',
-      'rack',
-      'removeMirror',
-    ].map(name => ['exports: logloom Settings', `${name} is not assignable`]),
-  },
-]
-
-const randomProducerIds: AcceptedDifference = {
-  reason:
-    'Two logs no longer issue the same producer ids. The test uses the id from one broker on another.',
-  checks: [
-    [
-      'test/integration/broker/gateway/produce-many.test.ts: produceMany has the results and metrics of the same batches sent one by one',
-      'Property failed',
-    ],
-  ],
-}
-
+/** CI runs the guard for each of these releases. A release stays here when it is no longer the last one. */
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
-  '0.15.0': [randomProducerIds],
+  'level 23': fromLevel23,
+  '0.15.0': [randomProducerIds('test/integration'), ...from0160],
+  '0.16.0': from0160,
 }

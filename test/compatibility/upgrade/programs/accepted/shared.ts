@@ -1,0 +1,37 @@
+// The differences that several releases have. `tests` is the release's folder of integration tests.
+
+import type { AcceptedDifference } from '../results.ts'
+
+export const newSettings: AcceptedDifference = {
+  reason:
+    'The release lacks these, so no program reads them. Its `Settings` takes its keys from the new `settingsTable`.',
+  checks: [
+    'assumeLoss',
+    'fromStorage',
+    'label',
+    'offsetJump',
+    'promote',
+    'rack',
+    'removeMirror',
+  ].map(name => ['exports: logloom Settings', `${name} is not assignable`]),
+}
+
+export function randomProducerIds(tests: string): AcceptedDifference {
+  return {
+    reason:
+      'Two logs no longer issue the same producer ids. The test uses the id from one broker on another.',
+    checks: [
+      [
+        `${tests}/broker/gateway/produce-many.test.ts: produceMany has the results and metrics of the same batches sent one by one`,
+        'Property failed',
+      ],
+    ],
+  }
+}
+
+export function healthFindings(tests: string): AcceptedDifference {
+  return {
+    reason: '`/health` has one more field, `findings`. The test lists all fields.',
+    checks: [[`${tests}/broker/gateway/http.test.ts: XXX reports health`, 'findings']],
+  }
+}
