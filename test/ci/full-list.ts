@@ -127,6 +127,7 @@ const fixedParts: TestList = {
       'chaos/reliability': 'authentication',
       'integration/broker/engine': 's3-cost',
       'integration/broker/gateway': 'cloud-events http-clients idempotency-upgrade',
+      'integration/broker/health': 'findings',
       'integration/broker/kafka': 'acl-lists client-quotas kafkajs-groups scram-users',
       'integration/broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',

@@ -8,6 +8,7 @@ import { diskFindings } from '../../../../broker/host/disk-space.ts'
 import { finding, summarizeHealth } from '../../../../broker/host/health.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { connect } from '../../../../client/index.ts'
+import { metric, scrape, sumOf } from '../../../support/metrics-page.ts'
 import { until } from '../../../support/until.ts'
 
 let broker: RunningBroker | undefined
@@ -73,9 +74,13 @@ describe('a broker', { timeout: 20_000 }, () => {
       status: 'degraded',
       problems: [expect.stringMatching(/volatile.*log switch file/)],
     })
+    const series = 'logloom_health_finding{code="LOG_VOLATILE",level="degraded"}'
+    expect(await metric(running, series)).toBe(1)
+    expect(sumOf(await scrape(running), 'logloom_health_finding')).toBe(1)
     await running.broker.switchLog('file')
     await until(() => statusOf(running) === 'ok')
     expect(running.broker.health().problems).toEqual([])
+    expect(await metric(running, series)).toBe(0)
   })
 
   it('is unavailable while its storage is full, and recovers', async () => {

@@ -35,14 +35,20 @@ it.each(['consumer', 'queue'] as const)(
     const app = await client()
     await app.producer().send(kind, { value: 'a' })
     const deadLetter = `${kind}.dead`
-    const options = { groupId: kind, topics: [kind], from: 'beginning' } as const
+    const options = { topics: [kind], from: 'beginning' } as const
     const fail = (): Promise<never> => Promise.reject(fetchError)
     const running =
       kind === 'consumer'
-        ? app.consumer(options).run(fail, { deadLetter })
+        ? app.consumer({ ...options, groupId: kind }).run(fail, { deadLetter })
         : app
-            .queue({ ...options, deadLetter, deliveryCountLimit: 1 })
-            .run(fail, { onError: () => {} })
+            .queue({
+              ...options,
+              group: kind,
+              deadLetter,
+              deliveryCountLimit: 1,
+              onError: () => {},
+            })
+            .run(fail)
     for await (const letter of app.read(deadLetter, { from: 'beginning' })) {
       expect(letter.header('__dlq.errors.message')).toBe('fetch failed')
       expect(letter.header('__dlq.errors.stack')).toBe(stack)

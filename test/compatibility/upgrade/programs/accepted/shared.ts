@@ -32,6 +32,6 @@ export function randomProducerIds(tests: string): AcceptedDifference {
 export function healthFindings(tests: string): AcceptedDifference {
   return {
     reason: '`/health` has one more field, `findings`. The test lists all fields.',
-    checks: [[`${tests}/broker/gateway/http.test.ts: XXX reports health`, 'findings']],
+    checks: [[`${tests}/broker/gateway/http.test.ts: the HTTP port reports health`, 'findings']],
   }
 }

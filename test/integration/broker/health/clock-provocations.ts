@@ -1,0 +1,25 @@
+// Provokes the findings about clocks.
+
+import { type Provocations } from './provocation.ts'
+import { onNodes, type SimNodes } from './sim-nodes.ts'
+
+const dayMs = 86_400_000
+
+export const clockProvocations = {
+  CLOCK_SKEW: onNodes(nodes => nodes.clockOffsetsMs.set('n3', 60_000)),
+
+  CLOCK_OVERRULED: onNodes(nodes => nodes.clockOffsetsMs.set('n1', 30 * dayMs)),
+
+  CLOCK_JUMP_WAIT: onNodes(nodes => rebootWithClock(nodes, 3 * dayMs), 1),
+
+  CLOCK_BEHIND_LOG: onNodes(nodes => rebootWithClock(nodes, -30 * dayMs), 1),
+} satisfies Provocations
+
+async function rebootWithClock(nodes: SimNodes, offsetMs: number): Promise<void> {
+  const machine = nodes.machine('n1')
+  await nodes.write('a')
+  await machine.stop('SIGTERM')
+  machine.reboot()
+  nodes.clockOffsetsMs.set('n1', offsetMs)
+  machine.start()
+}

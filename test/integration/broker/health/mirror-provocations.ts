@@ -1,0 +1,69 @@
+// Provokes the findings about the mirror, and about a restored primary.
+
+import { cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { send } from '../../../support/broker/cluster/storage-brokers.ts'
+import { mirrored } from '../../../support/broker/start/mirrored.ts'
+import { takeOver } from '../../../support/broker/start/take-over.ts'
+import { overHttp, type Provocation, type Provocations } from './provocation.ts'
+import { startStandalone } from './real-brokers.ts'
+import { onStandalone, type SimStandalone } from './sim-standalone.ts'
+
+export const mirrorProvocations = {
+  MIRROR_CATCHING_UP: onStandalone(setup => setup.startMirror('primary')),
+
+  MIRROR_PAUSED: onStandalone(async setup => {
+    await setup.startMirror('primary')
+    await setup.broker.changeMirror({ action: 'pause' })
+  }),
+
+  MIRROR_LAGGING: onStandalone(async setup => {
+    await setup.startMirror('primary')
+    setup.bucket.faults.delayMs = 1000
+    for (let i = 0; i < 40; i++) await setup.write('x'.repeat(100_000))
+  }),
+
+  MIRROR_FAILING: duringOutage('primary', setup => setup.write()),
+
+  MIRROR_BLOCKING: duringOutage('both', setup => setup.write()),
+
+  MIRROR_NOT_NOTIFIED: duringOutage('both', ({ broker }) =>
+    broker.changeMirror({ action: 'pause' }),
+  ),
+
+  FORMER_MIRROR_NOT_NOTIFIED: duringOutage('both', ({ broker }) =>
+    broker.changeMirror({ action: 'remove' }),
+  ),
+
+  LOG_NOT_OWNED: overHttp(async () => startStandalone({ data: await restoreBackup() })),
+
+  MIRROR_DIVERGED: overHttp(async () => {
+    const data = await restoreBackup()
+    await takeOver(data)
+    return startStandalone({ data })
+  }),
+} satisfies Provocations
+
+function duringOutage(
+  acks: 'primary' | 'both',
+  act: (setup: SimStandalone) => Promise<unknown>,
+): Provocation {
+  return onStandalone(async setup => {
+    await setup.startMirror(acks)
+    setup.bucket.faults.refused = 1
+    await act(setup)
+  })
+}
+
+/** Returns a copy of a primary's data directory that lacks the mirror's last record. */
+async function restoreBackup(): Promise<string> {
+  const { primary, root, startLocal } = await mirrored('primary')
+  await primary.close()
+  const backup = join(root, 'backup')
+  cpSync(primary.data, backup, { recursive: true })
+  const original = await startLocal({ data: primary.data })
+  await send(original, 'a')
+  await original.close()
+  rmSync(primary.data, { recursive: true })
+  return backup
+}
