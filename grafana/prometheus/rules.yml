@@ -30,6 +30,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot append to or read the log'
           runbook_url: docs/guides/alerts.md#logloomlogunavailable
+      - alert: LogloomHealthFinding
+        expr: 'logloom_health_finding{level!="note"} > 0'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is {{ $labels.level }}: {{ $labels.code }}'
+          runbook_url: 'docs/reference/health.md#{{ $labels.code | toLower }}'
       - alert: LogloomLogDamaged
         expr: 'logloom_log_damaged_ranges > 0'
         for: 0m
