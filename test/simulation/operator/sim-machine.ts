@@ -183,7 +183,7 @@ export class SimMachine {
       settings: { ...settings, shared: true },
       space: cluster.space,
       prove: probe,
-      findings: () => cluster.findings(),
+      findings: () => [...cluster.findings(), ...(this.node?.services.findings() ?? [])],
     }
     const broker = await openNode(options, logger)
     if (!process.alive) return

@@ -16,7 +16,7 @@ export const clusterProvocations = {
 
   NODE_REMOVED: onNodes(async nodes => {
     await nodes.request('drainNode', { node: 'n1' }, 'n2')
-    await nodes.clock.sleep(30_000)
+    await nodes.clock.sleep(10_000)
     await nodes.request('removeNode', { node: 'n1' }, 'n2')
   }, 4),
 
@@ -60,6 +60,8 @@ export const clusterProvocations = {
 
 async function replaceDisks(nodes: SimNodes, ...names: readonly string[]): Promise<void> {
   await nodes.write('x'.repeat(100_000))
+  // Meanwhile, the nodes bind their metastore votes to their data directories.
+  await nodes.clock.sleep(5000)
   await nodes.kill(...names)
   for (const name of names) nodes.startEmpty(name)
 }

@@ -1,20 +1,28 @@
 // Provokes the findings about the broker and its log.
 
 import { expect, onTestFinished } from 'vitest'
-import { type Command } from '../../../../broker/state/commands.ts'
-import { encodeEntry } from '../../../../broker/state/entry/entry.ts'
-import { featureLevel } from '../../../../broker/state/feature-level.ts'
+import { withPreviousLevel } from '../../../compatibility/upgrade/releases.ts'
 import { lowerLimits } from '../../../simulation/lowered-limits.ts'
 import { DiskError } from '../../../simulation/sim-disk.ts'
-import { send, withClient } from '../../../support/broker/cluster/storage-brokers.ts'
+import {
+  send,
+  storageBrokers,
+  withClient,
+} from '../../../support/broker/cluster/storage-brokers.ts'
 import { FakeTieredStorage } from '../../../support/broker/maintenance/tiering/tiered-storage.ts'
+import { cliPath } from '../../../support/broker-process.ts'
+import { ClusterOfProcesses } from '../../../support/cluster.ts'
 import { overHttp, type Provocations } from './provocation.ts'
 import { firstNode, prepareNodes, startStandalone } from './real-brokers.ts'
 import { onStandalone } from './sim-standalone.ts'
 import { corrupt } from './simulated.ts'
 
 export const logProvocations = {
-  BROKER_FAILED: onStandalone(({ log }) => log.append([Buffer.from('not an entry')])),
+  BROKER_FAILED: onStandalone(setup => {
+    setup.onCommit = () => {
+      throw new DiskError('EIO', 'the state store')
+    }
+  }),
 
   SHUTTING_DOWN: onStandalone(({ broker }) => broker.close()),
 
@@ -40,11 +48,13 @@ export const logProvocations = {
     return running
   }),
 
-  UPGRADE_PENDING: onStandalone(({ clock, log }) => {
-    const older: Command = { type: 'open', node: 'old', incarnation: 'i', level: featureLevel - 1 }
-    return log.append(
-      encodeEntry({ session: -1, sequence: 0, stamp: Math.floor(clock.wall()) }, [older]).buffers,
-    )
+  UPGRADE_PENDING: overHttp(async () => {
+    const { root } = await storageBrokers()
+    const cluster = await withPreviousLevel(({ cli }) => ClusterOfProcesses.start(root, 3, { cli }))
+    onTestFinished(() => cluster.close())
+    await cluster.kill(0, 'SIGTERM')
+    await cluster.startNode(0, cliPath)
+    return { url: cluster.urls[0] as string }
   }),
 
   TRANSACTION_BLOCKING: onStandalone(async ({ broker }) => {
@@ -75,12 +85,11 @@ export const logProvocations = {
     return firstNode(nodes)
   }),
 
-  LOGLET_MODULE_MISSING: overHttp(async () => {
-    const nodes = await prepareNodes()
-    const { engines } = new FakeTieredStorage()
-    await nodes.startAll(node => (node === 'n1' ? {} : { engines }))
-    await nodes.running.get('n2')?.broker.switchLog('cheap://store')
-    return firstNode(nodes)
+  LOGLET_MODULE_MISSING: onStandalone(async setup => {
+    await setup.broker.switchLog(setup.bucket.spec)
+    const other = await setup.openLog(new FakeTieredStorage().provider)
+    await other.reconfigure(1, 'cheap://store', 'another broker')
+    await expect(setup.log.refresh()).rejects.toThrow('cheap')
   }),
 
   DURABILITY_REDUCED: onStandalone(({ broker }) => broker.switchLog('file,sync=100ms')),
@@ -96,11 +105,14 @@ export const logProvocations = {
     return startStandalone({ data: first.data })
   }),
 
-  LOG_CORRUPT: onStandalone(async setup => {
-    await setup.write('a damaged record')
-    corrupt(setup.disk, 'a damaged record')
-    await setup.broker.verifyLog()
-  }),
+  LOG_CORRUPT: onStandalone(
+    async setup => {
+      await setup.write('a damaged record')
+      corrupt(setup.disk, 'a damaged record')
+      await Promise.allSettled([setup.broker.read(1, 0, 0, 1000)])
+    },
+    { tailCacheBytes: 0 },
+  ),
 
   CHAIN_NEAR_LIMIT: onStandalone(async setup => {
     onTestFinished(lowerLimits({ 'chain.segments': 4 }))

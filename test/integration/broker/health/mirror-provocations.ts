@@ -1,4 +1,4 @@
-// Provokes the findings about the mirror, and about a restored primary.
+// Provokes the findings about the mirror.
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -34,8 +34,6 @@ export const mirrorProvocations = {
   FORMER_MIRROR_NOT_NOTIFIED: duringOutage('both', ({ broker }) =>
     broker.changeMirror({ action: 'remove' }),
   ),
-
-  LOG_NOT_OWNED: overHttp(async () => startStandalone({ data: await restoreBackup() })),
 
   MIRROR_DIVERGED: overHttp(async () => {
     const data = await restoreBackup()

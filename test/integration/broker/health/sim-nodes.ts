@@ -17,7 +17,7 @@ import { type Simulated, simulated } from './simulated.ts'
 type Topology = Partial<Pick<Settings, 'rack' | 'label'>>
 
 export function onNodes(provoke: (nodes: SimNodes) => unknown, size = 3): Provocation {
-  return simulated(world => new SimNodes(world, size), provoke)
+  return simulated(world => new SimNodes(world, size), provoke, 120_000)
 }
 
 export class SimNodes implements Simulated {

@@ -5,6 +5,7 @@ import { Broker } from '../../../../broker/broker.ts'
 import { type BrokerOptions } from '../../../../broker/engine/broker-options.ts'
 import { standaloneSpace } from '../../../../broker/host/log-space.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
+import type { LogletProvider } from '../../../../loglets/contract.ts'
 import { dataDirId, LogDir, logletsRoot } from '../../../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../../../loglets/file/log-dirs-provider.ts'
@@ -15,6 +16,7 @@ import { produce } from '../../../simulation/full-disk-clients.ts'
 import { bucketProvider, SimBucket, SimMetaStore } from '../../../simulation/mirror/sim-bucket.ts'
 import { checkpointsDir } from '../../../simulation/sim-broker.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
+import { SimStore } from '../../../simulation/sim-store.ts'
 import { Process, World } from '../../../simulation/world.ts'
 import { type Provocation } from './provocation.ts'
 import { type Simulated, simulated } from './simulated.ts'
@@ -34,8 +36,11 @@ export class SimStandalone implements Simulated {
   readonly bucket: SimBucket
   readonly clock: Process
   diskLatencyMs = 1
+  onCommit = (): void => {}
   broker!: Broker
   log!: VirtualLog
+  private readonly dirs: LogDirs
+  private readonly metaStore = new SimMetaStore()
   private readonly world: World
   private readonly settings: EngineSettings
 
@@ -45,6 +50,8 @@ export class SimStandalone implements Simulated {
     this.clock = new Process(world)
     this.bucket = new SimBucket(world, 'bucket')
     this.bucket.heal()
+    const disk = this.clock.disk(this.disk, () => this.diskLatencyMs)
+    this.dirs = new LogDirs(new LogDir({ id: dataDirId, path: '/data', disk, clock: this.clock }))
   }
 
   get observed(): Broker {
@@ -52,43 +59,49 @@ export class SimStandalone implements Simulated {
   }
 
   async start(): Promise<void> {
-    const { bucket, clock, world } = this
-    const disk = clock.disk(this.disk, () => this.diskLatencyMs)
-    // The process outlives a fatal error, as it can with an embedded broker.
-    const ports = { clock, random: world.rng, onFatal: () => {} }
-    const dirs = new LogDirs(new LogDir({ id: dataDirId, path: '/data', disk, clock }))
-    await disk.mkdir(logletsRoot)
-    await dirs.refresh()
-    const registry = new LogletRegistry([
-      new LogDirsProvider({ ...ports, dirs }),
-      new MemoryLogletProvider(),
-      bucketProvider(world, clock, new Map([[bucket.spec, bucket]])),
-    ])
-    this.log = await VirtualLog.open({
-      ...ports,
-      registry,
-      metaStore: new SimMetaStore(),
-      initialSpec: 'file',
-    })
-    this.broker = await Broker.open({
-      ...ports,
-      disk,
-      defer: clock.defer,
-      log: this.log,
-      store: new MemoryStore(),
-      checkpointsDir,
-      nodeId: 'n1',
-      dataDir: dirs.data,
-      space: standaloneSpace(dirs),
-      mirror: { openMetaStore: () => bucket.openMetaStore(clock) },
-      settings: { durableSpec: 'file', ...this.settings },
-    })
+    await this.disk.mkdir(logletsRoot)
+    await this.dirs.refresh()
+    await this.openBroker(await this.openLog())
     await this.broker.propose({
       type: 'createTopic',
       topic: 't',
       partitions: 1,
       config: {},
       ifNotExists: false,
+    })
+  }
+
+  /** A further call opens the log as another process would. */
+  openLog(...modules: readonly LogletProvider[]): Promise<VirtualLog> {
+    const { bucket, clock, dirs, metaStore, world } = this
+    const ports = { clock, random: world.rng, onFatal: (error: Error) => world.fail(error) }
+    const registry = new LogletRegistry([
+      new LogDirsProvider({ ...ports, dirs }),
+      new MemoryLogletProvider(),
+      bucketProvider(world, clock, new Map([[bucket.spec, bucket]])),
+      ...modules,
+    ])
+    return VirtualLog.open({ ...ports, registry, metaStore, initialSpec: 'file' })
+  }
+
+  private async openBroker(log: VirtualLog): Promise<void> {
+    const { bucket, clock, dirs, world } = this
+    this.log = log
+    this.broker = await Broker.open({
+      clock,
+      random: world.rng,
+      // The process outlives a fatal error, as it can with an embedded broker.
+      onFatal: () => {},
+      disk: dirs.data.disk,
+      defer: clock.defer,
+      log,
+      store: new SimStore(new MemoryStore(), clock, () => this.onCommit()),
+      checkpointsDir,
+      nodeId: 'n1',
+      dataDir: dirs.data,
+      space: standaloneSpace(dirs),
+      mirror: { openMetaStore: () => bucket.openMetaStore(clock) },
+      settings: { durableSpec: 'file', ...this.settings },
     })
   }
 

@@ -1,6 +1,6 @@
 // Provokes the findings about disks, storage backends and tiering.
 
-import { renameSync } from 'node:fs'
+import { cpSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { incrementalAlterConfigs, resourceTypes } from '../../../../wire/kafka/messages/configs.ts'
@@ -41,6 +41,16 @@ export const storageProvocations = {
     })
     renameSync(join(root, 'b/loglets'), join(root, 'b/elsewhere'))
     return running
+  }),
+
+  LOG_NOT_OWNED: overHttp(async () => {
+    const { root, spec, start } = await storageBrokers()
+    const original = await start({ storage: '', loglet: spec() })
+    await send(original, 'a')
+    await original.broker.switchLog('file')
+    await original.close()
+    cpSync(original.data, join(root, 'copy'), { recursive: true })
+    return start({ storage: '', data: join(root, 'copy') })
   }),
 
   READ_ONLY: overHttp(async () => {
