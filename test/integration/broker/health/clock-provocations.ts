@@ -10,6 +10,10 @@ export const clockProvocations = {
 
   CLOCK_OVERRULED: onNodes(nodes => nodes.clockOffsetsMs.set('n1', 30 * dayMs)),
 
+  CLOCK_UNDECIDED: onNodes(nodes =>
+    nodes.clockOffsetsMs.set('n1', 30 * dayMs).set('n2', 60 * dayMs),
+  ),
+
   CLOCK_JUMP_WAIT: onNodes(nodes => rebootWithClock(nodes, 3 * dayMs), 1),
 
   CLOCK_BEHIND_LOG: onNodes(nodes => rebootWithClock(nodes, -30 * dayMs), 1),

@@ -35,7 +35,7 @@ it.each(['consumer', 'queue'] as const)(
     const app = await client()
     await app.producer().send(kind, { value: 'a' })
     const deadLetter = `${kind}.dead`
-    const options = { topics: [kind], from: 'beginning' } as const
+    const options = { topics: [kind], autoOffsetReset: 'earliest' } as const
     const fail = (): Promise<never> => Promise.reject(fetchError)
     const running =
       kind === 'consumer'
