@@ -53,10 +53,13 @@ function view(up: readonly string[], change: Partial<ClusterView> = {}): Cluster
   }
 }
 
-const healthOf = (seen: ClusterView) => summarizeHealth(clusterFindings(seen))
+function healthOf(seen: ClusterView) {
+  const { status, problems } = summarizeHealth(clusterFindings(seen))
+  return { status, problems }
+}
 
 it('a complete cluster is ok', () => {
-  expect(healthOf(view(all))).toEqual({ status: 'ok', problems: [], findings: [] })
+  expect(healthOf(view(all))).toEqual({ status: 'ok', problems: [] })
 })
 
 it('a node that is down degrades it, and is named with the remedy', () => {

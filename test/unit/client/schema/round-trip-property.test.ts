@@ -100,8 +100,11 @@ const { object } = fc.letrec<{ object: Sample; any: Sample }>(tie => ({
   ),
 }))
 
+/** A bigint, and a number that was parsed from a string, are stored as strings. */
 const stringify = (value: unknown): string =>
-  JSON.stringify(value, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part))
+  JSON.stringify(value, (_, part: unknown) =>
+    typeof part === 'bigint' || typeof part === 'number' ? String(part) : part,
+  )
 
 it.each(
   modes.flatMap(

@@ -1,7 +1,7 @@
 // The accepted differences from 0.16.0, which 0.15.0 has too.
 
 import type { AcceptedDifference } from '../results.ts'
-import { healthFindings } from './shared.ts'
+import { findingsOption, healthFindings } from './shared.ts'
 
 const needsStore =
   'test/unit/client/schema/round-trip.test.ts: ' +
@@ -25,5 +25,15 @@ export const from0160: readonly AcceptedDifference[] = [
       kind => [`${needsStore} with ${kind}`, 'to throw'],
     ),
   },
+  {
+    reason:
+      'Such a write used to fail. It stores the number as a string, where the test expects a failure or a number.',
+    checks: ['zod', 'valibot'].map(library => [
+      `test/unit/client/schema/round-trip-property.test.ts: ${library}, storing the output: ` +
+        'a value reads back equal, or the write names a field',
+      'Property failed',
+    ]),
+  },
+  findingsOption,
   healthFindings('test/integration'),
 ]

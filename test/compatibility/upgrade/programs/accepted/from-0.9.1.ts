@@ -1,7 +1,7 @@
 // The accepted differences from 0.9.1.
 
 import type { AcceptedDifference } from '../results.ts'
-import { healthFindings, newSettings } from './shared.ts'
+import { findingsOption, healthFindings, newSettings } from './shared.ts'
 
 const queue = 'test/client/queue/queue.test.ts: a queue'
 const consumer = 'test/client/consumer/consumer.test.ts: a consumer with a dead-letter topic'
@@ -71,5 +71,6 @@ export const from091: readonly AcceptedDifference[] = [
     checks: [['exports: logloom/client Reader', 'look was removed']],
   },
   newSettings,
+  findingsOption,
   healthFindings('test'),
 ]

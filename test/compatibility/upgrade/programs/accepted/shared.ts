@@ -35,3 +35,9 @@ export function healthFindings(tests: string): AcceptedDifference {
     checks: [[`${tests}/broker/gateway/http.test.ts: the HTTP port reports health`, 'findings']],
   }
 }
+
+export const findingsOption: AcceptedDifference = {
+  reason:
+    'The undocumented `findings` option of `Broker.open` needs codes in its type. Without them it still runs.',
+  checks: [['exports: logloom Broker', 'open is not assignable']],
+}

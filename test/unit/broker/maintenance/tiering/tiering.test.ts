@@ -255,7 +255,7 @@ describe('tiering', () => {
     await until(() => findings().length > 0)
     expect(findings()).toEqual([
       {
-        code: 'TIERING_DELAYED',
+        code: 'UPGRADE_PENDING',
         level: 'note',
         text: 'upgrade all brokers before the log can move to cheap://store: n2 cannot read it',
       },
