@@ -10,7 +10,7 @@ import { describeMirror, type MirrorDescription } from '../engine/mirror/mirror-
 import { runWithApplyPaused } from '../engine/paused-scan.ts'
 import type { MovedSegment, MoveOptions } from '../engine/segment-moves.ts'
 import type { ClockGuard } from '../engine/time/clock-guard.ts'
-import { type VerifyResult, verifyLog } from '../engine/verify-log.ts'
+import { isKnownLoss, type VerifyResult, verifyLog } from '../engine/verify-log.ts'
 import { packImage, type SnapshotImage } from '../snapshot/image.ts'
 import { copyState } from '../snapshot/state-copy.ts'
 import { disasterRecoveryLevel, longRunLevel } from '../state/feature-level.ts'
@@ -100,8 +100,10 @@ export class LogAdmin {
     const { engine } = this
     const { log, readOnly } = engine.options
     const result = await verifyLog(log, engine.machine, () => engine.barrier.fresh())
-    for (const { kind, from, detail } of result.damaged)
-      if (kind === 'missing') engine.reportCorruption(from, detail)
+    for (const { kind, from, detail } of result.damaged) {
+      const isCorrupt = kind === 'lost' && !isKnownLoss(log, from)
+      if (kind === 'missing' || isCorrupt) engine.reportCorruption(from, detail)
+    }
     if (readOnly === undefined) return result
     await engine.persister.flush()
     await readOnly.checkNotTrimmed(log, await engine.liveBatches.lowest(engine.stopping.signal))

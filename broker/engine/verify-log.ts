@@ -1,4 +1,4 @@
-import { isPromotionGap } from '../../loglets/chain.ts'
+import { isPromotionGap, segmentAt } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { LogVerification } from '../../wire/responses/log.ts'
@@ -69,4 +69,13 @@ export async function verifyLog(
     damaged.push({ from: applied, to: applied, kind: 'checkpoint', detail })
   }
   return { ok: damaged.length === 0, entries, bytes, damaged }
+}
+
+/** Whether the log already explains a gap at this position as an accepted loss, a power failure or a lost segment. */
+export function isKnownLoss(log: VirtualLog, at: number): boolean {
+  const { id, holes = [], missing = [], discarded = [] } = segmentAt(log.chain, at as Lsn) ?? {}
+  const isRecorded = [holes, missing, discarded]
+    .flat()
+    .some(({ from, to }) => from <= at && at < to)
+  return isRecorded || log.lostSegments().some(segment => segment.id === id)
 }

@@ -109,7 +109,7 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'A read found a corrupt entry. Preserve the disks, run `logloom log verify`, and see ' +
-      '[corruption](operations.md#corruption).',
+      '[corruption](operations.md#corruption). The finding lasts until the broker restarts.',
   },
   CHAIN_NEAR_LIMIT: {
     level: 'degraded',

@@ -105,14 +105,11 @@ export const logProvocations = {
     return startStandalone({ data: first.data })
   }),
 
-  LOG_CORRUPT: onStandalone(
-    async setup => {
-      await setup.write('a damaged record')
-      corrupt(setup.disk, 'a damaged record')
-      await Promise.allSettled([setup.broker.read(1, 0, 0, 1000)])
-    },
-    { tailCacheBytes: 0 },
-  ),
+  LOG_CORRUPT: onStandalone(async setup => {
+    await setup.write('a damaged record')
+    corrupt(setup.disk, 'a damaged record')
+    await setup.broker.verifyLog()
+  }),
 
   CHAIN_NEAR_LIMIT: onStandalone(async setup => {
     onTestFinished(lowerLimits({ 'chain.segments': 4 }))
