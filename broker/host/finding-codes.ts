@@ -396,7 +396,7 @@ export const findingCodes = {
   ZOOKEEPER_NEAR_LIMIT: {
     level: 'degraded',
     runbook:
-      'The [ZooKeeper](zookeeper.md) nodes use most of `zookeeperBytesMax`. Delete some, or raise the setting on ' +
-      'all brokers.',
+      'The [ZooKeeper](zookeeper.md) nodes are near their size limit. Delete some, or raise the setting that the ' +
+      'finding names on all brokers.',
   },
 } as const satisfies Record<string, FindingDefinition>

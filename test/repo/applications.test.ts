@@ -61,6 +61,7 @@ const nameExceptions: Readonly<Record<string, string>> = {
   'broker/engine/checkpoints/log-trimmer.ts':
     'a hint names the command that drops the hashes of a verifiable topic',
   'broker/gateway/http/http-error.ts': 'it maps the error codes of the wire protocol to statuses',
+  'broker/host/finding-codes.ts': 'one table has the runbooks of all findings',
   'broker/security/grant.ts': 'the format of tokens has grants for the rows of tables',
   'broker/security/scope.ts': 'the same',
   'broker/snapshot/rows.ts':
