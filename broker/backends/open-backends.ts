@@ -13,6 +13,7 @@ import type { Finding } from '../host/health.ts'
 import { aboveWatermark } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { groupedBlocksLevel, integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
+import type { AwsEnvironment } from './aws-environment.ts'
 import type { StorePolicy, WriteFence } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
@@ -48,12 +49,14 @@ export interface OpenBackendsOptions {
   readonly directory?: DataDirectory | undefined
   /** Custom backends, which override built-in ones of the same kind. */
   readonly custom?: Engines | undefined
+  /** Backends that share it resolve their S3 credentials only once. */
+  readonly aws?: AwsEnvironment | undefined
   readonly moduleMonitors?: readonly ModuleMonitors[]
 }
 
 /** Connects lazily, when a loglet or metastore is first used. @throws INVALID_CONFIG for unreadable credentials */
 export function openBackends(options: OpenBackendsOptions): OpenBackends {
-  const { settings, logger, directory, custom } = options
+  const { settings, logger, directory, custom, aws } = options
   checkCredentials(settings)
   const disk = directory === undefined ? undefined : aboveWatermark(nodeDisk(directory.path))
   let writeFence: WriteFence | undefined
@@ -64,7 +67,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
     groupsBlocks: () => (directory?.level() ?? 0) >= groupedBlocksLevel,
   }
-  const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy })
+  const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy, aws })
   const builtIn = [
     zookeeperBackend(settings, logger, policy),
     etcdBackend(settings, policy),

@@ -33,6 +33,7 @@ export interface S3BackendOptions {
   readonly cacheBytesMax: number
   readonly logger: BrokerLogger
   readonly policy: StorePolicy
+  readonly aws?: AwsEnvironment | undefined
 }
 
 const cacheDir = 'cache'
@@ -44,7 +45,7 @@ export interface S3Backend extends Backend {
 }
 
 export function s3Backend(options: S3BackendOptions): S3Backend {
-  const aws = new AwsEnvironment(options.logger, nodeClock)
+  const aws = options.aws ?? new AwsEnvironment(options.logger, nodeClock)
   const stats = new S3Stats()
   const s3OptionsOf = (address: string): S3Options => ({
     ...aws.optionsFor(parseS3Address(address)),

@@ -232,7 +232,7 @@ export class ClusterNode {
     const dirs = await openReplicaDirs(options)
     const { self, clusterId, clusterSecret, listen } = config
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
-    const stored = config.isDiscovered ? undefined : await loadPeers(disk)
+    const stored = config.peerSource === 'registry' ? undefined : await loadPeers(disk)
     const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
     const { birth: storedBirth } = await options.metaStoreKind.stored(disk)
     const certificate = openPeerCertificate(config, logger)
@@ -242,7 +242,7 @@ export class ClusterNode {
       self,
       birth: () => node?.metaStore.birth ?? storedBirth,
       // With discovery, only the metastore decides who is a member.
-      ...(config.isDiscovered
+      ...(config.peerSource === 'registry'
         ? { isRegistered: peer => node?.membership.discovery?.admits(peer) === true }
         : {
             onForeign: error => {
@@ -293,7 +293,7 @@ export class ClusterNode {
   ): Promise<void> {
     const { discovery, logger } = this.membership
     if (discovery !== undefined) {
-      await joinStorage({ discovery, registry, checkStore, clock: this.ports.clock, logger })
+      await joinStorage({ discovery, checkStore, clock: this.ports.clock, logger })
       void this.roster.broadcast()
       return
     }
@@ -350,7 +350,9 @@ export class ClusterNode {
   /** False if the state cannot be rebuilt from the log alone. */
   get isReplayable(): boolean {
     const { config, log } = this.membership
-    return config.isDiscovered || ((log?.trimPoint ?? 0) === 0 && this.replayStart === 0)
+    return (
+      config.peerSource === 'registry' || ((log?.trimPoint ?? 0) === 0 && this.replayStart === 0)
+    )
   }
 
   /** Announces to the other nodes where clients reach this node's broker, for as long as that can serve them. */

@@ -25,8 +25,8 @@ export type Role = (typeof roles)[number]
 
 export interface ClusterConfig {
   readonly self: NodeId
-  /** Whether brokers register in the metastore (`storage`), instead of being listed in `peers`. */
-  readonly isDiscovered: boolean
+  /** Where the nodes are listed: in `peers`, or with `storage` in the metastore's registry. */
+  readonly peerSource: 'settings' | 'registry'
   /** Peer listeners of all nodes, this one included. Port 0 stands for the bound port. */
   readonly peers: ReadonlyMap<NodeId, string>
   /** Undefined for a single broker with `storage`, which has no cluster secret. */
@@ -75,6 +75,15 @@ const clusterOnly = [
   'peerTlsKeyFile',
   'peerTlsCaFile',
 ] as const satisfies readonly SettingName[]
+
+/** With `fromStorage`, these keep the tokens valid that the bucket's brokers have minted. */
+const tokenKeySettings: readonly SettingName[] = ['clusterId', 'clusterSecret', 'clusterSecretFile']
+
+/** The secret of the cluster that `fromStorage` replaces, if one is given. @throws INVALID_CONFIG */
+export function readFormerClusterSecret(settings: Settings): string | undefined {
+  const isGiven = (settings.clusterSecret || settings.clusterSecretFile) !== ''
+  return settings.fromStorage !== '' && isGiven ? secretOf(settings).text : undefined
+}
 
 /** Undefined for a standalone broker. @throws INVALID_CONFIG */
 export function clusterConfigOf(settings: Settings): ClusterConfig | undefined {
@@ -127,7 +136,7 @@ function storageConfigOf(settings: Settings): ClusterConfig {
   const self = node || singleNodeId
   return {
     self,
-    isDiscovered: true,
+    peerSource: 'registry',
     peers: new Map([[self, '']]),
     listen: undefined,
     tls: undefined,
@@ -179,7 +188,7 @@ function configWithPeers(
   return {
     tls,
     self: node,
-    isDiscovered: settings.storage !== '',
+    peerSource: settings.storage === '' ? 'settings' : 'registry',
     peers,
     listen: { host: peerHost, port: Number(new URL(peers.get(node) ?? '').port) },
     metastore: settings.storage || settings.metastore,
@@ -224,7 +233,8 @@ function plaintextWarnings(peerHost: string, tls: PeerTlsFiles | undefined): rea
 function rejectClusterSettings(settings: Settings): void {
   const remedy = (name: SettingName): string =>
     `set --node and --peers too, or omit --${flagName(name)}`
-  for (const name of clusterOnly)
+  const accepted = settings.fromStorage === '' ? [] : tokenKeySettings
+  for (const name of clusterOnly.filter(each => !accepted.includes(each)))
     if (String(settings[name]) !== String(coreSettings[name].default))
       throw invalid(
         name,

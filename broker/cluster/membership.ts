@@ -37,7 +37,7 @@ export async function addNode(
 ): Promise<void> {
   const { config, peers, logger } = cluster
   const invalid = (message: string): LogloomError => new LogloomError('INVALID_CONFIG', message)
-  if (config.isDiscovered)
+  if (config.peerSource === 'registry')
     throw new LogloomError(
       'INVALID_CONFIG',
       'brokers with storage join by themselves',

@@ -2,7 +2,11 @@
 // backend (`KIND://ADDRESS`). Other code uses the common interface.
 
 import type { Engines } from '../../loglets/backends.ts'
-import { BackendMetaStore, readSeen } from '../../loglets/metastore/backend-metastore.ts'
+import {
+  BackendMetaStore,
+  readSeen,
+  type SeenState,
+} from '../../loglets/metastore/backend-metastore.ts'
 import type {
   ClusterMetaStore,
   MetaStoreMember,
@@ -17,7 +21,6 @@ import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { notOwner } from '../engine/not-owner.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
 import { ephemeralDisk } from '../host/ephemeral-disk.ts'
 import { peersFile } from './rpc/peer-list.ts'
 
@@ -132,7 +135,7 @@ export async function adoptMetaStore(disk: Disk, metaStore: BackendMetaStore): P
 }
 
 /** What a data directory has seen of a metastore on a storage backend; undefined if it never used one. */
-export function seenBackendMetaStore(disk: Disk): Promise<StoredMetaStoreState | undefined> {
+export function seenBackendMetaStore(disk: Disk): Promise<SeenState | undefined> {
   return readSeen(disk, backendDir)
 }
 
@@ -144,9 +147,9 @@ export async function forgetCluster(disk: Disk): Promise<void> {
 
 /** Every node writes to an external metastore, at least to record its directory. @throws DATA_DIR_FOREIGN for a copy */
 export function rejectCopyWithMetaStore(
-  { origin }: DataDirectory,
+  { isCopy }: { readonly isCopy: boolean },
   { metastore }: { readonly metastore: string },
 ): void {
-  if (origin.isCopy && metastore !== 'paxos')
+  if (isCopy && metastore !== 'paxos')
     throw notOwner(new NotOwnerError('copy', `the metastore ${metastore}`))
 }

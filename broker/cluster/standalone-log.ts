@@ -4,7 +4,6 @@
 import { type Chain, decodeChain, LogElsewhereError, lastSegment } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
-import { pendingChainOf } from '../../loglets/metastore/handover.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { adoptChain } from '../../loglets/native/adopt.ts'
 import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
@@ -13,7 +12,6 @@ import { leafKindOf } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { checkMembership } from '../host/cluster-file.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { scaleOutLevel } from '../state/feature-level.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
@@ -31,24 +29,15 @@ export interface StandaloneLog {
 
 const adoptableKinds: readonly string[] = ['file', 'memory']
 
-/**
- * The log that a node imports into its cluster; undefined for a directory that is new or was always the cluster's.
- * @throws DATA_DIR_FOREIGN if this node cannot import it; nothing has changed in that case
- */
-export async function findStandaloneLog(
+/** The log with the chain `imported`, which a node imports into its cluster. */
+export function createStandaloneLog(
   directory: DataDirectory,
   disk: Disk,
   config: ClusterConfig,
-): Promise<StandaloneLog | undefined> {
+  imported: Chain,
+): StandaloneLog {
   const membership = { clusterId: config.clusterId, nodeId: config.self }
   const from = new FileMetaStore({ disk, dir: 'metastore' })
-  const chain = await ownChainOf(from)
-  if (chain !== undefined) assertImportable(directory.path, chain, config)
-  const imported = chain ?? (await pendingChainOf(from))
-  if (imported === undefined) {
-    checkMembership(directory.path, directory, membership)
-    return undefined
-  }
   return {
     from,
     isLocal: imported.segments.some(({ spec }) => isLocal(spec)),
@@ -89,7 +78,8 @@ async function settle(log: VirtualLog): Promise<void> {
   if ((await log.pendingSpecs()).some(isLocal)) await log.collectOrphans()
 }
 
-function assertImportable(path: string, { segments }: Chain, config: ClusterConfig): void {
+/** @throws DATA_DIR_FOREIGN if this node cannot import the log */
+export function requireImportable(path: string, { segments }: Chain, config: ClusterConfig): void {
   const foreign = (problem: string, hint: string, details = {}): LogloomError =>
     new LogloomError(
       'DATA_DIR_FOREIGN',

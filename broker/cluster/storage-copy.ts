@@ -11,26 +11,14 @@ import { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 
-/** Does nothing unless the metastore is a copy. @throws INVALID_CONFIG if it shares loglets with its original */
-export async function detachCopy(
-  metaStore: BackendMetaStore,
-  logger: BrokerLogger,
-  checkStore: (chain: Chain) => Promise<unknown>,
-): Promise<void> {
+/** Does nothing if another broker was first. @throws like {@link requireSelfContained} */
+export async function detachCopy(metaStore: BackendMetaStore, logger: BrokerLogger): Promise<void> {
   const { name } = metaStore
   const { chain: value } = await contentOf(metaStore)
   const found = value && decodeChain(value)
   if (found === undefined || !isCopied(found, name)) return
   const chain = relocateChain({ ...found, version: found.version + 1, copyId: randomUUID() }, name)
-  const shared = locationsOutside(chain, name)
-  if (shared.length > 0)
-    throw invalidConfig(
-      `${name} is a copy of ${found.location}, and would delete that log's data on ${shared.join(', ')}; ` +
-        'nothing was changed',
-      'storage',
-      'start it with --read-only, run `logloom snapshot create`, and restore that into a new log',
-    )
-  await checkStore(chain)
+  requireSelfContained(found, name)
   // If this fails, another broker on the copy was first.
   if (!(await metaStore.restart(encodeChain(chain), found.version))) return
   const { location: original, mirror } = found
@@ -40,6 +28,18 @@ export async function detachCopy(
   logger.warn(
     { storage: name, original, ...(hint && { hint }) },
     'the bucket is a copy, or its address has changed: it continues as a separate log',
+  )
+}
+
+/** @throws INVALID_CONFIG if the copy at `name` shares loglets with its original */
+export function requireSelfContained(found: Chain, name: string): void {
+  const shared = locationsOutside(relocateChain(found, name), name)
+  if (shared.length === 0) return
+  throw invalidConfig(
+    `${name} is a copy of ${found.location}, and would delete that log's data on ${shared.join(', ')}; ` +
+      'nothing was changed',
+    'storage',
+    'start it with --read-only, run `logloom snapshot create`, and restore that into a new log',
   )
 }
 

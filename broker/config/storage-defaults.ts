@@ -21,11 +21,11 @@ export function applyStorageDefaults(
       'use s3://BUCKET/PREFIX; for other backends, see docs/reference/backends.md',
     )
   // `peers`, `metastore` and `logDirs` locate a log that has yet to move to the bucket (start/move-to-storage.ts).
-  const isMoving = String(resolved.peers) !== ''
-  if (isMoving && !isExplicit('metastore')) resolved.metastore = 'paxos'
+  const hasPeers = String(resolved.peers) !== ''
+  if (hasPeers && !isExplicit('metastore')) resolved.metastore = 'paxos'
   const implied: readonly (readonly [SettingName, unknown, reason: string])[] = [
     ['loglet', storage, 'the log is in the bucket'],
-    ...(isMoving ? [] : [['metastore', storage, 'the metastore is in the bucket'] as const]),
+    ...(hasPeers ? [] : [['metastore', storage, 'the metastore is in the bucket'] as const]),
     ['roles', ['broker'], 'there are no log servers'],
     ['join', false, 'brokers join by themselves'],
   ]

@@ -126,7 +126,7 @@ function describeProblems(found: Completeness): string {
   return [...problems.slice(0, problemsShown), ...(more > 0 ? [`${more} more`] : [])].join('; ')
 }
 
-function describeLoss({ missing, discarded }: Loss): string {
+export function describeLoss({ missing, discarded }: Loss): string {
   const count = [...missing.values()].flat().reduce((sum, { from, to }) => sum + to - from, 0)
   return [
     ...(count > 0 ? [`the records at ${pluralize(count, 'log position')}`] : []),

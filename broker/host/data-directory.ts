@@ -47,8 +47,8 @@ export interface OpenOptions {
   readonly membership?: Membership
   /** The owner of a new directory, if `membership` is absent. */
   readonly initialOwner?: Membership
-  /** Also accepts a standalone broker's directory, which the node can then `joinCluster` with. */
-  readonly allowStandalone?: boolean
+  /** Called once the directory is locked, and before anything else is written. It throws to abort. */
+  readonly onLocked?: () => Promise<void>
   /** Called if another process takes over the directory. Nothing may be written after that. */
   readonly onLost?: (error: Error) => void
 }
@@ -56,12 +56,7 @@ export interface OpenOptions {
 /** Opens or creates, and locks. @throws DATA_DIR_UNWRITABLE, DATA_DIR_LOCKED, DATA_DIR_NEWER, DATA_DIR_FOREIGN */
 export async function openDataDirectory(
   directory: string,
-  {
-    membership,
-    initialOwner = membership,
-    allowStandalone = false,
-    onLost = () => {},
-  }: OpenOptions = {},
+  { membership, initialOwner = membership, onLocked, onLost = () => {} }: OpenOptions = {},
 ): Promise<DataDirectory> {
   const path = makeDirectory(directory)
   let release: () => void
@@ -75,6 +70,7 @@ export async function openDataDirectory(
     throw unwritable(path, `cannot write to ${path}`, error)
   }
   try {
+    await onLocked?.()
     let level = readLevel(path)
     const raiseLevel = (to: number): void => {
       if (to <= level) return
@@ -82,7 +78,7 @@ export async function openDataDirectory(
       writeDurably(path, 'VERSION', `${to}\n`)
       level = to
     }
-    const found = loadClusterFile(path, membership, initialOwner, allowStandalone)
+    const found = loadClusterFile(path, membership, initialOwner)
     const joinCluster = ({ clusterId, nodeId = found.nodeId, storage }: Membership): void =>
       writeDurably(
         path,
@@ -119,32 +115,41 @@ function checkLevel(path: string, text: string): number {
   return version
 }
 
+/** Writes nothing, and returns undefined for an unused directory. @throws DATA_DIR_NEWER, DATA_DIR_FOREIGN */
+export function readOwner(path: string): ClusterFile | undefined {
+  const level = readOptional(join(path, 'VERSION'))
+  if (level !== undefined) checkLevel(path, level.trim())
+  return readClusterFile(path, true)
+}
+
 function loadClusterFile(
   path: string,
   membership: Membership | undefined,
   initialOwner: Membership | undefined,
-  allowStandalone: boolean,
 ): ClusterFile {
+  const found = readClusterFile(path, initialOwner !== undefined)
+  if (found !== undefined) {
+    if (membership !== undefined) checkMembership(path, found, membership)
+    return found
+  }
+  const created = newClusterFile(initialOwner ?? noCluster)
+  writeDurably(path, 'cluster.json', formatClusterFile(created))
+  return created
+}
+
+function readClusterFile(path: string, mayReuse: boolean): ClusterFile | undefined {
   const text = readOptional(join(path, 'cluster.json'))
   const found = text === undefined ? undefined : parseClusterFile(path, text)
   const content = ['metastore', 'loglets', 'state'].filter(name => existsSync(join(path, name)))
-  // A start that never reached its bucket leaves an empty cache, which the next broker may use in any mode.
-  const isCache = found?.storage !== undefined || found?.clusterId === readOnlyOwner.clusterId
-  const isReusable = isCache && content.length === 0 && initialOwner !== undefined
-  if (found !== undefined && !isReusable) {
-    const isStandalone = found.clusterId === undefined
-    if (membership !== undefined && !(allowStandalone && isStandalone))
-      checkMembership(path, found, membership)
-    return found
-  }
-  if (content.length > 0)
+  if (found === undefined && content.length > 0) {
     throw new LogloomError(
       'DATA_DIR_FOREIGN',
       `${path} has ${content.join(', ')} but no cluster.json, so its owner is unknown`,
       { path },
       { hint: 'restore cluster.json from a backup' },
     )
-  const created = newClusterFile(initialOwner ?? noCluster)
-  writeDurably(path, 'cluster.json', formatClusterFile(created))
-  return created
+  }
+  // A start that never reached its bucket leaves an empty cache, which the next broker may use in any mode.
+  const isCache = found?.storage !== undefined || found?.clusterId === readOnlyOwner.clusterId
+  return mayReuse && isCache && content.length === 0 ? undefined : found
 }

@@ -10,7 +10,16 @@
 // is a heartbeat: the holder rewrites LOCK every few seconds, and its age is measured with the file system's own clock.
 
 import { randomBytes } from 'node:crypto'
-import { closeSync, linkSync, openSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  linkSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { open } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -72,6 +81,14 @@ export async function lockDirectory(path: string, onLost: () => void): Promise<(
     isHeld = false
     release(file, content, heartbeat, socket)
   }
+}
+
+/** Returns DATA_DIR_LOCKED if a process on this machine holds the lock. It writes nothing, and does not wait. */
+export async function findLockConflict(path: string): Promise<LogloomError | undefined> {
+  const isHeld = existsSync(join(path, 'LOCK.sock')) && (await isListeningAt(path, 'LOCK.sock'))
+  if (!isHeld) return undefined
+  const text = readOptional(join(path, 'LOCK'))
+  return lockedError(path, text === undefined ? undefined : parseHolder(text))
 }
 
 function release(

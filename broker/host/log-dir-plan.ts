@@ -27,7 +27,7 @@ export interface LogDirPlan {
 }
 
 export interface PlanInput {
-  readonly directory: DataDirectory
+  readonly directory: Pick<DataDirectory, 'store' | 'origin'>
   readonly records: readonly LogDirRecord[]
   /** Absolute, and without the data directory. */
   readonly paths: readonly string[]
@@ -69,7 +69,7 @@ export function planLogDirs({ directory, records, paths, lostIds, used }: PlanIn
 /** The id of this broker's directory, undefined for one that may be initialized, or why the path cannot be used. */
 function identify(
   path: string,
-  { store, origin }: DataDirectory,
+  { store, origin }: PlanInput['directory'],
 ): string | undefined | LogloomError {
   const foreign = (problem: string, hint: string): LogloomError =>
     new LogloomError('DATA_DIR_FOREIGN', `the log directory ${path} ${problem}`, { path }, { hint })

@@ -15,7 +15,7 @@ const newMode = 0o750
  * @throws DATA_DIR_UNWRITABLE
  */
 export function makeDirectory(directory: string): string {
-  const path = absolute(directory)
+  const path = absolutePath(directory)
   try {
     const missing: string[] = []
     for (let at = path; !existsSync(at) && at !== dirname(at); at = dirname(at)) missing.push(at)
@@ -43,7 +43,8 @@ export function unwritable(path: string, problem: string, cause: unknown, hint?:
   )
 }
 
-function absolute(directory: string): string {
+/** @throws DATA_DIR_UNWRITABLE */
+export function absolutePath(directory: string): string {
   try {
     return resolve(directory)
   } catch (error) {

@@ -1,6 +1,7 @@
 // Sets up authentication from the settings: the admin token, the signing key for scoped tokens and the certificate. The
 // files are read before a node joins its cluster, so that a misconfigured node does not disturb the others.
 
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
@@ -9,6 +10,7 @@ import { type AdminToken, openAdminToken, readSuppliedToken } from './admin-toke
 import { Certificate } from './certificate.ts'
 import {
   clusterTokenKey,
+  formerClusterKey,
   formerTokenKey,
   ScopedTokens,
   standaloneTokenKey,
@@ -29,6 +31,10 @@ export interface SecretsOptions {
   readonly directory: string | undefined
   /** Whether this is the first start of a node that joins a cluster. */
   readonly isJoining?: boolean
+  /** Whether the log came from a bucket. The tokens that its brokers have minted stay valid. */
+  readonly hasLeftBucket?: boolean
+  /** The cluster secret of those brokers. */
+  readonly formerClusterSecret?: string | undefined
   readonly logger: BrokerLogger
 }
 
@@ -49,6 +55,18 @@ export function openSecrets(options: SecretsOptions): Secrets {
   return { adminToken: admin, scopedTokens: scopedTokens(admin, options) }
 }
 
+/** Reads the files that {@link openSecrets} would read, and creates none. @throws INVALID_CONFIG */
+export function checkSecrets(options: SecretsOptions): void {
+  const { settings, directory, isJoining } = options
+  const { authentication, adminTokenFile, jwtJwksFile, storage, tokenKeyFile } = settings
+  if (authentication !== 'required') return
+  if (jwtJwksFile !== '') checkTrustAnchor('jwtJwksFile', jwtJwksFile)
+  const file = adminTokenPath(options)
+  const mayCreate = storage === '' && file !== undefined && !(isJoining && adminTokenFile !== '')
+  if (!mayCreate || existsSync(file)) adminToken(options)
+  formerTokenKey(directory, tokenKeyFile)
+}
+
 /** Undefined without TLS. @throws INVALID_CONFIG */
 export function openCertificate(settings: Settings, logger: BrokerLogger): Certificate | undefined {
   const { tlsCertFile: certFile, tlsKeyFile: keyFile, tlsReloadIntervalMs } = settings
@@ -57,10 +75,14 @@ export function openCertificate(settings: Settings, logger: BrokerLogger): Certi
   return Certificate.open('clients', files, tlsReloadIntervalMs, logger)
 }
 
+function adminTokenPath({ settings, directory }: SecretsOptions): string | undefined {
+  return settings.adminTokenFile || (directory && join(directory, 'admin.token'))
+}
+
 function adminToken(options: SecretsOptions): AdminToken {
-  const { settings, cluster, directory, isJoining = false, logger } = options
+  const { settings, cluster, isJoining = false, logger } = options
   if (settings.storage !== '') return readSuppliedToken(settings.adminTokenFile)
-  const file = settings.adminTokenFile || (directory && join(directory, 'admin.token'))
+  const file = adminTokenPath(options)
   if (file === undefined)
     throw invalidConfig(
       'authentication=required needs adminTokenFile: an in-memory broker has no data directory for the token',
@@ -85,6 +107,19 @@ function scopedTokens(admin: AdminToken | undefined, options: SecretsOptions): S
     // A single broker signs with this key. Its tokens stay valid when it gets a cluster secret.
     ...(settings.storage === '' ? [] : [admin.signingKey]),
   ]
-  const former = formerTokenKey(cluster && directory, settings.tokenKeyFile)
-  return new ScopedTokens(key, ...others, ...(former === undefined ? [] : [former]))
+  const former = [
+    formerTokenKey(cluster && directory, settings.tokenKeyFile),
+    ...formerBucketKeys(admin, options),
+  ]
+  return new ScopedTokens(key, ...others, ...former.filter(each => each !== undefined))
+}
+
+/** The admin token's key is not stored, so that replacing the token still invalidates it. */
+function formerBucketKeys(
+  admin: AdminToken,
+  { settings, directory, hasLeftBucket, formerClusterSecret: secret }: SecretsOptions,
+): readonly (Uint8Array | undefined)[] {
+  if (hasLeftBucket !== true || directory === undefined) return []
+  const given = secret === undefined ? undefined : clusterTokenKey(secret, settings.clusterId)
+  return [admin.signingKey, given, formerClusterKey(directory, given)]
 }

@@ -147,6 +147,17 @@ export function standaloneTokenKey(directory: string | undefined): Uint8Array {
   return readKey('data', path, () => randomBytes(keyBytes).toString('base64url'), hint)
 }
 
+/**
+ * The key of the cluster whose log a standalone broker has taken out of a bucket. A given `key` is stored, unless the
+ * directory has one. @throws INVALID_CONFIG
+ */
+export function formerClusterKey(directory: string, key?: Uint8Array): Uint8Array | undefined {
+  const path = `${directory}/cluster-token.key`
+  if (key === undefined && !existsSync(path)) return undefined
+  const hint = `delete ${path}; this invalidates the scoped tokens of the bucket's brokers`
+  return readKey('data', path, () => Buffer.from(key ?? []).toString('base64url'), hint)
+}
+
 const keyFileHint =
   "copy token.key from the standalone broker's data directory, or remove tokenKeyFile"
 

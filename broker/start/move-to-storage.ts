@@ -12,133 +12,45 @@ import { type Chain, decodeChain, logletsOf } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
 import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
-import {
-  contentOf,
-  HandoverRejectedError,
-  handOver,
-  isReservedFor,
-} from '../../loglets/metastore/handover.ts'
+import { contentOf, handOver } from '../../loglets/metastore/handover.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
-import { completeCopyOf } from '../../loglets/mirror/mirror-chain.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { locationOf } from '../../loglets/s3/s3-address.ts'
-import { findLogAt } from '../../loglets/virtual-log/occupied.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
-import {
-  backendRegistry,
-  type OpenBackends,
-  type OpenBackendsOptions,
-  openBackends,
-} from '../backends/open-backends.ts'
+import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { clusterConfigOf } from '../cluster/cluster-settings.ts'
-import { explainStorageError } from '../cluster/join-storage.ts'
-import { openDetachedMetaStore, seenBackendMetaStore } from '../cluster/metastore-kind.ts'
+import { openDetachedMetaStore, rejectCopyWithMetaStore } from '../cluster/metastore-kind.ts'
 import { ownChainOf } from '../cluster/standalone-log.ts'
-import { detachCopy } from '../cluster/storage-copy.ts'
-import { invalidConfig } from '../config/setting-value.ts'
-import { checkStore } from '../engine/check-store.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
+import type { Settings } from '../config/settings.ts'
+import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
+import { type CoreSteps, nodeSteps, standaloneSteps } from './core-steps.ts'
 import {
   awaitLevel,
   moveSegments,
   requireMovedSegments,
   withoutLocalSegments,
 } from './move-segments.ts'
-import {
-  checkIdentity,
-  convertToCache,
-  findOldDeployment,
-  type OldDeployment,
-  oldLogFlags,
-  oldSettings,
-} from './old-deployment.ts'
+import { convertToCache, type OldDeployment, oldSettings } from './old-deployment.ts'
 import { type Core, openCore } from './open-core.ts'
-import { checkPromotion, promoteIfMirror } from './promote.ts'
+import { ResourceStack } from './resource-stack.ts'
 
 const followTimeoutMs = 10_000
 
-export interface PrepareStorageOptions extends OpenBackendsOptions {
-  readonly directory: DataDirectory
-  readonly onFatal: (error: Error) => void
-}
-
-/**
- * Runs before each writable start with `storage`. Afterwards the directory is a cache, and the bucket has its log.
- * @throws DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION, LOG_UNAVAILABLE, LOG_LOST
- */
-export function prepareStorage(options: PrepareStorageOptions): Promise<void> {
-  return withBackends(options, async backends => {
-    const { directory, settings } = options
-    const old = await findOldDeployment(directory)
-    if (old === undefined) return prepareCache(options, backends)
-    if (settings.promote)
-      throw invalidConfig(
-        `${directory.path} holds a log of its own; nothing was changed`,
-        'promote',
-        'promote the mirror with an empty --data',
-      )
-    await new Move(options, old, backends).run()
-  })
-}
-
-/** Runs `work` with backends of its own, and repeats it after transient errors. */
-export async function withBackends(
-  { settings, logger, custom }: OpenBackendsOptions,
-  work: (backends: OpenBackends) => Promise<void>,
-): Promise<void> {
-  const backends = openBackends({ settings, logger, custom })
-  try {
-    await awaitBackend(() => work(backends), { clock: nodeClock, logger })
-  } catch (error) {
-    throw explainStorageError(error as Error)
-  } finally {
-    await backends.close()
-  }
-}
-
-async function prepareCache(
-  { settings, directory, logger }: PrepareStorageOptions,
-  backends: OpenBackends,
-): Promise<void> {
-  const { storage, clusterId, acceptLoss } = settings
-  const flags = oldLogFlags(settings).join(', ')
-  if (flags !== '') logger.warn({}, `${flags} no longer has an effect, and can be removed`)
-  if ((await seenBackendMetaStore(nodeDisk(directory.path))) !== undefined) return
-  const metaStore = openDetachedMetaStore(storage, backends)
-  if (flags !== '' && (await contentOf(metaStore)).chain === undefined)
-    throw invalidConfig(
-      `${flags} cannot be combined with storage for a new log, and ${directory.path} has no log to move`,
-      settings.peers.length > 0 ? 'peers' : 'logDirs',
-      `to move a log, use its --data; for a new log, remove ${flags}`,
-    )
-  await checkPromotion(metaStore, settings)
-  await detachCopy(metaStore, logger, chain => {
-    const registry = backendRegistry(backends.createLogletProviders(undefined))
-    const readChain = async (): Promise<Chain> => completeCopyOf(chain)
-    return checkStore({
-      readChain,
-      registry,
-      clock: nodeClock,
-      applied: 0,
-      isAlone: false,
-      acceptLoss,
-    })
-  })
-  await promoteIfMirror(metaStore, backends, settings, logger)
-  if (directory.storage !== storage)
-    directory.joinCluster({ clusterId, nodeId: undefined, storage })
+/** @throws DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION, LOG_UNAVAILABLE, LOG_LOST */
+export function moveToStorage(options: BucketStepOptions, old: OldDeployment): Promise<void> {
+  return withMetaStore(options, (_, backends) => new Move(options, old, backends).run())
 }
 
 class Move {
-  private readonly options: PrepareStorageOptions
+  private readonly options: BucketStepOptions
   private readonly old: OldDeployment
   private readonly backends: OpenBackends
   private readonly storage: string
 
-  constructor(options: PrepareStorageOptions, old: OldDeployment, backends: OpenBackends) {
+  constructor(options: BucketStepOptions, old: OldDeployment, backends: OpenBackends) {
     this.options = options
     this.old = old
     this.backends = backends
@@ -146,18 +58,11 @@ class Move {
   }
 
   async run(): Promise<void> {
-    const { settings, directory, logger } = this.options
-    checkIdentity(settings, directory)
-    try {
-      await (this.old.isStandalone ? this.moveStandalone() : this.moveCluster())
-    } catch (cause) {
-      if (!(cause instanceof HandoverRejectedError)) throw cause
-      const hint = 'correct --storage, or choose an unused prefix'
-      throw new LogloomError('DATA_DIR_FOREIGN', cause.message, {}, { cause, hint })
-    }
+    const { directory, logger } = this.options
+    await (this.old.kind === 'standalone' ? this.moveStandalone() : this.moveCluster())
     const metaStore = this.openBucket()
     await metaStore.read()
-    await convertToCache(directory, metaStore, settings)
+    await convertToCache(directory, metaStore)
     logger.info({ storage: this.storage }, 'the log is in the bucket, and the directory is a cache')
   }
 
@@ -167,11 +72,8 @@ class Move {
     const chain = await ownChainOf(from)
     // The old metastore is closed already.
     if (chain === undefined) return this.handOver(from)
-    await this.requireUnusedMetaStore()
     const loglets = [...logletsOf(chain), ...(chain.notes ?? []), ...(await from.notes.list())]
     const specs = loglets.map(({ spec }) => spec)
-    if (!specs.some(spec => locationOf(spec) === locationOf(this.storage)))
-      await this.requireNoLoglets()
     // A copy that shares nothing with its original may write to the bucket.
     if (directory.origin.isCopy && specs.every(spec => backendOf(spec) === undefined))
       directory.origin.claim(false)
@@ -181,7 +83,6 @@ class Move {
   private async moveCluster(): Promise<void> {
     if (await this.hasArrived()) return
     try {
-      await this.requireUnusedMetaStore()
       await this.withCore(async core => {
         const { cluster } = core
         if (cluster === undefined) throw new LogloomError('INTERNAL', 'the node has no cluster')
@@ -203,14 +104,15 @@ class Move {
     let isOpen = true
     const prepare = async (): Promise<Chain> => {
       if (core !== undefined && isOpen) {
-        if (old.isStandalone) await moveSegments(core, this.options)
+        if (old.kind === 'standalone') await moveSegments(core, this.options)
         await core.broker.storeCheckpoint()
         isOpen = false
         core.cluster?.release()
         await core.broker.close()
       }
       const { value = new Uint8Array() } = await from.read()
-      const chain = old.isStandalone ? withoutLocalSegments(decodeChain(value)) : decodeChain(value)
+      const chain =
+        old.kind === 'standalone' ? withoutLocalSegments(decodeChain(value)) : decodeChain(value)
       // An operator may have switched the log through another node.
       requireMovedSegments(chain, storage)
       return { ...chain, location: locationOf(storage), kafkaClusterId: old.kafkaClusterId }
@@ -226,22 +128,41 @@ class Move {
   }
 
   private async withCore(work: (core: Core) => Promise<void>): Promise<void> {
-    const { directory, logger, onFatal, custom } = this.options
+    const { directory, logger, onFatal } = this.options
     const settings = oldSettings(this.options.settings, this.old, directory)
-    const config = this.old.isStandalone ? undefined : clusterConfigOf(settings)
+    const steps = this.old.kind === 'standalone' ? standaloneSteps : this.oldNodeSteps(settings)
     logger.info({ storage: this.storage }, 'moving the log to the bucket')
-    const backends = openBackends({ settings, logger, custom, directory })
-    const cleanups = [(): Promise<void> => backends.close()]
+    // A node no longer serves its replicas, so a log that needs them might never open.
+    const beforeLog = async (cluster: ClusterNode | undefined): Promise<void> => {
+      if (cluster === undefined) return
+      const { value = new Uint8Array() } = await this.retry(() => cluster.metaStore.read())
+      requireMovedSegments(decodeChain(value), this.storage)
+    }
+    const resources = new ResourceStack(logger)
     try {
-      const common = { settings, config, directory, backends, logger, onFatal }
-      // This node no longer serves its replicas, so a log that needs them might never open.
-      const onCluster = async ({ metaStore }: ClusterNode): Promise<void> => {
-        const { value = new Uint8Array() } = await this.retry(() => metaStore.read())
-        requireMovedSegments(decodeChain(value), this.storage)
-      }
-      await work(await openCore({ ...common, isMoving: true, onCluster }, cleanups))
+      const backends = resources.use(openBackends({ ...this.options, settings }))
+      await work(
+        await openCore(steps, {
+          settings,
+          directory,
+          backends,
+          resources,
+          beforeLog,
+          logger,
+          onFatal,
+        }),
+      )
     } finally {
-      for (const close of cleanups.reverse()) await close()
+      await resources.close()
+    }
+  }
+
+  private oldNodeSteps(settings: Settings): CoreSteps {
+    rejectCopyWithMetaStore(this.options.directory.origin, settings)
+    return {
+      ...nodeSteps(clusterConfigOf(settings)),
+      imported: this.old.imported,
+      onLogMoved: 'fail',
     }
   }
 
@@ -253,26 +174,6 @@ class Move {
   private async hasArrived(): Promise<boolean> {
     const metaStore = this.openBucket()
     const { chain } = await contentOf(metaStore)
-    if (chain === undefined || metaStore.birth !== this.old.logId) return false
-    if (decodeChain(chain).location !== undefined) return true
-    throw new HandoverRejectedError(`${this.storage} is this cluster's --metastore already`)
-  }
-
-  private async requireUnusedMetaStore(): Promise<void> {
-    const { version, notice } = await contentOf(this.openBucket())
-    if (version > 0 && !isReservedFor(notice, this.old.logId)) throw this.occupied('its metastore')
-  }
-
-  private async requireNoLoglets(): Promise<void> {
-    const registry = backendRegistry(this.backends.createLogletProviders(undefined))
-    const id = await findLogAt(registry, this.storage)
-    if (id !== undefined) throw this.occupied(`loglet ${id}`)
-  }
-
-  private occupied(evidence: string): HandoverRejectedError {
-    return new HandoverRejectedError(
-      `${this.storage} holds a log (${evidence}), and ${this.options.directory.path} holds another one; ` +
-        'nothing was changed',
-    )
+    return chain !== undefined && metaStore.birth === this.old.logId
   }
 }

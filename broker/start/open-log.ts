@@ -28,7 +28,6 @@ import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { cordonOnNode } from '../cluster/cordon.ts'
 import { requireLabeledServers } from '../cluster/labeled-servers.ts'
 import { machinePorts } from '../cluster/node-ports.ts'
-import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
 import { checkStore } from '../engine/check-store.ts'
 import type { ReadOnlyMode } from '../engine/read-only.ts'
@@ -44,6 +43,7 @@ import { checkTierTarget } from '../maintenance/tiering/tier-target.ts'
 import type { Cordon } from '../service/context.ts'
 import { monitorLogDirs } from './log-dir-monitor.ts'
 import { type LogObserver, reportEvent } from './log-observer.ts'
+import { requireNoOrphans } from './plan/directory-rules.ts'
 import { ownershipOf } from './remote-ownership.ts'
 
 export interface OpenLogOptions {
@@ -58,8 +58,11 @@ export interface OpenLogOptions {
   readonly backendLoglets: readonly LogletProvider[]
   /** The position of this broker's state. Default 0. */
   readonly applied?: number
+  /** The plan has found no missing objects, so they are not checked again. */
+  readonly isStoreComplete?: boolean
   /** See `CheckStoreOptions.onDeferred`. */
   readonly onCheckDeferred?: () => void
+  readonly onLossAccepted?: () => void
   readonly observer: LogObserver
   readonly logger: BrokerLogger
   readonly onFatal: (error: Error) => void
@@ -119,9 +122,6 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
       'with all its data (docs/reference/cluster.md, "From one broker to a cluster")',
     ...(directory === undefined ? { file: 'it needs a data directory (--data)' } : {}),
   })
-  // The chain is in memory too, so tiered segments could never be found again.
-  if (directory === undefined && settings.tierTo !== '')
-    throw invalidConfig('tierTo needs a data directory', 'tierTo', 'pass --data, or remove tierTo')
   checkTierTarget(registry, settings.tierTo, 'process')
   // Do not wait for a new log's backend to accept connections, because its address may be wrong.
   const exists = (await metaStore.read()).value !== undefined
@@ -272,12 +272,14 @@ function storeCheck(
 ): StoreCheck {
   const { settings, cluster, directory, applied = 0, logger, onCheckDeferred: onDeferred } = options
   const { clock } = cluster?.ports ?? machinePorts
-  const readChain = async (): Promise<Chain> =>
-    decodeChain((await metaStore.read()).value ?? new Uint8Array())
   // A copy never writes there, and its original may have deleted segments since.
-  let isComplete = directory?.origin.isCopy === true
+  let isComplete = options.isStoreComplete === true || directory?.origin.isCopy === true
   return async () => {
-    if (isComplete || (await metaStore.read()).value === undefined) return undefined
+    const first = isComplete ? undefined : (await metaStore.read()).value
+    if (first === undefined) return undefined
+    let passes = 0
+    const readChain = async (): Promise<Chain> =>
+      decodeChain(passes++ === 0 ? first : ((await metaStore.read()).value ?? new Uint8Array()))
     const [{ acceptLoss }, isAlone] = [settings, cluster === undefined]
     const check = { readChain, registry, clock, applied, isAlone, acceptLoss, logger, onDeferred }
     const loss = await checkStore(check).catch(async (error: unknown) => {
@@ -288,6 +290,7 @@ function storeCheck(
       throw new LogletUnavailableError(`${error.message}; ${error.hint}`, error)
     })
     isComplete = loss === undefined
+    if (!isComplete) options.onLossAccepted?.()
     return loss
   }
 }
@@ -328,20 +331,9 @@ function openWithRetry(
   })
 }
 
-/** A directory that has loglets but no chain is corrupt rather than new. @throws LOG_LOST */
+/** The plan has checked this for the data directory, but not for the other log directories. @throws LOG_LOST */
 async function checkChainExists(dirs: LogDirs, metaStore: MetaStore): Promise<void> {
   if ((await metaStore.read()).value !== undefined) return
-  // An interrupted first start leaves loglets that are recorded as pending.
-  const pendingIds = ((await metaStore.notes?.list()) ?? []).map(pending => pending.id)
   const ids = await Promise.all(dirs.all.map(({ disk }) => disk.list(logletsRoot)))
-  const orphans = ids
-    .flat()
-    .filter(id => !pendingIds.some(pending => id === pending || id.startsWith(`${pending}.`)))
-  if (orphans.length === 0) return
-  throw new LogloomError(
-    'LOG_LOST',
-    `there are ${orphans.length} loglets but no chain in metastore/: it was deleted or never restored`,
-    { loglets: orphans.slice(0, 10) },
-    { hint: 'restore the metastore directory from the same backup as the loglets' },
-  )
+  requireNoOrphans(ids.flat(), (await metaStore.notes?.list()) ?? [])
 }

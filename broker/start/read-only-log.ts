@@ -5,7 +5,6 @@
 // broker accepts, and it is emptied at each start.
 
 import { type Chain, decodeChain } from '../../loglets/chain.ts'
-import type { LogletProvider } from '../../loglets/contract.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { forkLog } from '../../loglets/metastore/fork.ts'
 import { completeCopyOf } from '../../loglets/mirror/mirror-chain.ts'
@@ -20,62 +19,40 @@ import { backendRegistry, type OpenBackends } from '../backends/open-backends.ts
 import { Broker } from '../broker.ts'
 import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
-import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import { checkStore } from '../engine/check-store.ts'
 import { ReadOnlyMode } from '../engine/read-only.ts'
-import { readOnlyOwner } from '../host/cluster-file.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
-import type { BrokerLogger } from '../host/logger.ts'
-import type { OpenLog } from './open-log.ts'
+import type { OpenLog, OpenLogOptions } from './open-log.ts'
+import { noDrillSourceError } from './plan/bucket-rules.ts'
 
 const privateSpec = 'memory'
 
-/** Deletes what an earlier read-only broker has left. @throws DATA_DIR_FOREIGN for any other broker's directory */
-export async function resetReadOnlyDirectory({ path, clusterId }: DataDirectory): Promise<void> {
-  if (clusterId !== readOnlyOwner.clusterId)
-    throw new LogloomError(
-      'DATA_DIR_FOREIGN',
-      `${path} belongs to a broker that writes; nothing in it was changed`,
-      { path },
-      { hint: 'give the read-only broker an empty --data of its own' },
-    )
+/** Deletes what an earlier read-only broker has left. */
+export async function resetReadOnlyDirectory({ path }: DataDirectory): Promise<void> {
   for (const dir of ['state', 'cache']) await nodeDisk(path).remove(dir)
 }
 
 /** @throws INVALID_CONFIG if the prefix has no log; LOG_UNAVAILABLE, LOG_LOST */
 export async function openReadOnlyLog(
-  { storage, memoryLogletBytesMax, acceptLoss }: Settings,
+  { settings, backendLoglets, isStoreComplete, logger, onCheckDeferred }: OpenLogOptions,
   backends: OpenBackends,
-  backendLoglets: readonly LogletProvider[],
-  logger: BrokerLogger,
-  onCheckDeferred?: () => void,
 ): Promise<OpenLog> {
+  const { storage, memoryLogletBytesMax, acceptLoss } = settings
   const source = openDetachedMetaStore(storage, backends)
   const readChain = async (): Promise<Chain> => {
     const { value } = await source.read()
     if (value !== undefined) return completeCopyOf(relocateChain(decodeChain(value), storage))
-    throw new LogloomError(
-      'INVALID_CONFIG',
-      `${storage} has no metastore, and a read-only broker creates none`,
-      { key: 'storage' },
-      { hint: 'check --storage; a copy must include the object PREFIX/metastore' },
-    )
+    throw noDrillSourceError(storage)
   }
   const ports = { clock: nodeClock, random: nodeRandom }
   const open = async (): Promise<OpenLog> => {
     const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
     const registry = backendRegistry([memory, ...backendLoglets])
-    const loss = await checkStore({
-      onDeferred: onCheckDeferred,
-      ...ports,
-      readChain,
-      registry,
-      applied: 0,
-      isAlone: false,
-      acceptLoss,
-      logger,
-    })
+    const check = { ...ports, readChain, registry, applied: 0, isAlone: false, acceptLoss, logger }
+    const loss = isStoreComplete
+      ? undefined
+      : await checkStore({ ...check, onDeferred: onCheckDeferred })
     const fork = await forkLog({
       readChain: loss ? async () => withLoss(await readChain(), loss) : readChain,
       end: loss?.discarded?.to,

@@ -1,47 +1,40 @@
-// Assembles and starts a broker: data directory, log, state and gateway. `logloom start` calls it, and applications can
-// embed it in their tests: `startBroker({ loglet: 'memory', port: 0 })` needs no directory and loads neither LMDB nor
-// pino.
+// Starts a broker. `logloom start` calls it, and applications can embed it in their tests:
+// `startBroker({ loglet: 'memory', port: 0 })` needs no directory and loads neither LMDB nor pino.
+//
+//   writes nothing   preflight.ts validates the settings; plan/ inspects the directory and the bucket, and decides
+//   writes           executors.ts prepares both; open-core.ts, open-gateway.ts and run-broker.ts open the broker
 
-import { randomBytes } from 'node:crypto'
 import type { Engines } from '../../loglets/backends.ts'
 import { isStoreFull, releaseBallast } from '../../loglets/block/ballast.ts'
-import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { applications as registered } from '../applications/index.ts'
-import { resolveSettings } from '../applications/settings.ts'
-import { LogletModules } from '../backends/loglet-modules.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
-import { Broker } from '../broker.ts'
-import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
-import { findLogDirLosses } from '../cluster/decommission/log-dir-losses.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
-import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
-import { routableAddress } from '../config/storage-defaults.ts'
 import type { Application } from '../gateway/application.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import { reservePorts } from '../gateway/listen-on.ts'
-import { type Membership, noCluster, readOnlyOwner } from '../host/cluster-file.ts'
-import { type DataDirectory, openDataDirectory } from '../host/data-directory.ts'
-import type { LogDirSettings } from '../host/log-dir-manager.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { packageCommit, packageVersion } from '../host/package-version.ts'
-import { LoadHistory } from '../load/history/load-history.ts'
-import { CanaryStats, runCanary } from '../metrics/canary.ts'
-import type { Metrics } from '../metrics/metrics.ts'
-import { Authenticator } from '../security/authenticator.ts'
-import { checkBind } from '../security/bind.ts'
+import { CanaryStats } from '../metrics/canary.ts'
 import type { Certificate } from '../security/certificate.ts'
-import { openCertificate, openSecrets } from '../security/open-security.ts'
-import { leaveStorage } from './leave-storage.ts'
-import { prepareStorage } from './move-to-storage.ts'
-import { withoutOldLog } from './old-deployment.ts'
-import { hasState, openCore } from './open-core.ts'
-import { resetReadOnlyDirectory } from './read-only-log.ts'
+import { openSecrets } from '../security/open-security.ts'
+import { readFormerBucket } from './continue-locally.ts'
+import { type Executor, executorOf } from './executors.ts'
+import { openCore } from './open-core.ts'
+import { createGateway } from './open-gateway.ts'
+import { describePlan, logPlan, type PlannedStart, warnOfNoEffect } from './plan/describe-plan.ts'
+import { makePlan } from './plan/make-plan.ts'
+import {
+  DirectoryChangedError,
+  openPlannedDirectory,
+  requireUnlocked,
+} from './planned-directory.ts'
+import { type Preflight, preflight } from './preflight.ts'
+import { ResourceStack } from './resource-stack.ts'
 import { startWithRestarts } from './restart.ts'
+import { type RunningBroker, runBroker } from './run-broker.ts'
 import { retryReadErrors, toLogloomError } from './startup-errors.ts'
-import { stopBroker } from './stop-broker.ts'
-import { storeNodeIds } from './store-node-ids.ts'
 import { warnOfUnknownOptions } from './unknown-options.ts'
 
 export interface StartBrokerOptions extends Partial<Settings> {
@@ -70,28 +63,7 @@ const otherOptions: Record<Exclude<keyof StartBrokerOptions, keyof Settings>, tr
   randomTopicIds: true,
 }
 
-export interface RunningBroker {
-  readonly url: string
-  readonly port: number
-  /** Set if the broker serves ZooKeeper clients. */
-  readonly zookeeperPort?: number
-  readonly pid: number
-  /** Absolute path, or `memory`. */
-  readonly data: string
-  /** Spec of the open segment. */
-  readonly loglet: string
-  readonly broker: Broker
-  /** Reloads the certificates now, a node's after a trial handshake. The log and `health` report problems. */
-  reloadCertificates(): void
-  /**
-   * Adds and removes log directories while the broker runs. Pass the same settings at the next start.
-   * @throws LogloomError: INVALID_CONFIG, DATA_DIR_*, LOG_LOST, UNSUPPORTED_VERSION
-   */
-  reloadLogDirs(settings: LogDirSettings): Promise<void>
-  /** Drains and stops. Idempotent. */
-  close(): Promise<void>
-  [Symbol.asyncDispose](): Promise<void>
-}
+export type { RunningBroker }
 
 const silent: BrokerLogger = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -138,8 +110,23 @@ interface LastRun {
   node?: string
 }
 
+/** What one attempt to start has been given. */
+interface Attempt extends Required<Omit<StartBrokerOptions, keyof Settings | 'engines'>> {
+  readonly flags: Partial<Settings>
+  readonly engines: Engines | undefined
+  readonly applications: readonly Application[]
+  readonly lastRun: LastRun
+  readonly resources: ResourceStack
+}
+
+/** The bucket was full, and the start has deleted objects that only reserve space. */
+class BallastReleasedError extends Error {
+  override readonly name = 'BallastReleasedError'
+}
+
+/** Repeats an attempt whose obstacle is gone. */
 async function startOnce(
-  options: StartBrokerOptions & Pick<Callbacks, 'onFatal'>,
+  options: StartBrokerOptions & Pick<Attempt, 'onFatal'>,
   applications: readonly Application[],
   lastRun: LastRun,
 ): Promise<RunningBroker> {
@@ -150,310 +137,103 @@ async function startOnce(
     onCertificates = () => {},
     onRemoved = () => {},
     randomTopicIds = false,
-    ...flags
+    ...given
   } = options
   const onFatal = (error: Error): void => report(toLogloomError(error) as Error)
-  const given = resolveSettings({ flags: lastRun.node ? { ...flags, node: lastRun.node } : flags })
-  const settings = given.storage === '' ? given : withoutOldLog(given)
-  checkBind(settings)
-  for (const application of applications) application.checkSettings?.(settings)
-  const inMemory = options.data === undefined && settings.loglet.split(',')[0] === 'memory'
-  if (inMemory) rejectLogDirs(settings)
-  const config = clusterConfigOf(settings)
-  const owner = ownerOf(settings, config)
-  const modules = new LogletModules(logger)
+  const common = { logger, engines, onFatal, onCertificates, onRemoved, randomTopicIds }
+  for (;;) {
+    const flags = lastRun.node ? { ...given, node: lastRun.node } : given
+    const resources = new ResourceStack(logger)
+    try {
+      return await planAndRun({ ...common, flags, applications, lastRun, resources })
+    } catch (error) {
+      await resources.closeAfterFailure()
+      if (error instanceof BallastReleasedError || error instanceof DirectoryChangedError) continue
+      if (!(error instanceof NodeNameTakenError)) throw toLogloomError(error)
+      logger.warn({ node: error.uniqueName }, error.message)
+      lastRun.node = error.uniqueName
+      delete lastRun.incarnation
+    }
+  }
+}
+
+async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
+  const { applications, resources, logger, onFatal } = attempt
   let directory: DataDirectory | undefined
-  const cleanups: (() => Promise<void>)[] = [() => modules.close()]
-  let hasFreedSpace = false
-  try {
-    await modules.load(settings.logletModules, engines?.loglets)
-    for (const spec of [settings.loglet, settings.tierTo]) modules.rejectSecrets(spec)
-    const custom = {
-      registers: engines?.registers ?? [],
-      loglets: [...(engines?.loglets ?? []), ...modules.providers],
-    }
-    directory = inMemory
-      ? undefined
-      : await openDataDirectory(settings.data, {
-          // A cache is not tied to a node.
-          ...(config?.isDiscovered === true ? { initialOwner: owner } : { membership: owner }),
-          allowStandalone: config !== undefined,
-          onLost: onFatal,
-        })
-    const moduleMonitors = modules.monitors
-    const backends = openBackends({ settings, logger, custom, directory, moduleMonitors })
-    cleanups.push(() => backends.close())
-    const prepare = async (): Promise<void> => {
-      if (directory === undefined) return
-      const options = { settings: given, directory, custom, logger, onFatal }
-      if (settings.readOnly) await resetReadOnlyDirectory(directory)
-      else if (settings.storage !== '') await prepareStorage(options)
-      else if (settings.fromStorage !== '') await leaveStorage(options)
-    }
-    const callbacks = {
-      onRemoved,
-      logger,
-      onFatal,
-      onCertificates,
-      prepare,
-      applications,
-      lastRun,
-      randomTopicIds,
-    }
-    return await start(settings, config, directory, backends, modules, callbacks, cleanups).catch(
-      async (error: unknown) => {
-        const bucket =
-          isStoreFull(error) && backends.quotaStore(settings.storage || settings.loglet)
-        if (bucket) hasFreedSpace = (await releaseBallast(bucket)) > 0
-        throw error
-      },
-    )
-  } catch (error) {
-    // Release the data directory last, because another process may lock it immediately.
-    for (const close of cleanups.reverse()) await close().catch(() => {})
-    directory?.release()
-    if (hasFreedSpace) return startOnce(options, applications, lastRun)
-    if (!(error instanceof NodeNameTakenError)) throw toLogloomError(error)
-    logger.warn({ node: error.uniqueName }, error.message)
-    lastRun.node = error.uniqueName
-    delete lastRun.incarnation
-    return startOnce(options, applications, lastRun)
-  }
-}
-
-function ownerOf({ storage, readOnly }: Settings, config: ClusterConfig | undefined): Membership {
-  if (config === undefined) return noCluster
-  if (readOnly) return readOnlyOwner
-  return { clusterId: config.clusterId, nodeId: config.self, storage: storage || undefined }
-}
-
-interface Callbacks
-  extends Required<
-    Pick<
-      StartBrokerOptions,
-      'logger' | 'onFatal' | 'onRemoved' | 'onCertificates' | 'randomTopicIds'
-    >
-  > {
-  /** Prepares the data directory and the bucket, once the secrets and certificates are known to be valid. */
-  readonly prepare: () => Promise<void>
-  readonly applications: readonly Application[]
-  readonly lastRun: LastRun
-}
-
-async function start(
-  settings: Settings,
-  config: ClusterConfig | undefined,
-  directory: DataDirectory | undefined,
-  backends: OpenBackends,
-  modules: LogletModules,
-  {
-    logger,
-    onFatal,
-    onRemoved,
-    onCertificates,
-    prepare,
-    applications,
-    lastRun,
-    randomTopicIds,
-  }: Callbacks,
-  /** Cleanup functions to run if startup fails. */
-  cleanups: (() => Promise<void>)[],
-): Promise<RunningBroker> {
-  const certificate = openCertificate(settings, logger)
-  cleanups.push(async () => certificate?.close())
-  const secrets = openSecrets({
-    settings,
-    cluster: config,
-    directory: directory?.path,
-    isJoining: directory !== undefined && !hasState(directory) && config?.join === true,
-    logger,
-  })
-  // The admin token, if all nodes are expected to share it.
-  const sharedToken = config && settings.adminTokenFile !== '' ? secrets.adminToken : undefined
-  let peerCertificate: Certificate | undefined
-  const certificates = (): readonly Certificate[] =>
-    [certificate, peerCertificate].filter(cert => cert !== undefined)
-  const reloadCertificates = (): void => {
-    for (const cert of certificates()) cert.reload()
-  }
-  onCertificates(reloadCertificates)
+  // The directory is released last, because another process may lock it immediately.
+  resources.defer(() => directory?.release())
+  const checked = await preflight(attempt)
+  const { request, settings, access, modules } = checked
+  const certificates = new Set([checked.certificate])
+  attempt.onCertificates(() => reloadAll(certificates))
+  if (checked.directory !== undefined) await requireUnlocked(checked.directory)
   // A start that cannot listen must not fence a running broker, move a log or join a cluster.
-  const releasePorts = await reservePorts(
-    settings,
-    applications.flatMap(({ ports = [] }) => ports),
-  )
-  cleanups.push(releasePorts)
-  if (config === undefined) await releasePorts()
-  await prepare()
-  let services: Gateway['services'] | undefined
-  const core = await openCore(
-    {
-      settings,
-      randomTopicIds,
-      config: settings.readOnly ? undefined : config,
-      directory,
-      backends,
-      modules,
-      applications,
-      sharedToken,
-      previousIncarnation: lastRun.incarnation,
-      findings: () => [
-        ...(certificate?.findings(Date.now()) ?? []),
-        ...(services?.findings() ?? []),
-      ],
-      onCluster: async node => {
-        peerCertificate = node.certificate
-        lastRun.incarnation = node.incarnation
-        // Such a node fences nothing, and TCP probes must fail while it waits for a quorum.
-        if (config?.isDiscovered !== true) await releasePorts()
-      },
-      logger,
-      onFatal,
-    },
-    cleanups,
-  )
-  const { broker, log, cluster, nodeId, logDirs, logDirStatus, cordon, monitor } = core
-  const { logStats, gatewayStats } = core
-  const fence = cluster?.fence
-  const version = packageVersion()
-  const authenticator = new Authenticator({
-    ...secrets,
-    settings,
-    keys: broker.security,
-    catchUp: () => broker.sync(),
-    logger,
-    clock: broker.clock,
-    random: broker.random,
-  })
-  let metrics: Metrics | undefined
-  const canary = new CanaryStats()
-  const gateway = new Gateway({
-    broker,
-    applications,
-    settings,
-    version,
-    serverId: `${nodeId}-${randomBytes(4).toString('hex')}`,
-    logger,
-    stats: gatewayStats,
-    authenticator,
-    cordon,
-    directory: directory && { path: directory.path, copyId: directory.origin.copyId },
-    logDirs: logDirStatus,
-    kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
-    storageCopyId: log.chain.copyId,
-    kafkaNodeIds: () => log.chain.kafkaNodeIds,
-    openKafka: async context => {
-      const { KafkaAdapter } = await import('../kafka/adapter.ts')
-      return new KafkaAdapter(context)
-    },
-    ...(certificate === undefined ? {} : { certificate }),
-    ...(cluster === undefined ? {} : { nodes: () => cluster.membership.nodes(), cluster }),
-    // A single broker lets clients keep the address that they connected to.
-    brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers.live() ?? [])),
-    metrics: async names => {
-      // Loaded at the first scrape, so that a broker without monitoring starts faster.
-      const { createMetrics } = await import('../metrics/metrics.ts')
-      metrics ??= createMetrics({
-        version,
-        commit: packageCommit(),
-        nodeId,
-        role: cluster === undefined ? 'broker' : [...settings.roles].sort().join(','),
-        perPartition: settings.metricsPerPartition,
-        ...(settings.canaryIntervalMs === 0 ? {} : { canary }),
-        ...(cluster === undefined ? {} : { replication: cluster.replication }),
-        broker,
-        gateway: gatewayStats,
-        applications: registry => services?.metrics(registry),
-        log: logStats,
-        logDirs: logDirStatus,
-        logServers: () => cluster?.members().filter(member => member.broker === false) ?? [],
-        authFailures: authenticator.failures,
-        silences: () => backends.unresponsiveTimes(),
-        s3: backends.s3Stats,
-        droppedLogLines: () => logger.dropped ?? 0,
-        certificates,
-        ...(directory === undefined ? {} : { dataPath: directory.path }),
-      })
-      return metrics.render(names)
-    },
-  })
-  services = gateway.services
-  await releasePorts()
-  const port = await gateway.listen()
-  const stopping = new AbortController()
-  const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster }, broker.clock)
-  gatewayStats.history = history
-  log.onChain(chain => history.onChain(chain))
-  void history.run(stopping.signal)
-  if (config?.listen !== undefined) void storeNodeIds(core, logger, stopping.signal)
-  const { canaryIntervalMs: intervalMs } = settings
-  if (intervalMs > 0 && !settings.readOnly) {
-    void runCanary(
-      { broker, logger, clock: nodeClock, nodeId, intervalMs, stats: canary },
-      stopping.signal,
-    )
-  }
-  const monitoring = monitor?.(stopping.signal)
-  let closing: Promise<void> | undefined
-  const close = (): Promise<void> => {
-    closing ??= (async () => {
-      stopping.abort()
-      logger.info({ connections: gatewayStats.connections }, 'the broker is stopping')
-      await stopBroker({ broker, gateway, cluster }, settings.drainMs)
-      await monitoring
-      await cluster?.close()
-      await logDirs?.close()
-      await backends.close()
-      await modules.close()
-      certificate?.close()
-      directory?.release()
-      logger.info({}, 'the broker has stopped')
-    })()
-    return closing
-  }
-  cluster?.membership.removed.then(close).then(onRemoved, onFatal)
-  const stopFenced = (): void => {
-    if (closing === undefined) void close().finally(() => onFatal(fence?.signal.reason as Error))
-  }
-  if (fence?.signal.aborted === true) stopFenced()
-  fence?.signal.addEventListener('abort', stopFenced)
-  const urlOn = (host: string): string => socketUrlOf(host, port, certificate !== undefined)
-  const url = urlOn(settings.host)
-  const routableUrl = config?.isDiscovered === true ? urlOn(routableAddress(settings.host)) : url
-  cluster?.announce(settings.advertisedUrl || routableUrl, broker, gateway)
-  const data = directory?.path ?? 'memory'
-  const { loglet } = broker.health()
-  const node = { version, commit: packageCommit(), nodeVersion: process.version, nodeId }
-  logger.info({ ...node, url, ...gateway.ports, data, loglet }, 'the broker has started')
-  return {
-    url,
-    port,
-    ...gateway.ports,
-    pid: process.pid,
-    data,
-    loglet,
-    broker,
-    reloadCertificates,
-    reloadLogDirs: async next =>
-      logDirs === undefined
-        ? rejectLogDirs(next)
-        : logDirs.configure(
-            next,
-            cluster && (ids => findLogDirLosses(cluster, logDirs.dirs.data.disk, ids)),
-          ),
-    close,
-    [Symbol.asyncDispose]: close,
+  const otherPorts = applications.flatMap(({ ports = [] }) => ports)
+  const releasePorts = await reservePorts(settings, otherPorts)
+  resources.defer(releasePorts)
+
+  const start = await makePlan(request, checked.directory, access, 'wait')
+  const executor = executorOf(start)
+  directory = start.directory && (await openPlannedDirectory(start, executor.owner, onFatal))
+  logPlan(describePlan(start), logger)
+
+  const moduleMonitors = modules.monitors
+  const backends = resources.use(openBackends({ ...access, settings, directory, moduleMonitors }))
+  try {
+    const parts = { ...attempt, ...checked, directory, backends, certificates, releasePorts }
+    return await execute(start, executor, parts)
+  } catch (error) {
+    const bucket = isStoreFull(error) && backends.quotaStore(settings.storage || settings.loglet)
+    throw bucket && (await releaseBallast(bucket)) > 0 ? new BallastReleasedError() : error
   }
 }
 
-/** For a broker that keeps nothing on disk. @throws INVALID_CONFIG */
-function rejectLogDirs({ logDirs }: LogDirSettings): void {
-  if (logDirs.length > 0)
-    throw invalidConfig(
-      'logDirs needs a data directory',
-      'logDirs',
-      'pass --data, or remove logDirs',
-    )
+interface OpenParts extends Attempt, Omit<Preflight, 'directory'> {
+  readonly directory: DataDirectory | undefined
+  readonly backends: OpenBackends
+  readonly certificates: Set<Certificate | undefined>
+  readonly releasePorts: () => Promise<void>
+}
+
+async function execute(
+  start: PlannedStart,
+  executor: Executor,
+  parts: OpenParts,
+): Promise<RunningBroker> {
+  const { settings, directory, certificate, certificates, lastRun, releasePorts, onFatal } = parts
+  const { config } = start
+  if (directory !== undefined) {
+    const options = { ...parts.access, settings: start.settings, directory, onFatal }
+    for (const step of executor.prepare) await step(options)
+  }
+  const hasLeftBucket = directory !== undefined && readFormerBucket(directory.path) !== undefined
+  const secrets = openSecrets({ ...parts.secretsOptions, hasLeftBucket })
+  let gateway: Gateway | undefined
+  const core = await openCore(executor, {
+    ...parts,
+    sharedToken: config && settings.adminTokenFile !== '' ? secrets.adminToken : undefined,
+    previousIncarnation: lastRun.incarnation,
+    findings: () => [
+      ...(certificate?.findings(Date.now()) ?? []),
+      ...(gateway?.services.findings() ?? []),
+    ],
+    onNoEffect: (setting, reason) => warnOfNoEffect(start, setting, reason, parts.logger),
+    beforeLog: async node => {
+      certificates.add(node?.certificate)
+      if (node !== undefined) lastRun.incarnation = node.incarnation
+      // TCP probes must fail while a broker waits for its log. One that fences its predecessor must keep its ports.
+      if (node?.fence === undefined) await releasePorts()
+    },
+  })
+  const gatewayParts = { ...parts, config, secrets, canary: new CanaryStats() }
+  gateway = createGateway(core, gatewayParts)
+  await releasePorts()
+  const reloadCertificates = (): void => reloadAll(certificates)
+  return runBroker(core, gateway, { ...gatewayParts, reloadCertificates })
+}
+
+function reloadAll(certificates: Iterable<Certificate | undefined>): void {
+  for (const certificate of certificates) certificate?.reload()
 }
 
 function throwLater(error: Error): void {

@@ -22,6 +22,7 @@ import { notOwner } from '../engine/not-owner.ts'
 import { isOutOfFiles, tooManyFiles } from '../host/file-limit.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { directoryMetaStoreName } from './continue-locally.ts'
 
 type Translation = readonly [new (...args: never[]) => Error, ErrorCode, hint?: string]
 
@@ -60,6 +61,11 @@ export function toLogloomError(cause: unknown): unknown {
   const { notice } = cause instanceof LogElsewhereError ? cause : {}
   if (notice?.notice === 'left' && isInBucket(notice.to))
     return translate('DATA_DIR_FOREIGN', `pass --storage '${notice.to}'`)
+  if (notice?.notice === 'left' && notice.to.startsWith(directoryMetaStoreName(''))) {
+    const hint =
+      'start the broker with that data directory, or promote its mirror; a new log needs another prefix'
+    return translate('DATA_DIR_FOREIGN', hint)
+  }
   for (const [type, code, hint] of translations)
     if (cause instanceof type) return translate(code, hint)
   if (isOutOfFiles(cause)) return tooManyFiles(cause)

@@ -56,7 +56,7 @@ interface Snapshot {
 }
 
 /** The latest state that this node has seen. */
-type SeenState = Header & Pick<KnownMetaStoreState, 'instance'>
+export type SeenState = Header & Pick<KnownMetaStoreState, 'instance'>
 
 const format = 1
 const fileName = 'seen.json'
@@ -92,6 +92,11 @@ export class BackendMetaStore implements ClusterMetaStore {
   /** As of the latest response. */
   get registry(): BrokerRegistry | undefined {
     return this.seen?.registry
+  }
+
+  /** It is that of the latest response, and undefined before the first write. */
+  get header(): SeenState | undefined {
+    return this.seen
   }
 
   get writeDelayMs(): number {
@@ -245,21 +250,8 @@ export class BackendMetaStore implements ClusterMetaStore {
   ): Promise<Snapshot> {
     const { name } = this.options
     const found = bytes === undefined ? undefined : decode(bytes, name)
-    const birth = found?.header.birth
-    if (before !== undefined && birth !== undefined && birth !== before.birth)
-      throw this.fail(
-        new ForeignMetaStoreError(
-          `the metastore ${name} and this data directory belong to different clusters: ` +
-            `the metastore's id is ${birth}, expected ${before.birth}`,
-        ),
-      )
-    if (instance < (before?.instance ?? 0))
-      throw this.fail(
-        new MetaStoreRolledBackError(
-          `the metastore ${name} went back from version ${before?.instance} to ${instance}: ` +
-            `use its previous address, or restore it. Nothing was changed`,
-        ),
-      )
+    const error = before && findDiscontinuity(name, before, found?.header.birth, instance)
+    if (error !== undefined) throw this.fail(error)
     if (found === undefined) return { instance, header: undefined, value: undefined }
     const { header, value } = found
     await this.remember({ ...header, instance })
@@ -301,6 +293,26 @@ export class BackendMetaStore implements ClusterMetaStore {
     })
     return this.loading
   }
+}
+
+/** The error if a metastore with this id and instance cannot be a later state of the one that was seen `before`. */
+export function findDiscontinuity(
+  name: string,
+  before: SeenState,
+  birth: string | undefined,
+  instance: number,
+): Error | undefined {
+  if (birth !== undefined && birth !== before.birth) {
+    return new ForeignMetaStoreError(
+      `the metastore ${name} and this data directory belong to different clusters: ` +
+        `the metastore's id is ${birth}, expected ${before.birth}`,
+    )
+  }
+  if (instance >= before.instance) return undefined
+  return new MetaStoreRolledBackError(
+    `the metastore ${name} went back from version ${before.instance} to ${instance}: ` +
+      `use its previous address, or restore it. Nothing was changed`,
+  )
 }
 
 /** The latest state seen with this disk; undefined if it never used a backend. @throws {MetaStoreCorruptError} */

@@ -95,17 +95,12 @@ export class FileMetaStore implements MetaStore {
 
   private async listNotes(): Promise<readonly Note[]> {
     await this.load()
-    const notes: Note[] = []
-    for (const name of await this.disk.list(`${this.dir}/notes`)) {
-      if (!name.endsWith('.json')) {
-        // A temporary file that a crash left behind.
-        await this.disk.remove(`${this.dir}/notes/${name}`)
-        continue
-      }
-      const bytes = await readFile(this.disk, `${this.dir}/notes/${name}`)
-      if (bytes !== undefined) notes.push(decodeNote(bytes, `${this.dir}/notes/${name}`))
+    const names = await this.disk.list(`${this.dir}/notes`)
+    for (const name of names) {
+      // A temporary file that a crash left behind.
+      if (!name.endsWith('.json')) await this.disk.remove(`${this.dir}/notes/${name}`)
     }
-    return notes
+    return readNotes(this.disk, this.dir, names)
   }
 
   private async putNote(note: Note): Promise<void> {
@@ -120,6 +115,29 @@ export class FileMetaStore implements MetaStore {
     await this.disk.remove(`${this.dir}/notes/${id}.json`)
     await this.disk.syncDir(`${this.dir}/notes`)
   }
+}
+
+/** Reads the value and the notes without creating or syncing anything. @throws {MetaStoreCorruptError} */
+export async function peekFileMetaStore({ disk, dir }: FileMetaStoreOptions): Promise<{
+  readonly value: Uint8Array | undefined
+  readonly notes: readonly Note[]
+}> {
+  const bytes = await readFile(disk, `${dir}/${fileName}`)
+  const names = (await disk.exists(`${dir}/notes`)) ? await disk.list(`${dir}/notes`) : []
+  return { value: bytes && decode(bytes, dir).value, notes: await readNotes(disk, dir, names) }
+}
+
+async function readNotes(
+  disk: Disk,
+  dir: string,
+  names: readonly string[],
+): Promise<readonly Note[]> {
+  const notes: Note[] = []
+  for (const name of names.filter(each => each.endsWith('.json'))) {
+    const bytes = await readFile(disk, `${dir}/notes/${name}`)
+    if (bytes !== undefined) notes.push(decodeNote(bytes, `${dir}/notes/${name}`))
+  }
+  return notes
 }
 
 function encode(value: Uint8Array, version: number): readonly Uint8Array[] {

@@ -128,7 +128,8 @@ export function isReservedFor(notice: Notice | undefined, store: string): boolea
   return notice?.notice === 'expected' && notice.store === store
 }
 
-function checkTarget(left: LeftNotice, name: string, birth: string | undefined): void {
+/** @throws {HandoverRejectedError} unless the log has left for the metastore with the id `birth` */
+export function checkTarget(left: LeftNotice, name: string, birth: string | undefined): void {
   if (left.birth === birth) return
   throw new HandoverRejectedError(
     `the log of this data directory was moved to the metastore ${left.to} with id ${left.birth}; ` +

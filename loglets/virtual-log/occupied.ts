@@ -58,8 +58,9 @@ async function checkArchive(
   return found
 }
 
-async function checkAddress(
-  { registry }: ChainViewOptions,
+/** The error for a new log on `spec`; undefined if that is free. It writes nothing. */
+export async function checkAddress(
+  { registry }: Pick<ChainViewOptions, 'registry'>,
   spec: string,
 ): Promise<AddressOccupiedError | undefined> {
   if (backendOf(spec) === undefined) return undefined

@@ -16,7 +16,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'broker/start/move-segments.ts': '`storage` is a bucket, to which the segments must move',
   'broker/start/open-mirror.ts': 'a mirror is promoted with `storage`, which is a bucket',
   'broker/start/startup-errors.ts': '`storage` is a bucket, which a hint names',
-  'broker/start/start-broker.ts': '`memory` without `data` selects a broker without a directory',
+  'broker/start/preflight.ts': '`memory` without `data` selects a broker without a directory',
   'broker/start/open-log.ts': 'constructs the native loglet, which needs no check on other nodes',
 }
 

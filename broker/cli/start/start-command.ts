@@ -52,6 +52,7 @@ ${examples(
       categories.set(option, `${category}:`)
       command.addOption(option)
     }
+  command.option('--dry-run', 'print what this start would do, and change nothing')
   command.option('--help-all', 'list all settings')
   command.on('option:help-all', () => {
     isAllShown = true

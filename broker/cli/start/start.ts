@@ -5,9 +5,10 @@
 
 import type { Command } from 'commander'
 import { resolveSettings } from '../../applications/settings.ts'
-import { environmentName } from '../../config/settings.ts'
+import type { Role } from '../../cluster/cluster-settings.ts'
+import { environmentName, type Settings } from '../../config/settings.ts'
 import { fileLimitHint, lowFileLimit } from '../../host/file-limit.ts'
-import { createLogger } from '../../host/logger.ts'
+import { type BrokerLogger, createLogger } from '../../host/logger.ts'
 import { readSettingsFile } from '../../host/settings-file.ts'
 import { type RunningBroker, startBroker, startLogServer } from '../../index.ts'
 import { tuneHeapGrowth } from '../../load/heap-growth.ts'
@@ -33,6 +34,13 @@ export async function start(
   const { data, ...settings } = resolved
   const hasExplicitData =
     (flags['data'] ?? process.env[environmentName('data')] ?? file['data']) !== undefined
+  // A memory loglet uses a data directory only if one was set explicitly.
+  const options = { ...settings, ...(hasExplicitData ? { data } : {}) }
+  const role = settings.node !== '' && !settings.roles.includes('broker') ? 'logserver' : 'broker'
+  const logger = createLogger(settings.logLevel)
+  for (const { warning } of unknownVariables(process.env, command)) logger.warn({}, warning)
+  if (flags['dryRun'] === true)
+    return printPlan(options, role, logger, format).finally(() => logger.flush())
   let onRemoved = (): void => {}
   const stopped = new Promise<void>(resolve => {
     onRemoved = resolve
@@ -42,12 +50,10 @@ export async function start(
     printStderr(formatFailure(error, format))
     process.exit(exitCodes.error)
   }
-  const logger = createLogger(settings.logLevel)
-  for (const { warning } of unknownVariables(process.env, command)) logger.warn({}, warning)
   const files = lowFileLimit()
   if (files !== undefined) logger.warn({ files, hint: fileLimitHint }, 'the open file limit is low')
   const reloadWith = reloadOnHangup(hangup, flags, resolved, logger)
-  if (settings.node !== '' && !settings.roles.includes('broker')) {
+  if (role === 'logserver') {
     const server = await startLogServer({ settings: resolved, logger, onFatal, onRemoved })
     const { url, node } = server
     reloadWith(server)
@@ -60,11 +66,9 @@ export async function start(
     return
   }
   const starting = startBroker({
-    ...settings,
+    ...options,
     randomTopicIds: true,
     onCertificates: reloadCertificates => reloadWith({ reloadCertificates }),
-    // A memory loglet uses a data directory only if one was set explicitly.
-    ...(hasExplicitData ? { data } : {}),
     logger,
     onFatal,
     onRemoved,
@@ -77,6 +81,21 @@ export async function start(
   await stopped
   await running.close()
   await logger.flush()
+}
+
+/** @throws the error with which the start would fail */
+async function printPlan(
+  settings: Partial<Settings>,
+  role: Role,
+  logger: BrokerLogger,
+  format: Format,
+): Promise<void> {
+  const { dryRun } = await import('../../start/dry-run.ts')
+  const { plan, description, flags, conflict } = await dryRun(settings, role, logger)
+  const lines = [`${plan}: ${description}`, ...flags.map(flag => `  ${flag.description}`)]
+  if (format === 'json') await writeJson({ event: 'plan', plan, description, flags })
+  else await writeText(`${lines.join('\n')}\n`)
+  if (conflict !== undefined) throw conflict
 }
 
 function announce(running: RunningBroker, format: Format): Promise<void> {

@@ -41,8 +41,8 @@ export interface MembershipOptions extends ReplicaDirsOptions {
   readonly metaStoreKind: MetaStoreKind
   /** Opens the metastore of a bucket that the cluster has moved to. */
   readonly openStorage: (storage: string) => BackendMetaStore
-  /** This node runs only to move the log to a bucket, so it does not follow if another node is first. */
-  readonly isMoving?: boolean | undefined
+  /** What the node does when another one moves the log to a bucket. The default is `follow`. */
+  readonly onLogMoved?: 'follow' | 'fail' | undefined
   /** See the same option of `DiscoveryOptions`. */
   readonly previousIncarnation?: string | undefined
   readonly directory: Pick<DataDirectory, 'store' | 'level' | 'raiseLevel'>
@@ -98,7 +98,7 @@ export class NodeMembership implements Membership {
       random,
       store: options.directory.store,
       incarnation,
-      initialMembers: config.isDiscovered ? [] : [...config.peers.keys()].sort(),
+      initialMembers: config.peerSource === 'registry' ? [] : [...config.peers.keys()].sort(),
       notes: new FileMetaStore({ disk, dir: 'metastore' }).notes,
     })
     const peerUrl = config.listen && peers.all.get(config.self)
@@ -110,7 +110,7 @@ export class NodeMembership implements Membership {
       ...(peerUrl && { peerUrl }),
     }
     const discovering = { self, previousIncarnation, net, clock, logger }
-    if (config.isDiscovered && origin instanceof BackendMetaStore) {
+    if (config.peerSource === 'registry' && origin instanceof BackendMetaStore) {
       this.metaStore = origin
       this.discovery = new Discovery({ ...discovering, metaStore: origin, peers })
     } else {
@@ -119,7 +119,7 @@ export class NodeMembership implements Membership {
         node: config.self,
         open: options.openStorage,
         nextTo: spec => (backendOf(spec) === 's3' ? leafSpecOf(spec) : undefined),
-        mayFollow: () => this.log !== undefined && options.isMoving !== true,
+        mayFollow: () => this.log !== undefined && options.onLogMoved !== 'fail',
         onFollow: metaStore => this.followToStorage({ ...discovering, metaStore }, onFatal),
       })
     }
@@ -131,7 +131,7 @@ export class NodeMembership implements Membership {
 
   /** See {@link reconcileMembers}. */
   reconcile(clock: Clock, stopping: AbortSignal): Promise<void> {
-    if (this.config.isDiscovered) return Promise.resolve()
+    if (this.config.peerSource === 'registry') return Promise.resolve()
     const onMembership = (isMember: boolean): void => {
       if (!isMember) this.removal.onNotMember()
       // Paxos voters reject a removed node's connections. A storage backend does not, so check the member list.

@@ -13,7 +13,8 @@ import {
   type ClockStore,
 } from '../../../broker/host/boot-clock.ts'
 import type { BrokerLogger } from '../../../broker/host/logger.ts'
-import { clusterOptionsOf, openNode } from '../../../broker/start/open-core.ts'
+import { openNode } from '../../../broker/start/core-steps.ts'
+import { clusterOptionsOf } from '../../../broker/start/open-core.ts'
 import { openLog } from '../../../broker/start/open-log.ts'
 import { stopBroker } from '../../../broker/start/stop-broker.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'

@@ -4,8 +4,8 @@ import { rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { startLogServer } from '../../../../broker/cluster/start-log-server.ts'
 import { silentLogger } from '../../../../broker/host/logger.ts'
+import { startLogServer } from '../../../../broker/start/start-log-server.ts'
 import { run } from '../../../support/broker/cli/cli-process.ts'
 import {
   nodeNames,

@@ -141,7 +141,7 @@ describe('a standalone broker', () => {
     ] as const
     for (const [key, files] of mistakes)
       await expect(start({ ...secure, ...files, data })).rejects.toMatchObject({ details: { key } })
-    expect(s3.requests).toEqual([])
+    expect(s3.requests.filter(({ method }) => method !== 'GET')).toEqual([])
 
     await (await start({ ...secure, adminTokenFile, tokenKeyFile, data })).close()
     for (const readOnly of [true, false]) {

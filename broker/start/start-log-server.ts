@@ -4,21 +4,21 @@
 import type { Engines } from '../../loglets/backends.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { openBackends } from '../backends/open-backends.ts'
+import { ClusterNode } from '../cluster/cluster-node.ts'
+import { clusterConfigOf } from '../cluster/cluster-settings.ts'
+import { serveCordon } from '../cluster/cordon.ts'
+import { metaStoreKindOf, openDetachedMetaStore } from '../cluster/metastore-kind.ts'
+import { machinePorts } from '../cluster/node-ports.ts'
+import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { addedSettings, type ExportedSettings } from '../config/settings.ts'
 import { openDataDirectory } from '../host/data-directory.ts'
-import type { LogDirManager, LogDirSettings } from '../host/log-dir-manager.ts'
+import type { LogDirSettings } from '../host/log-dir-manager.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { packageCommit, packageVersion } from '../host/package-version.ts'
-import { ClusterNode } from './cluster-node.ts'
-import { clusterConfigOf } from './cluster-settings.ts'
-import { serveCordon } from './cordon.ts'
-import {
-  metaStoreKindOf,
-  openDetachedMetaStore,
-  rejectCopyWithMetaStore,
-} from './metastore-kind.ts'
-import { machinePorts } from './node-ports.ts'
-import { openLogDirs } from './open-log-dirs.ts'
+import { describePlan, logPlan } from './plan/describe-plan.ts'
+import { inspectDirectory } from './plan/inspect-directory.ts'
+import { makePlan } from './plan/make-plan.ts'
+import { ResourceStack } from './resource-stack.ts'
 
 export interface RunningLogServer {
   /** URL of the peer listener. */
@@ -58,17 +58,20 @@ export async function startLogServer({
       key: 'roles',
     })
   const { clusterId, self: nodeId } = config
-  const engines = openBackends({ settings, logger, custom: others })
-  const directory = await openDataDirectory(settings.data, {
-    membership: { clusterId, nodeId },
-    onLost: onFatal,
-  })
-  let opened: LogDirManager | undefined
+  const request = { settings, config, role: 'logserver' } as const
+  const start = await makePlan(request, await inspectDirectory(settings), { logger }, 'wait')
+  const resources = new ResourceStack(logger)
   try {
-    rejectCopyWithMetaStore(directory, config)
+    // A log server has only one plan, and this checks the owner again under the lock.
+    const directory = await openDataDirectory(settings.data, {
+      membership: { clusterId, nodeId },
+      onLost: onFatal,
+    })
+    resources.defer(() => directory.release())
+    logPlan(describePlan(start), logger)
+    const engines = resources.use(openBackends({ settings, logger, custom: others }))
     directory.origin.updateRecord(config.metastore !== 'paxos')
-    const logDirs = await openLogDirs(settings, directory, { logger, onFatal })
-    opened = logDirs
+    const logDirs = resources.use(await openLogDirs(settings, directory, { logger, onFatal }))
     const node = await ClusterNode.start({
       ports: machinePorts,
       config,
@@ -81,15 +84,13 @@ export async function startLogServer({
       logger,
       onFatal,
     })
+    resources.use(node)
     serveCordon(node.net, logDirs)
     const url = config.peers.get(nodeId) ?? ''
     const version = packageVersion()
     logger.info({ version, commit: packageCommit(), nodeId, url }, 'the log server has started')
     const stop = async (): Promise<void> => {
-      await node.close()
-      await logDirs.close()
-      await engines.close()
-      directory.release()
+      await resources.close()
       logger.info({}, 'the log server has stopped')
     }
     let closing: Promise<void> | undefined
@@ -104,8 +105,7 @@ export async function startLogServer({
       close,
     }
   } catch (error) {
-    await opened?.close()
-    directory.release()
+    await resources.closeAfterFailure()
     throw error
   }
 }

@@ -1,0 +1,106 @@
+// Creates the part of a broker that clients reach, with its authenticator and its metrics.
+
+import { randomBytes } from 'node:crypto'
+import type { OpenBackends } from '../backends/open-backends.ts'
+import type { ClusterConfig } from '../cluster/cluster-settings.ts'
+import type { Settings } from '../config/settings.ts'
+import type { Application } from '../gateway/application.ts'
+import { Gateway } from '../gateway/gateway.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import { packageCommit, packageVersion } from '../host/package-version.ts'
+import { CanaryStats } from '../metrics/canary.ts'
+import type { Metrics, MetricsOptions } from '../metrics/metrics.ts'
+import { Authenticator } from '../security/authenticator.ts'
+import type { Certificate } from '../security/certificate.ts'
+import type { Secrets } from '../security/open-security.ts'
+import type { Core } from './open-core.ts'
+
+export interface GatewayParts {
+  readonly settings: Settings
+  readonly config: ClusterConfig | undefined
+  readonly directory: DataDirectory | undefined
+  readonly backends: OpenBackends
+  readonly applications: readonly Application[]
+  readonly secrets: Secrets
+  /** The certificate for clients. */
+  readonly certificate: Certificate | undefined
+  readonly canary: CanaryStats
+  readonly logger: BrokerLogger
+}
+
+/** The gateway does not listen yet. */
+export function createGateway(core: Core, parts: GatewayParts): Gateway {
+  const { broker, log, cluster, nodeId, logDirStatus, cordon, gatewayStats } = core
+  const { settings, config, directory, applications, secrets, certificate, logger } = parts
+  const authenticator = new Authenticator({
+    ...secrets,
+    settings,
+    keys: broker.security,
+    catchUp: () => broker.sync(),
+    logger,
+    clock: broker.clock,
+    random: broker.random,
+  })
+  let metrics: Metrics | undefined
+  const gateway: Gateway = new Gateway({
+    broker,
+    applications,
+    settings,
+    version: packageVersion(),
+    serverId: `${nodeId}-${randomBytes(4).toString('hex')}`,
+    logger,
+    stats: gatewayStats,
+    authenticator,
+    cordon,
+    directory: directory && { path: directory.path, copyId: directory.origin.copyId },
+    logDirs: logDirStatus,
+    kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
+    storageCopyId: log.chain.copyId,
+    kafkaNodeIds: () => log.chain.kafkaNodeIds,
+    openKafka: async context => {
+      const { KafkaAdapter } = await import('../kafka/adapter.ts')
+      return new KafkaAdapter(context)
+    },
+    ...(certificate === undefined ? {} : { certificate }),
+    ...(cluster === undefined ? {} : { nodes: () => cluster.membership.nodes(), cluster }),
+    // A single broker lets clients keep the address that they connected to.
+    brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers.live() ?? [])),
+    metrics: async names => {
+      // Loaded at the first scrape, so that a broker without monitoring starts faster.
+      const { createMetrics } = await import('../metrics/metrics.ts')
+      metrics ??= createMetrics(collectMetricSources(core, parts, gateway, authenticator))
+      return metrics.render(names)
+    },
+  })
+  return gateway
+}
+
+function collectMetricSources(
+  { broker, cluster, nodeId, logDirStatus, logStats, gatewayStats }: Core,
+  { settings, directory, backends, certificate, canary, logger }: GatewayParts,
+  { services }: Gateway,
+  authenticator: Authenticator,
+): MetricsOptions {
+  return {
+    version: packageVersion(),
+    commit: packageCommit(),
+    nodeId,
+    role: cluster === undefined ? 'broker' : [...settings.roles].sort().join(','),
+    perPartition: settings.metricsPerPartition,
+    ...(settings.canaryIntervalMs === 0 ? {} : { canary }),
+    ...(cluster === undefined ? {} : { replication: cluster.replication }),
+    broker,
+    gateway: gatewayStats,
+    applications: registry => services.metrics(registry),
+    log: logStats,
+    logDirs: logDirStatus,
+    logServers: () => cluster?.members().filter(member => member.broker === false) ?? [],
+    authFailures: authenticator.failures,
+    silences: () => backends.unresponsiveTimes(),
+    s3: backends.s3Stats,
+    droppedLogLines: () => logger.dropped ?? 0,
+    certificates: () => [certificate, cluster?.certificate].filter(each => each !== undefined),
+    ...(directory === undefined ? {} : { dataPath: directory.path }),
+  }
+}

@@ -1,0 +1,44 @@
+// Opens the state store in a data directory. LMDB is loaded only then.
+
+import { existsSync } from 'node:fs'
+import type { LogDir } from '../../loglets/file/log-dir.ts'
+import { checkpointsDir } from '../cluster/cluster-node.ts'
+import { localStatePosition } from '../engine/checkpoints/load-state.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
+import { diskSpace } from '../host/disk-space.ts'
+import { makeDirectory } from '../host/make-directory.ts'
+import type { StateStore } from '../state/store/store.ts'
+
+/** Path of the state store in the data directory. It is created the first time the broker reaches the log. */
+const storeDir = 'state/store'
+const startBytesMin = 256 << 10
+
+/** Whether a broker on this directory has ever reached its log. */
+export function hasState({ path }: Pick<DataDirectory, 'path'>): boolean {
+  return existsSync(`${path}/${storeDir}`)
+}
+
+/** Creates no state store: see {@link hasState}. */
+export async function statePosition(directory: LogDir): Promise<number> {
+  const store = hasState(directory) ? await openStore(directory) : undefined
+  try {
+    return await localStatePosition(store, { disk: directory.disk, checkpointsDir })
+  } finally {
+    await store?.close()
+  }
+}
+
+export async function openStore({ path, io }: LogDir): Promise<StateStore> {
+  const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
+  return openLmdbStore(makeDirectory(`${path}/${storeDir}`), work =>
+    io.track('commit', storeDir, work),
+  )
+}
+
+/** On a disk that an earlier release has filled, the store's preallocated space is all that a start can use. */
+export async function shrinkStoreIfFull({ path }: DataDirectory): Promise<void> {
+  const { free = Infinity } = diskSpace(path) ?? {}
+  if (free >= startBytesMin || !existsSync(`${path}/${storeDir}/data.mdb`)) return
+  const { shrinkLmdbStore } = await import('../state/store/lmdb-store.ts')
+  await shrinkLmdbStore(`${path}/${storeDir}`)
+}

@@ -1,0 +1,146 @@
+// Says what each recovery flag does in a plan, so that none is ignored silently. Such flags are often left in a service
+// definition, so one without an effect is no reason to reject a start. The functions are pure.
+
+import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { settingsTable } from '../../applications/settings.ts'
+import { flagName, type SettingName } from '../../config/settings.ts'
+import { describeLoss } from '../../engine/check-store.ts'
+import type { PlannedStart } from './describe-plan.ts'
+import { objectCheckOf } from './facts.ts'
+
+export interface FlagEffect {
+  readonly setting: SettingName
+  /** `conditional` depends on what the broker finds when it opens the log. */
+  readonly effect: 'applies' | 'conditional' | 'none'
+  readonly description: string
+}
+
+type Effect = readonly [effect: FlagEffect['effect'], predicate: string]
+/** Returns undefined where the setting is ordinary configuration. */
+type Explain = (start: PlannedStart) => Effect | undefined
+
+const none = (reason: string): Effect => ['none', `has no effect, because ${reason}`]
+
+const explanations = {
+  fromStorage: explainFromStorage,
+  promote: explainPromote,
+  readOnly: () => ['applies', 'rejects all writes'],
+  assumeLoss: explainAssumeLoss,
+  offsetJump: explainOffsetJump,
+  acceptLoss: explainAcceptLoss,
+  removeMirror: explainRemoveMirror,
+  lostLogDirs: start => explainOldLogFlag(start) ?? explainLostLogDirs(start),
+  logDirs: explainOldLogFlag,
+  peers: explainOldLogFlag,
+  join: ({ directory }) =>
+    directory?.hasState
+      ? none('this node has joined its cluster already')
+      : ['applies', 'keeps this node from creating a cluster'],
+} satisfies { readonly [name in SettingName]?: Explain }
+
+/** Returns the effects of the flags that differ from their defaults. */
+export function explainFlags(start: PlannedStart): readonly FlagEffect[] {
+  return (Object.entries(explanations) as [SettingName, Explain][]).flatMap(
+    ([setting, explain]) => {
+      const isSet = String(start.settings[setting]) !== String(settingsTable[setting].default)
+      const [effect, predicate] = (isSet && explain(start)) || []
+      return effect ? { setting, effect, description: `--${flagName(setting)} ${predicate}` } : []
+    },
+  )
+}
+
+/** Returns the reason if the plan does not write to an existing log. */
+function explainNoRecovery({ plan }: PlannedStart): Effect | undefined {
+  if (plan.kind === 'create') return none('the log is new')
+  if (plan.kind === 'drill') return none('a read-only broker does not change the log')
+  if (plan.kind === 'logServer') return none('this node runs no broker')
+  return undefined
+}
+
+function explainFromStorage({ plan, directory, bucket }: PlannedStart): Effect {
+  if (plan.kind !== 'resume') return ['applies', 'takes the log over']
+  if (bucket === undefined || 'error' in bucket) {
+    return none(
+      `${directory?.path} has a log, and the bucket cannot be read: ${bucket?.error.message}`,
+    )
+  }
+  if (bucket.content.kind === 'left') return none('the log has left that bucket already')
+  const found = bucket.content.kind === 'log' ? 'only a mirror' : 'none'
+  return none(`${directory?.path} has a log, and that prefix has ${found}`)
+}
+
+function explainPromote({ plan }: PlannedStart): Effect {
+  if ('promotion' in plan && plan.promotion) return ['applies', 'makes the mirror the primary']
+  return none(plan.chain?.promotion ? 'the promotion is complete' : 'the log is no mirror')
+}
+
+function explainAssumeLoss(start: PlannedStart): Effect {
+  const { plan, settings, directory } = start
+  if (plan.kind === 'detachCopy' || ('promotion' in plan && plan.promotion)) {
+    return ['applies', 'makes offsets jump']
+  }
+  const isStandalone = start.config === undefined
+  if (settings.promote) {
+    return isStandalone && directory?.isCopy
+      ? ['conditional', 'makes offsets jump if this is the first start on this copy']
+      : none('the promotion is complete: to make offsets jump again, omit --promote')
+  }
+  return (
+    explainNoRecovery(start) ??
+    (isStandalone
+      ? ['applies', 'makes offsets jump, and does so at each start until it is removed']
+      : ['conditional', 'makes offsets jump, unless another broker is running'])
+  )
+}
+
+function explainOffsetJump(start: PlannedStart): Effect {
+  const { plan, settings } = start
+  const jumps: Effect = ['applies', `makes each partition skip ${settings.offsetJump} offsets`]
+  if ('promotion' in plan && plan.promotion) {
+    return plan.promotion.loss ? jumps : none('the mirror is synchronous, so nothing is lost')
+  }
+  if (settings.assumeLoss && explainAssumeLoss(start)[0] === 'applies') return jumps
+  const hint = settings.assumeLoss ? '' : '; --assume-loss declares one'
+  return (
+    explainNoRecovery(start) ?? ['conditional', `has no effect unless the log has a loss${hint}`]
+  )
+}
+
+function explainAcceptLoss(start: PlannedStart): Effect {
+  const objects = objectCheckOf(start.bucket)
+  if (objects.kind === 'accepted') return ['applies', `gives up ${describeLoss(objects.loss)}`]
+  if (objects.kind === 'complete') return none('no objects are missing')
+  return explainNoRecovery(start) ?? ['conditional', 'has no effect unless the log has that loss']
+}
+
+function explainRemoveMirror(start: PlannedStart): Effect {
+  const { plan, settings } = start
+  if (plan.chain === undefined) {
+    return (
+      explainNoRecovery(start) ?? ['conditional', 'has no effect unless the log has that mirror']
+    )
+  }
+  const { mirror } = plan.chain
+  return mirror?.id === settings.removeMirror
+    ? ['applies', `removes the mirror ${mirror.spec}`]
+    : none(describeOtherMirror(mirror))
+}
+
+export function describeOtherMirror(mirror: MirrorConfig | undefined): string {
+  return mirror === undefined
+    ? 'the log has no mirror'
+    : `the id of the log's mirror is ${mirror.id}`
+}
+
+function explainLostLogDirs({ settings, directory }: PlannedStart): Effect {
+  if (directory === undefined) return none('the log is in memory')
+  const ids = settings.lostLogDirs.filter(id => !directory.lostLogDirs.includes(id))
+  return ids.length > 0
+    ? ['applies', `gives up the records in ${ids.join(', ')}`]
+    : none('an earlier start has recorded that loss')
+}
+
+function explainOldLogFlag({ plan, settings }: PlannedStart): Effect | undefined {
+  const isObsolete = settings.storage !== '' && plan.kind !== 'moveToBucket'
+  return isObsolete ? none('the log is in the bucket') : undefined
+}

@@ -1,0 +1,77 @@
+// The part of a start that writes nothing, which `start --dry-run` shares with a real one.
+
+import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
+import { readReplicaDirs } from '../../../loglets/native/replica-metadata.ts'
+import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
+import type { LogletRegistry } from '../../../loglets/registry.ts'
+import {
+  backendRegistry,
+  type OpenBackends,
+  type OpenBackendsOptions,
+  openBackends,
+} from '../../backends/open-backends.ts'
+import { DirectoryOrigin } from '../../host/directory-origin.ts'
+import { checkPaths, readRecords } from '../../host/log-dir-files.ts'
+import { planLogDirs } from '../../host/log-dir-plan.ts'
+import type { PlannedStart } from './describe-plan.ts'
+import type { DirectoryFacts, StartRequest } from './facts.ts'
+import { type InspectBucketOptions, inspectBucket } from './inspect-bucket.ts'
+import { planStart } from './plan-start.ts'
+
+/** What each set of backends in one start is opened with. */
+export type BackendAccess = Pick<OpenBackendsOptions, 'logger' | 'custom' | 'aws'>
+
+/** Inspects the bucket, if the settings name one, and plans the start. @throws the plan's rejection */
+export async function makePlan(
+  request: StartRequest,
+  directory: DirectoryFacts | undefined,
+  access: BackendAccess,
+  onOutage: InspectBucketOptions['onOutage'],
+): Promise<PlannedStart> {
+  const { settings, role } = request
+  const namesBucket = role === 'broker' && (settings.storage || settings.fromStorage) !== ''
+  const bucket =
+    directory && namesBucket
+      ? await withReadOnlyBackends({ ...access, settings }, (backends, registry) =>
+          inspectBucket({ ...access, settings, directory, backends, registry, onOutage }),
+        )
+      : undefined
+  const plan = planStart(request, directory, bucket)
+  if (plan.kind === 'reject') throw plan.error
+  const usesLogDirs = settings.storage === '' || plan.kind === 'moveToBucket'
+  if (directory !== undefined && usesLogDirs) await checkLogDirs(request, directory)
+  return { ...request, plan, directory, bucket }
+}
+
+/** The backends reject each write, and have no disk cache. */
+export async function withReadOnlyBackends<T>(
+  options: BackendAccess & Pick<OpenBackendsOptions, 'settings'>,
+  work: (backends: OpenBackends, registry: LogletRegistry) => Promise<T>,
+): Promise<T> {
+  const backends = openBackends({ ...options, settings: { ...options.settings, readOnly: true } })
+  try {
+    return await work(backends, backendRegistry(backends.createLogletProviders(undefined)))
+  } finally {
+    await backends.close()
+  }
+}
+
+/** @throws INVALID_CONFIG, LOG_LOST, DATA_DIR_FOREIGN, DATA_DIR_UNWRITABLE */
+async function checkLogDirs(
+  { settings: { logDirs, lostLogDirs: lostIds } }: StartRequest,
+  { path, owner, content }: DirectoryFacts,
+): Promise<void> {
+  const isReplicated = owner?.clusterId !== undefined
+  const segments = content.kind === 'log' ? content.chain.segments : []
+  // A node starts without a missing directory, so its replicas matter only for the ids.
+  const replicaDirs =
+    isReplicated && lostIds.length > 0 ? await readReplicaDirs(nodeDisk(path)) : []
+  const { missing } = planLogDirs({
+    directory: { store: owner?.store ?? '', origin: new DirectoryOrigin(path) },
+    records: readRecords(path),
+    paths: checkPaths(logDirs, path).filter(dir => dir !== path),
+    lostIds,
+    used: new Set([...segments.flatMap(dirIdsOf), ...replicaDirs.values()]),
+  })
+  if (missing[0] !== undefined && content.kind === 'log') throw missing[0].error
+}
