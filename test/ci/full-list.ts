@@ -76,6 +76,7 @@ const fixedParts: TestList = {
         'backend-outage incomplete-store log-dirs move-cluster move-standalone ownership read-only',
     }),
   },
+  startup: { files: longFiles({ 'integration/broker/start/plans': 'crashes releases table' }) },
   guard: {
     files: longFiles({ 'compatibility/upgrade': 'programs/planted-breaks' }),
     guard: '0.9.1',

@@ -13,7 +13,7 @@ import { type HashExecutor, HashThread } from './hash-thread.ts'
 import { Hasher } from './hasher.ts'
 import { verifiableOperations } from './operations.ts'
 import { verifiableRoutes } from './routes.ts'
-import { Signing } from './signing.ts'
+import { checkKeyFile, Signing } from './signing.ts'
 import { isVerifiable, verifiableLevel } from './state/topic-rules.ts'
 import { verifiableState } from './state/verifiable-machine.ts'
 import { verifiableFindings, verifiableMetrics } from './status.ts'
@@ -24,6 +24,7 @@ export const verifiableWith = (
   newExecutor: (broker: BrokerCore) => HashExecutor,
 ): Application<ServiceContext> => ({
   state: verifiableState,
+  checkSettings: checkKeyFile,
   start: context => {
     const { broker } = context
     const signing = new Signing(context)

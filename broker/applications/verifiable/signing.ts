@@ -32,6 +32,7 @@ interface SigningKey {
 
 const setting = 'proofKeyFile'
 const idBytes = 12
+const createHint = `create one with \`(umask 077; openssl genpkey -algorithm ed25519 -out FILE)\``
 const wrongKeyHint =
   'give all brokers the original key with --proof-key-file, or change the key with `logloom proof reset`'
 
@@ -60,29 +61,11 @@ export class Signing {
     const { path, context, machine } = this
     const isStandalone = context.cluster === undefined && !context.broker.isReadOnly
     const mayCreate = isStandalone && path !== '' && (mayReplace || !machine.hasSigners)
-    const create = `create one with \`(umask 077; openssl genpkey -algorithm ed25519 -out FILE)\``
-    if (!mayCreate && !existsSync(path))
-      throw invalidConfig(
-        `${setting}: verifiable topics need a signing key, but ${path || 'the file'} does not exist`,
-        setting,
-        machine.hasSigners
-          ? wrongKeyHint
-          : `${create}, and pass --proof-key-file FILE to all brokers`,
-      )
-    const { text } = secretFile(
-      setting,
-      path,
-      newSigningKey,
-      'replace it and run `logloom proof reset`',
-    )
-    const privateKey = parsePrivateKey(text)
-    if (privateKey?.asymmetricKeyType !== 'ed25519')
-      throw invalidConfig(
-        `${setting}: ${path} is not an Ed25519 private key in PEM format`,
-        setting,
-        create,
-      )
-    this.loaded = { privateKey, publicKey: encodePublicKey(privateKey) }
+    if (!mayCreate && !existsSync(path)) {
+      const newKeyHint = `${createHint}, and pass --proof-key-file FILE to all brokers`
+      throw missingKeyError(path, machine.hasSigners ? wrongKeyHint : newKeyHint)
+    }
+    this.loaded = readKey(path)
     return this.loaded
   }
 
@@ -149,6 +132,42 @@ export class Signing {
   async propose(command: VerifiableCommand): Promise<void> {
     await proposeOrThrow(this.context, commandOf(verifiableState, command))
   }
+}
+
+/** Rejects an unusable key file before a start has promoted or moved a log. @throws INVALID_CONFIG */
+export function checkKeyFile({
+  proofKeyFile: path,
+  node,
+  storage,
+}: ServiceContext['settings']): void {
+  if (existsSync(path)) readKey(path)
+  else if (path !== '' && (node || storage) !== '') {
+    const hint = `pass the file that the log's other brokers have; for a new key, ${createHint}`
+    throw missingKeyError(path, hint)
+  }
+}
+
+function missingKeyError(path: string, hint: string): Error {
+  const message = `${setting}: verifiable topics need a signing key, but ${path || 'the file'} does not exist`
+  return invalidConfig(message, setting, hint)
+}
+
+/** Creates the file if it is missing. @throws INVALID_CONFIG */
+function readKey(path: string): SigningKey {
+  const { text } = secretFile(
+    setting,
+    path,
+    newSigningKey,
+    'replace it and run `logloom proof reset`',
+  )
+  const privateKey = parsePrivateKey(text)
+  if (privateKey?.asymmetricKeyType !== 'ed25519')
+    throw invalidConfig(
+      `${setting}: ${path} is not an Ed25519 private key in PEM format`,
+      setting,
+      createHint,
+    )
+  return { privateKey, publicKey: encodePublicKey(privateKey) }
 }
 
 /** Undefined if the text is no private key. The cause is dropped, because it could quote the secret. */

@@ -206,9 +206,10 @@ export function requireFinishedHandover(
   if (content.kind === 'expected' && content.notice.store === owner?.store) return
   const { mirrorOf, kafkaClusterId } = content.chain ?? {}
   if (mirrorOf !== undefined && mirrorOf.isFenced !== true) {
-    if (mirrorOf.id === own.mirror?.id) return
-    const isFormerMirror = kafkaClusterId === (own.kafkaClusterId ?? owner?.nodeId)
-    if (mayBeLeftover && (isFormerMirror || !promote)) return
+    const isCurrent = mirrorOf.id === own.mirror?.id
+    const isOfThisLog = isCurrent || kafkaClusterId === (own.kafkaClusterId ?? owner?.nodeId)
+    // Only `promote` asks for the mirror's log, of which the directory may be an older backup.
+    if (promote ? mayBeLeftover && isOfThisLog : mayBeLeftover || isCurrent) return
   }
   throw otherLogError(path, `${name} holds another one`)
 }
