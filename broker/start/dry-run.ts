@@ -9,7 +9,6 @@ import { MirrorPromotedError, restrictToMirror } from '../../loglets/mirror/mirr
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
-import { checkCompleteness } from '../../loglets/virtual-log/completeness.ts'
 import { checkAddress } from '../../loglets/virtual-log/occupied.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -19,14 +18,15 @@ import type { OpenBackends } from '../backends/open-backends.ts'
 import { clusterConfigOf, type Role } from '../cluster/cluster-settings.ts'
 import { metaStoreKindOf, openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import type { Settings } from '../config/settings.ts'
-import { describeMissing } from '../engine/check-store.ts'
+import { checkStore } from '../engine/check-store.ts'
 import { promotedError } from '../engine/mirror/mirror-status.ts'
 import { findLockConflict } from '../host/directory-lock.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { unwritable } from '../host/make-directory.ts'
 import { openMirrorMetaStore } from './open-mirror.ts'
+import { peekStatePosition } from './open-store.ts'
 import { describePlan, type PlanDescription, type PlannedStart } from './plan/describe-plan.ts'
-import { objectCheckOf } from './plan/facts.ts'
+import type { ObjectCheck } from './plan/facts.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'
 import { makePlan, withReadOnlyBackends } from './plan/make-plan.ts'
 import { type Preflight, preflight } from './preflight.ts'
@@ -51,18 +51,15 @@ export async function dryRun(
       : inspectLogServer(resolveSettings({ flags }), logger))
     const start = await makePlan(request, directory, access, 'report')
     if (directory !== undefined) checkWritable(directory.path)
-    await withReadOnlyBackends(
-      { ...access, settings: start.settings },
-      async (backends, registry) => {
-        await checkSpecs(start, backends, registry)
-        await checkObjects(start, backends, registry)
-        await checkMirror(start, backends, logger)
-      },
-    )
-    return {
-      ...describePlan(start),
-      conflict: directory && (await findLockConflict(directory.path)),
-    }
+    const conflict = directory && (await findLockConflict(directory.path))
+    const options = { ...access, settings: start.settings }
+    return await withReadOnlyBackends(options, async (backends, registry) => {
+      await checkSpecs(start, backends, registry)
+      // The state store of a running broker cannot be copied.
+      const objects = conflict ? start.objects : await checkObjects(start, backends, registry)
+      await checkMirror(start, backends, logger)
+      return { ...describePlan({ ...start, objects }), conflict }
+    })
   } catch (error) {
     throw toLogloomError(error)
   } finally {
@@ -96,6 +93,7 @@ async function checkSpecs(
   if (config?.peerSource === 'settings' && directory !== undefined) {
     await metaStoreKindOf(config.metastore, backends).stored(nodeDisk(directory.path))
   }
+  if (plan.chain !== undefined) registry.requireProviders(plan.chain)
   if (plan.kind !== 'create') return
   for (const spec of [settings.loglet, settings.tierTo].filter(each => each !== '')) {
     // Loglets on this node have no provider here.
@@ -105,44 +103,38 @@ async function checkSpecs(
   if (occupied !== undefined) throw occupied
 }
 
-/** The id of a loss depends on the position of the state store, and opening that store writes to it. */
+/** Runs the check that the plan has left pending, because it needs the position of the directory's state. */
 async function checkObjects(
-  { plan, settings, directory, bucket }: PlannedStart,
+  { plan: { chain, kind }, settings, directory, objects }: PlannedStart,
   backends: OpenBackends,
   registry: LogletRegistry,
-): Promise<void> {
-  const { chain } = plan
-  if (chain === undefined || objectCheckOf(bucket).kind !== 'pending') return
-  registry.requireProviders(chain)
-  const isAlone = directory?.content.kind === 'log'
+): Promise<ObjectCheck> {
+  if (chain === undefined || directory === undefined || objects.kind !== 'pending') return objects
+  const isAlone = directory.content.kind === 'log'
   if (isAlone && directory.isCopy) {
     const { spec } = lastSegment(chain)
     if (backendOf(spec) !== undefined) throw new NotOwnerError('copy', spec)
-    return
+    return objects
   }
-  if (settings.acceptLoss !== '' || !(isAlone || plan.kind === 'resume')) return
-  // A running broker may trim the log meanwhile.
+  const hasObjects = chain.segments.some(({ spec }) => registry.canInspect(spec))
+  if (!hasObjects) return { kind: 'complete', isPartial: false }
+  // The chain of an interrupted handover may be outdated.
+  if (!isAlone && kind !== 'resume') return objects
   const readChain = async (): Promise<Chain> => {
-    if (isAlone) return (await inspectDirectory(settings)).content.chain ?? chain
+    if (isAlone) return chain
     const { value } = await openDetachedMetaStore(settings.storage, backends).read()
     return value === undefined ? chain : decodeChain(value)
   }
-  const { missing } = await checkCompleteness({
+  const [{ acceptLoss }, applied] = [settings, await peekStatePosition(directory.path)]
+  const loss = await checkStore({
     readChain,
     registry,
     clock: nodeClock,
-    applied: 0,
+    applied,
     isAlone,
+    acceptLoss,
   })
-  if (missing[0] === undefined) return
-  const hint =
-    'restore the objects; to give them up, start without --dry-run, whose error has the id for --accept-loss'
-  throw new LogloomError(
-    'LOG_LOST',
-    `the log's storage is incomplete: ${describeMissing(missing[0])}`,
-    {},
-    { hint },
-  )
+  return loss === undefined ? { kind: 'complete', isPartial: false } : { kind: 'accepted', loss }
 }
 
 /** A start finds a promotion once its log is open, so that it can record the fence in its chain. */

@@ -12,7 +12,6 @@ import { type CoreSteps, nodeSteps, standaloneSteps } from './core-steps.ts'
 import { leaveStorage } from './leave-storage.ts'
 import { moveToStorage } from './move-to-storage.ts'
 import type { PlannedStart } from './plan/describe-plan.ts'
-import { objectCheckOf } from './plan/facts.ts'
 import { promote } from './promote.ts'
 import { openReadOnlyBroker, openReadOnlyLog, resetReadOnlyDirectory } from './read-only-log.ts'
 import { applyStorageOptions } from './storage-options.ts'
@@ -27,8 +26,7 @@ export interface Executor extends CoreSteps {
 }
 
 export function executorOf(start: PlannedStart): Executor {
-  const { plan, bucket } = start
-  const objects = objectCheckOf(bucket)
+  const { plan, objects } = start
   const promoteMirror: Step = options => promote(options, objects)
   switch (plan.kind) {
     case 'create':
@@ -61,6 +59,8 @@ export function executorOf(start: PlannedStart): Executor {
       return leaving(plan.chain, [])
     case 'drill':
       return { ...drill, objects }
+    default:
+      return plan satisfies never
   }
 }
 

@@ -1,7 +1,11 @@
 // Opens the state store in a data directory. LMDB is loaded only then.
 
 import { existsSync } from 'node:fs'
+import { constants, copyFile, mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
+import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { checkpointsDir } from '../cluster/cluster-node.ts'
 import { localStatePosition } from '../engine/checkpoints/load-state.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -25,6 +29,24 @@ export async function statePosition(directory: LogDir): Promise<number> {
     return await localStatePosition(store, { disk: directory.disk, checkpointsDir })
   } finally {
     await store?.close()
+  }
+}
+
+/** Like {@link statePosition}, but it opens a temporary copy, because opening a store writes to it. */
+export async function peekStatePosition(path: string): Promise<number> {
+  const [file, checkpoints] = [
+    `${path}/${storeDir}/data.mdb`,
+    { disk: nodeDisk(path), checkpointsDir },
+  ]
+  if (!existsSync(file)) return localStatePosition(undefined, checkpoints)
+  const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
+  const copy = await mkdtemp(join(tmpdir(), 'logloom-state-'))
+  try {
+    await copyFile(file, join(copy, 'data.mdb'), constants.COPYFILE_FICLONE)
+    const store = await openLmdbStore(copy)
+    return await localStatePosition(store, checkpoints).finally(() => store.close())
+  } finally {
+    await rm(copy, { recursive: true })
   }
 }
 

@@ -39,8 +39,14 @@ export async function start(
   const role = settings.node !== '' && !settings.roles.includes('broker') ? 'logserver' : 'broker'
   const logger = createLogger(settings.logLevel)
   for (const { warning } of unknownVariables(process.env, command)) logger.warn({}, warning)
-  if (flags['dryRun'] === true)
-    return printPlan(options, role, logger, format).finally(() => logger.flush())
+  if (flags['dryRun'] === true) {
+    try {
+      await printPlan(options, role, logger, format)
+    } finally {
+      await logger.flush()
+    }
+    return
+  }
   let onRemoved = (): void => {}
   const stopped = new Promise<void>(resolve => {
     onRemoved = resolve

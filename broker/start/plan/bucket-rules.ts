@@ -118,7 +118,7 @@ export function requireUnusedPrefix(
 
 /** The prefix must be unused, reserved for this log, or hold it already. */
 export function requireMoveTarget(
-  { peers }: Settings,
+  { peers, removeMirror }: Settings,
   { path, owner, content: local, notes }: DirectoryFacts,
   from: OldDeployment,
   { name, content, header, strayLoglet }: ReadableBucket,
@@ -126,8 +126,9 @@ export function requireMoveTarget(
   const hint = 'correct --storage, or choose an unused prefix'
   const occupied = (evidence: string): LogloomError =>
     foreign(`${name} holds a log (${evidence}), and ${path} holds another one`, hint)
-  if (from.kind === 'standalone' && local.kind === 'left')
+  if (from.kind === 'standalone' && local.kind === 'left') {
     checkTarget(local.notice, name, header?.birth)
+  }
   if (content.kind === 'left') throw new LogElsewhereError(content.notice)
   if (content.kind === 'log') {
     if (local.kind === 'log' || header?.birth !== from.logId) throw occupied('its metastore')
@@ -137,8 +138,9 @@ export function requireMoveTarget(
     rejectCopy(name, content.chain)
     return
   }
-  if (content.kind === 'expected' && content.notice.store !== from.logId)
+  if (content.kind === 'expected' && content.notice.store !== from.logId) {
     throw occupied('its metastore')
+  }
   if (from.kind === 'cluster' && peers.length === 0) {
     throw invalidConfig(
       `${path} belongs to node ${owner?.nodeId} of a cluster that has not moved to the bucket yet; nothing was changed`,
@@ -146,7 +148,12 @@ export function requireMoveTarget(
       "keep the node's --peers, --metastore and cluster secret until it has started with --storage",
     )
   }
-  if (local.kind !== 'log' || strayLoglet === undefined) return
+  if (local.kind !== 'log') return
+  const { mirror } = local.chain
+  if (mirror && mirror.id !== removeMirror && locationOf(mirror.spec) === locationOf(name)) {
+    throw foreign(`${name} is the address of this log's mirror`, hint)
+  }
+  if (strayLoglet === undefined) return
   const loglets = [...logletsOf(local.chain), ...(local.chain.notes ?? []), ...notes]
   if (!loglets.some(({ spec }) => locationOf(spec) === locationOf(name))) {
     throw occupied(`loglet ${strayLoglet}`)
@@ -170,8 +177,9 @@ export function requireHandoverSource(
       { hint: 'restore the directory from a backup' },
     )
   }
-  if (content.kind === 'left' || content.kind === 'expected')
+  if (content.kind === 'left' || content.kind === 'expected') {
     throw new LogElsewhereError(content.notice)
+  }
   if (content.chain?.location === undefined) {
     throw invalidConfig(
       `${name} holds no log of brokers with --storage; nothing was changed`,

@@ -4,7 +4,7 @@ import { redactSpec } from '../../../loglets/spec.ts'
 import { flagName, type SettingName } from '../../config/settings.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { describePromotionOutcome } from '../promote.ts'
-import type { BucketFacts, DirectoryFacts, StartRequest } from './facts.ts'
+import type { BucketFacts, DirectoryFacts, ObjectCheck, StartRequest } from './facts.ts'
 import { explainFlags, type FlagEffect } from './flag-effects.ts'
 import type { PlannedPromotion, StartPlan } from './plan-start.ts'
 
@@ -13,6 +13,7 @@ export interface PlannedStart extends StartRequest {
   readonly plan: StartPlan
   readonly directory: DirectoryFacts | undefined
   readonly bucket: BucketFacts | undefined
+  readonly objects: ObjectCheck
 }
 
 export interface PlanDescription {
@@ -92,5 +93,7 @@ function describeAction({ plan, settings, directory, bucket }: PlannedStart): st
       return `finishes taking the log out of ${plan.chain.location}, and continues it in ${path}`
     case 'drill':
       return `serves the log at ${name} as of now, read-only`
+    default:
+      return plan satisfies never
   }
 }

@@ -17,8 +17,9 @@ export function requireNoDiskSettings({
   node = '',
   tierTo = '',
 }: Partial<Settings>): void {
-  if (node !== '')
+  if (node !== '') {
     throw invalidConfig('a cluster node needs a data directory', 'data', 'pass --data')
+  }
   // The chain is in memory too, so tiered segments could never be found again.
   const name = logDirs.length > 0 ? 'logDirs' : tierTo && 'tierTo'
   if (name === '') return

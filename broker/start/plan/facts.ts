@@ -110,7 +110,3 @@ export function cameFromBucket(
   if (segments.some(({ reason }) => reason === leftBucketReason)) return 'yes'
   return segments[0]?.index === 0 ? 'no' : 'unknown'
 }
-
-export function objectCheckOf(bucket: BucketFacts | undefined): ObjectCheck {
-  return bucket === undefined || 'error' in bucket ? { kind: 'pending' } : bucket.objects
-}

@@ -6,7 +6,6 @@ import { settingsTable } from '../../applications/settings.ts'
 import { flagName, type SettingName } from '../../config/settings.ts'
 import { describeLoss } from '../../engine/check-store.ts'
 import type { PlannedStart } from './describe-plan.ts'
-import { objectCheckOf } from './facts.ts'
 
 export interface FlagEffect {
   readonly setting: SettingName
@@ -107,7 +106,7 @@ function explainOffsetJump(start: PlannedStart): Effect {
 }
 
 function explainAcceptLoss(start: PlannedStart): Effect {
-  const objects = objectCheckOf(start.bucket)
+  const { objects } = start
   if (objects.kind === 'accepted') return ['applies', `gives up ${describeLoss(objects.loss)}`]
   if (objects.kind === 'complete') return none('no objects are missing')
   return explainNoRecovery(start) ?? ['conditional', 'has no effect unless the log has that loss']
@@ -136,7 +135,7 @@ function explainLostLogDirs({ settings, directory }: PlannedStart): Effect {
   if (directory === undefined) return none('the log is in memory')
   const ids = settings.lostLogDirs.filter(id => !directory.lostLogDirs.includes(id))
   return ids.length > 0
-    ? ['applies', `gives up the records in ${ids.join(', ')}`]
+    ? ['applies', `gives up what is stored in ${ids.join(', ')}`]
     : none('an earlier start has recorded that loss')
 }
 

@@ -40,7 +40,8 @@ export async function makePlan(
   if (plan.kind === 'reject') throw plan.error
   const usesLogDirs = settings.storage === '' || plan.kind === 'moveToBucket'
   if (directory !== undefined && usesLogDirs) await checkLogDirs(request, directory)
-  return { ...request, plan, directory, bucket }
+  const objects = bucket && 'objects' in bucket ? bucket.objects : ({ kind: 'pending' } as const)
+  return { ...request, plan, directory, bucket, objects }
 }
 
 /** The backends reject each write, and have no disk cache. */

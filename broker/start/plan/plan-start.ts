@@ -145,19 +145,15 @@ function choosePlan(
 function planStandalone(directory: DirectoryFacts): StartPlan {
   const { content } = directory
   requireOwner(directory, noCluster)
-  switch (content.kind) {
-    case 'empty':
-      requireNoRecords(directory)
-      return { kind: 'create', site: 'directory' }
-    case 'log':
-      return content.chain.location === undefined
-        ? { kind: 'resume', site: 'directory', chain: content.chain }
-        : { kind: 'finishLeaving', chain: content.chain }
-    case 'expected':
-      throw unfinishedHandoverError(directory)
-    case 'left':
-      throw new LogElsewhereError(content.notice)
+  if (content.kind === 'left') throw new LogElsewhereError(content.notice)
+  if (content.kind === 'expected') throw unfinishedHandoverError(directory)
+  if (content.kind === 'empty') {
+    requireNoRecords(directory)
+    return { kind: 'create', site: 'directory' }
   }
+  const { chain } = content
+  if (chain.location !== undefined) return { kind: 'finishLeaving', chain }
+  return { kind: 'resume', site: 'directory', chain }
 }
 
 /** `node` and `peers` name a cluster. Its chain is known only once the node has reached the others. */

@@ -139,6 +139,8 @@ describe('at startup', () => {
   it('treats loglets without a chain as damage, not as a new log', async () => {
     await withRecords()
     rmSync(pathOf('data/metastore'), { recursive: true })
+    expect((await failureOf(start(['a', 'b']))).message).toContain('a state but no chain')
+    rmSync(pathOf('data/state'), { recursive: true })
     expect((await failureOf(start(['a', 'b']))).message).toContain('2 loglets but no chain')
   })
 })

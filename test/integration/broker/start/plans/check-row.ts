@@ -19,7 +19,7 @@ export interface Outcome {
   readonly lines: readonly Readonly<Record<string, unknown>>[]
 }
 
-const silent = { info: () => {}, warn: () => {}, error: () => {} }
+export const silent = { info: () => {}, warn: () => {}, error: () => {} }
 const recoveryFlags =
   'fromStorage promote readOnly assumeLoss offsetJump acceptLoss removeMirror lostLogDirs'.split(
     ' ',
@@ -36,8 +36,9 @@ export async function tryStart(options: StartBrokerOptions, start = startBroker)
   if (running instanceof Error) return { error: running, lines }
   try {
     const end = running.broker.topicByName('t')?.partitions[0]?.next
-    if (!options.readOnly)
+    if (!options.readOnly) {
       await withClient(running, client => client.producer().send('other', { value: 'x' }))
+    }
     return { records: end === undefined ? [] : await readAll(running), end, lines }
   } finally {
     await running.close()
@@ -59,6 +60,9 @@ export async function checkRow(world: World, row: Row): Promise<Outcome> {
   const { error, records, lines } = outcome
   const result = error?.code ?? lines.find(line => 'plan' in line)?.['plan']
   check('prediction', predicted instanceof Error ? predicted.code : predicted.plan, result)
+  if (predicted instanceof Error) {
+    check('id of the loss', predicted.details['loss'], error?.details['loss'])
+  }
   if (typeof expected === 'string') {
     const codes =
       expected === 'fenced'

@@ -7,8 +7,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import type { StartBrokerOptions } from '../../../../../broker/index.ts'
+import { dryRun } from '../../../../../broker/start/dry-run.ts'
 import { rootDirectory } from '../../../../repo/sources.ts'
-import { checkRow, tryStart } from './check-row.ts'
+import { checkRow, silent, tryStart } from './check-row.ts'
 import { type DirectoryImage, digestImage, saveImage } from './images.ts'
 import { nameOf, type Row } from './oracle.ts'
 import { type Objects, World } from './world.ts'
@@ -79,10 +80,27 @@ it.each([
   expect(states.length).toBeGreaterThan(5)
   for (const [index, state] of states.entries()) {
     world.load(...state)
+    const { plan } = await dryRun(options, 'broker', silent)
     const found = await tryStart(options)
+    expect.soft(found.lines, `crash ${index}`).toContainEqual({ plan })
     expect
       .soft(found.error?.message ?? [found.records, found.end], `crash ${index}`)
       .toEqual([records, end])
   }
   console.info(`${nameOf(row)}: ${states.length} crash states`)
+})
+
+it('a start without the flag never hides the log of an interrupted failback', async () => {
+  const row: Row = { mode: 'fromStorage', directory: 'absent', bucket: 'log', extra: 'none' }
+  const world = await World.create()
+  world.restore(row)
+  const results = new Set<unknown>()
+  for (const [image, objects] of await recordCrashStates(world, world.optionsOf(row))) {
+    if (!objects.get('log/metastore')?.includes('"left"')) continue
+    world.load(image, objects)
+    const { error, lines, records } = await tryStart(world.optionsOf({ ...row, mode: 'plain' }))
+    results.add(error?.code ?? `${String(lines[0]?.['plan'])} ${records?.join()}`)
+  }
+  results.delete('resume b')
+  expect([...results]).toEqual(['DATA_DIR_FOREIGN', 'finishLeaving b'])
 })

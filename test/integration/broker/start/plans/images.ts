@@ -80,8 +80,9 @@ export function restoreImage(data: string, image: DirectoryImage): void {
 /** Images with equal contents have equal digests. */
 export function digestImage(image: DirectoryImage): string {
   const hash = createHash('sha1')
-  for (const [name, entry] of image)
+  for (const [name, entry] of image) {
     hash.update(name).update(entry.kind === 'file' ? entry.bytes : '')
+  }
   return hash.digest('hex')
 }
 
@@ -95,7 +96,8 @@ export function listModifications(data: string): readonly string[] {
 
 function trimZeros(bytes: Buffer): Buffer {
   let end = bytes.length
-  while (end >= zeros.length && zeros.equals(bytes.subarray(end - zeros.length, end)))
+  while (end >= zeros.length && zeros.equals(bytes.subarray(end - zeros.length, end))) {
     end -= zeros.length
+  }
   return Buffer.from(bytes.subarray(0, end))
 }

@@ -102,12 +102,14 @@ export function expectedOf(row: Row): Expected {
 
 function withOwnLog({ directory, bucket, mode }: Row, records: readonly string[]): Expected {
   if (mode === 'node') return { plan: 'importLog', records }
-  if (mode === 'storage') return bucket === 'empty' ? { plan: 'moveToBucket', records } : 'rejected'
+  const isUnused = bucket === 'empty' && directory !== 'primary' && directory !== 'remirrored'
+  if (mode === 'storage') return isUnused ? { plan: 'moveToBucket', records } : 'rejected'
   if (mode === 'promote' || mode === 'readOnly') return 'rejected'
   const resumed = { plan: 'resume', records }
   if (mode === 'plain') return directory === 'primary' && bucket !== 'mirror' ? 'fenced' : resumed
-  if (directory === 'primary')
+  if (directory === 'primary') {
     return bucket === 'mirror' && mode === 'fromStorage' ? resumed : 'rejected'
+  }
   if (directory !== 'failedBack' && directory !== 'remirrored') return 'rejected'
   if (['log', 'copy', 'promoted', 'incomplete'].includes(bucket)) return 'rejected'
   return directory === 'remirrored' && ['left', 'retired'].includes(bucket) ? 'fenced' : resumed
@@ -123,8 +125,9 @@ function withoutOwnLog({ directory, bucket, mode }: Row): Expected {
   if (isItsCache && (mode === 'storage' || mode === 'promote')) return serve('resume')
   if (directory !== 'absent') return 'rejected'
   if (mode === 'node') return { plan: 'join', records: [] }
-  if (mode === 'plain' || (mode === 'storage' && bucket === 'empty'))
+  if (mode === 'plain' || (mode === 'storage' && bucket === 'empty')) {
     return { plan: 'create', records: [] }
+  }
   if (mode === 'readOnly') return serve('drill')
   const plans: Record<typeof mode, Partial<Record<BucketName, string>>> = {
     storage: { log: 'resume', promoted: 'resume', copy: 'detachCopy' },

@@ -19,7 +19,12 @@ it.each(['0.15.0', '0.16.0'] as const)(
       readonly startBroker: typeof startBroker
     }
     const world = await World.create(release.startBroker)
-    for (const row of rows.filter(({ extra }) => extra === 'leftovers')) {
+    // Release 0.15.0 has no `offsetJump`, and its mirrors are not promoted with one.
+    const extraOf = ({ directory, bucket }: Row): Row['extra'] =>
+      version === '0.15.0' && directory === 'absent' && ['mirror', 'reused'].includes(bucket)
+        ? 'none'
+        : 'leftovers'
+    for (const row of rows.filter(each => each.extra === extraOf(each))) {
       const { records } = await checkRow(world, row)
       if (records === undefined && ignoredFromStorage(row)) continue
       world.restore(row)

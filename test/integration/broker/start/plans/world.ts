@@ -91,7 +91,10 @@ export class World {
     await this.run('storage', 'absent', 'empty', broker => send(broker, 'b'))
     this.save('cache', 'log')
     this.saveKeys('noMetastore', key => key !== 'log/metastore')
-    this.saveKeys('incomplete', key => !/^log\/000000-.*\/b\//.test(key))
+    const firstBlock = [...this.brokers.s3.objects.keys()].find(key =>
+      /^log\/000000-.*\/b\//.test(key),
+    )
+    this.saveKeys('incomplete', key => key !== firstBlock)
     await this.run('readOnly', 'absent', 'log')
     this.save('drill')
     this.restore({ directory: 'absent', bucket: 'empty' })
