@@ -1,34 +1,15 @@
-// The steps of open-core.ts that differ between the ways in which a broker starts, and their two usual forms.
+// How a standalone broker and a cluster node open their log and state. executors.ts adds the steps of each plan.
 
-import type { Chain } from '../../loglets/chain.ts'
-import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
-import type { OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
-import type { ClusterNodeOptions } from '../cluster/cluster-node.ts'
 import type { ClusterConfig } from '../cluster/cluster-settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import type { Core, CoreOptions } from './open-core.ts'
-import { type OpenLog, type OpenLogOptions, openLog } from './open-log.ts'
-import type { ObjectCheck } from './plan/facts.ts'
-
-export interface CoreSteps extends Pick<ClusterNodeOptions, 'onLogMoved'> {
-  /** The cluster node to start. A standalone or read-only broker has none. */
-  readonly config?: ClusterConfig | undefined
-  /** The chain of the standalone log that the node imports. */
-  readonly imported?: Chain | undefined
-  /** What the plan has found, if no step has changed the log since. */
-  readonly objects?: ObjectCheck
-  readonly openLog: (options: OpenLogOptions, backends: OpenBackends) => Promise<OpenLog>
-  readonly beforeBroker?: (log: VirtualLog, options: CoreOptions) => Promise<void>
-  readonly openBroker: (options: BrokerOptions, logger: BrokerLogger) => Promise<Broker>
-  /** It runs before clients are served. */
-  readonly finish?: (core: Core, options: CoreOptions) => Promise<void>
-}
+import type { CoreSteps } from './open-core.ts'
+import { openLog } from './open-log.ts'
 
 const stateRetryMs = 500
 

@@ -26,7 +26,7 @@ import { openDetachedMetaStore, rejectCopyWithMetaStore } from '../cluster/metas
 import { ownChainOf } from '../cluster/standalone-log.ts'
 import type { Settings } from '../config/settings.ts'
 import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
-import { type CoreSteps, nodeSteps, standaloneSteps } from './core-steps.ts'
+import { nodeSteps, standaloneSteps } from './core-steps.ts'
 import {
   awaitLevel,
   moveSegments,
@@ -34,7 +34,7 @@ import {
   withoutLocalSegments,
 } from './move-segments.ts'
 import { convertToCache, type OldDeployment, oldSettings } from './old-deployment.ts'
-import { type Core, openCore } from './open-core.ts'
+import { type Core, type CoreSteps, openCore } from './open-core.ts'
 import { ResourceStack } from './resource-stack.ts'
 
 const followTimeoutMs = 10_000

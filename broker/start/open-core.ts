@@ -2,16 +2,19 @@
 
 import { randomInt } from 'node:crypto'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
+import type { Chain } from '../../loglets/chain.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { redactSpec } from '../../loglets/spec.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { abortable } from '../../wire/async/abortable.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { applications as registered } from '../applications/index.ts'
 import type { LogletModules } from '../backends/loglet-modules.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
-import { ClusterNode, checkpointsDir } from '../cluster/cluster-node.ts'
+import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
+import type { ClusterConfig } from '../cluster/cluster-settings.ts'
 import { serveCordon } from '../cluster/cordon.ts'
 import { metaStoreKindOf, openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import { machinePorts } from '../cluster/node-ports.ts'
@@ -35,14 +38,29 @@ import { LogStats } from '../metrics/log-stats.ts'
 import { type AdminToken, reconcileNewToken } from '../security/admin-token.ts'
 import { MemoryStore } from '../state/store/memory-store.ts'
 import type { StateStore } from '../state/store/store.ts'
-import type { CoreSteps } from './core-steps.ts'
 import { createLogObserver, type LogObserver } from './log-observer.ts'
 import type { OpenLog, OpenLogOptions } from './open-log.ts'
 import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
 import { hasState, openStore, shrinkStoreIfFull, statePosition } from './open-store.ts'
+import type { ObjectCheck } from './plan/facts.ts'
 import { describeOtherMirror } from './plan/flag-effects.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import type { ResourceStack } from './resource-stack.ts'
+
+/** What differs between the ways in which a broker starts. */
+export interface CoreSteps extends Pick<ClusterNodeOptions, 'onLogMoved'> {
+  /** The cluster node to start. A standalone or read-only broker has none. */
+  readonly config?: ClusterConfig | undefined
+  /** The chain of the standalone log that the node imports. */
+  readonly imported?: Chain | undefined
+  /** What the plan has found, if no step has changed the log since. */
+  readonly objects?: ObjectCheck
+  readonly openLog: (options: OpenLogOptions, backends: OpenBackends) => Promise<OpenLog>
+  readonly beforeBroker?: (log: VirtualLog, options: CoreOptions) => Promise<void>
+  readonly openBroker: (options: BrokerOptions, logger: BrokerLogger) => Promise<Broker>
+  /** It runs before clients are served. */
+  readonly finish?: (core: Core, options: CoreOptions) => Promise<void>
+}
 
 export interface CoreOptions {
   readonly settings: Settings

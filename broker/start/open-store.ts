@@ -41,11 +41,13 @@ export async function peekStatePosition(path: string): Promise<number> {
   if (!existsSync(file)) return localStatePosition(undefined, checkpoints)
   const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
   const copy = await mkdtemp(join(tmpdir(), 'logloom-state-'))
+  let store: StateStore | undefined
   try {
     await copyFile(file, join(copy, 'data.mdb'), constants.COPYFILE_FICLONE)
-    const store = await openLmdbStore(copy)
-    return await localStatePosition(store, checkpoints).finally(() => store.close())
+    store = await openLmdbStore(copy)
+    return await localStatePosition(store, checkpoints)
   } finally {
+    await store?.close()
     await rm(copy, { recursive: true })
   }
 }

@@ -5,9 +5,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { LogloomError } from '../../wire/errors.ts'
 import { type DataDirectory, type OpenOptions, openDataDirectory } from '../host/data-directory.ts'
 import { findLockConflict } from '../host/directory-lock.ts'
-import type { PlannedStart } from './plan/describe-plan.ts'
 import type { DirectoryFacts } from './plan/facts.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'
+import type { PlannedStart } from './plan/plan-start.ts'
 
 /** Another process has used the directory since it was inspected, so the start must be planned again. */
 export class DirectoryChangedError extends LogloomError {

@@ -23,8 +23,9 @@ import { readFormerBucket } from './continue-locally.ts'
 import { type Executor, executorOf } from './executors.ts'
 import { openCore } from './open-core.ts'
 import { createGateway } from './open-gateway.ts'
-import { describePlan, logPlan, type PlannedStart, warnOfNoEffect } from './plan/describe-plan.ts'
+import { describePlan, logPlan, warnOfNoEffect } from './plan/describe-plan.ts'
 import { makePlan } from './plan/make-plan.ts'
+import type { PlannedStart } from './plan/plan-start.ts'
 import {
   DirectoryChangedError,
   openPlannedDirectory,

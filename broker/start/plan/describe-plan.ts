@@ -4,17 +4,8 @@ import { redactSpec } from '../../../loglets/spec.ts'
 import { flagName, type SettingName } from '../../config/settings.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { describePromotionOutcome } from '../promote.ts'
-import type { BucketFacts, DirectoryFacts, ObjectCheck, StartRequest } from './facts.ts'
 import { explainFlags, type FlagEffect } from './flag-effects.ts'
-import type { PlannedPromotion, StartPlan } from './plan-start.ts'
-
-/** A plan, with all that it was made from. */
-export interface PlannedStart extends StartRequest {
-  readonly plan: StartPlan
-  readonly directory: DirectoryFacts | undefined
-  readonly bucket: BucketFacts | undefined
-  readonly objects: ObjectCheck
-}
+import type { PlannedPromotion, PlannedStart, StartPlan } from './plan-start.ts'
 
 export interface PlanDescription {
   readonly plan: StartPlan['kind']

@@ -9,7 +9,7 @@ import type { Loss } from '../../../loglets/virtual-log/accept-loss.ts'
 import type { ClusterConfig, Role } from '../../cluster/cluster-settings.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { ClusterFile } from '../../host/cluster-file.ts'
-import type { SecretFile } from '../../security/secret-files.ts'
+import type { SecretFile } from '../secret-files.ts'
 
 export interface StartRequest {
   /** They still include those that locate a log before its move to a bucket. */

@@ -5,7 +5,7 @@ import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { settingsTable } from '../../applications/settings.ts'
 import { flagName, type SettingName } from '../../config/settings.ts'
 import { describeLoss } from '../../engine/check-store.ts'
-import type { PlannedStart } from './describe-plan.ts'
+import type { PlannedStart } from './plan-start.ts'
 
 export interface FlagEffect {
   readonly setting: SettingName

@@ -12,9 +12,9 @@ import { readOwner } from '../../host/data-directory.ts'
 import { DirectoryOrigin } from '../../host/directory-origin.ts'
 import { readRecords } from '../../host/log-dir-files.ts'
 import { absolutePath, unwritable } from '../../host/make-directory.ts'
-import { compareSecretFiles } from '../../security/secret-files.ts'
 import { readFormerBucket } from '../continue-locally.ts'
 import { hasState } from '../open-store.ts'
+import { compareSecretFiles } from '../secret-files.ts'
 import { type DirectoryFacts, decodeContent } from './facts.ts'
 
 /** @throws DATA_DIR_NEWER, DATA_DIR_FOREIGN, DATA_DIR_UNWRITABLE, {MetaStoreCorruptError}, {ChainInvalidError} */

@@ -13,10 +13,9 @@ import {
 import { DirectoryOrigin } from '../../host/directory-origin.ts'
 import { checkPaths, readRecords } from '../../host/log-dir-files.ts'
 import { planLogDirs } from '../../host/log-dir-plan.ts'
-import type { PlannedStart } from './describe-plan.ts'
 import type { DirectoryFacts, StartRequest } from './facts.ts'
 import { type InspectBucketOptions, inspectBucket } from './inspect-bucket.ts'
-import { planStart } from './plan-start.ts'
+import { type PlannedStart, planStart } from './plan-start.ts'
 
 /** What each set of backends in one start is opened with. */
 export type BackendAccess = Pick<OpenBackendsOptions, 'logger' | 'custom' | 'aws'>

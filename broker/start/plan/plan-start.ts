@@ -44,6 +44,7 @@ import {
   type BucketFacts,
   type DirectoryFacts,
   findOwnChain,
+  type ObjectCheck,
   type ReadableBucket,
   type StartRequest,
 } from './facts.ts'
@@ -87,6 +88,14 @@ export interface PlannedPromotion {
   readonly of: 'mirror' | 'copy'
   /** Why offsets jump; undefined if they continue without a gap. */
   readonly loss: LossReason | undefined
+}
+
+/** A plan, with all that it was made from. */
+export interface PlannedStart extends StartRequest {
+  readonly plan: StartPlan
+  readonly directory: DirectoryFacts | undefined
+  readonly bucket: BucketFacts | undefined
+  readonly objects: ObjectCheck
 }
 
 export interface Rejection {

@@ -88,7 +88,11 @@ export class World {
   }
 
   private async makeBucketLogs(): Promise<void> {
-    await this.run('storage', 'absent', 'empty', broker => send(broker, 'b'))
+    await this.run('storage', 'absent', 'empty', async running => {
+      await send(running, 'b')
+      // Without a checkpoint, a missing block near the tail looks like a crash.
+      await running.broker.storeCheckpoint()
+    })
     this.save('cache', 'log')
     this.saveKeys('noMetastore', key => key !== 'log/metastore')
     const firstBlock = [...this.brokers.s3.objects.keys()].find(key =>

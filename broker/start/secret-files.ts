@@ -6,7 +6,7 @@ import { join, relative, resolve } from 'node:path'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { readOptional } from '../host/small-files.ts'
-import { secretFile } from './secret-file.ts'
+import { secretFile } from '../security/secret-file.ts'
 
 const tokenSecrets = [
   ['adminTokenFile', 'admin.token', 'the admin token'],
