@@ -8,7 +8,8 @@ import type { LogletRegistry } from '../../loglets/registry.ts'
 import { LogloomError } from '../../wire/errors.ts'
 
 const proveVerb = 'engine.prove'
-const proveTimeoutMs = 10_000
+/** Longer than the serial requests of a probe, each of which has its own timeout. */
+const proveTimeoutMs = 45_000
 
 /** Serves check requests from other brokers. Returns a function that stops serving them. */
 export function serveBackendChecks(net: Net, registry: Pick<LogletRegistry, 'prove'>): () => void {

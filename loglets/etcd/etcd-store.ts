@@ -71,11 +71,13 @@ export function openEtcdStore(options: EtcdOptions): EtcdStore {
       }
     },
 
-    probe() {
+    async probe() {
       const message = `etcd ${hosts.join(', ')}: no response within ${probeTimeoutMs} ms`
       const timedOut = new StoreError('unreachable', 'refused', message)
-      return withAbortTimeout(options.clock, probeTimeoutMs, timedOut, async signal => {
-        await client.verifyCluster(signal)
+      await withAbortTimeout(options.clock, probeTimeoutMs, timedOut, signal =>
+        client.verifyCluster(signal),
+      )
+      await withAbortTimeout(options.clock, probeTimeoutMs, timedOut, async signal => {
         // Write a full block under a condition that never holds (revision 1 is the empty cluster). etcd still checks
         // the request size, the quota and the permissions.
         const key = objectKey(path, 'proof')

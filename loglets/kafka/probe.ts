@@ -7,26 +7,26 @@ import { deleteTopic, validateTopic } from './admin.ts'
 import type { KafkaCluster, Metadata } from './cluster.ts'
 import { aclRemedy, KafkaError, permanentError } from './errors.ts'
 
-/** Below the timeout of the request that asks another broker to run this check. */
+/** For each step, so that a distant cluster passes. */
 const probeTimeoutMs = 8000
 
 /** The bits of Kafka's AclOperation. */
 const operations = { Read: 3, Write: 4, Delete: 6, Describe: 8, DescribeConfigs: 10 }
 
 /** `topic` is an unused name with the prefix. @throws {KafkaError} with the remedy */
-export function probe(cluster: KafkaCluster, topic: string): Promise<void> {
+export async function probe(cluster: KafkaCluster, topic: string): Promise<void> {
   const timeout = new KafkaError(
     `${cluster.name} did not respond within ${probeTimeoutMs} ms: ` +
       'start Kafka, or make all its advertised listeners reachable from this broker',
   )
-  return withAbortTimeout(cluster.clock, probeTimeoutMs, timeout, async signal => {
-    const { brokers } = await abortable(cluster.metadata([]), signal)
-    await abortable(checkListeners(cluster, brokers), signal)
-    await cluster.retry(() => checkAcls(cluster, topic), { signal })
-    await cluster.retry(() => validateTopic(cluster, topic), { signal })
-    // The topic does not exist. If Kafka deletes no topics, old checkpoints and segments would fill its disks.
-    await cluster.retry(() => deleteTopic(cluster, topic), { signal })
-  })
+  const step = <T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> =>
+    withAbortTimeout(cluster.clock, probeTimeoutMs, timeout, work)
+  const { brokers } = await step(signal => abortable(cluster.metadata([]), signal))
+  await step(signal => abortable(checkListeners(cluster, brokers), signal))
+  await step(signal => cluster.retry(() => checkAcls(cluster, topic), { signal }))
+  await step(signal => cluster.retry(() => validateTopic(cluster, topic), { signal }))
+  // The topic does not exist. If Kafka deletes no topics, old checkpoints and segments would fill its disks.
+  await step(signal => cluster.retry(() => deleteTopic(cluster, topic), { signal }))
 }
 
 /** Tolerates as many unreachable nodes as a partition does: Kafka lists a dead node for several seconds. */

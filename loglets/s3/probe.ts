@@ -5,7 +5,7 @@ import { withAbortTimeout } from '../../wire/async/abortable.ts'
 import type { BlockStore } from '../block/block-store.ts'
 import type { S3Client, S3Options, S3RetryOptions } from './s3-client.ts'
 
-/** For the whole probe. */
+/** For each request, so that a distant store passes. */
 const probeTimeoutMs = 5000
 /** How long a failed request is retried. */
 const retryTimeoutMs = 1000
@@ -27,31 +27,37 @@ export async function probeStore(
   const check = (holds: boolean, problem: string): void => {
     if (!holds) throw client.error('unsupported', 'refused', `${problem}: use another store`)
   }
-  await withAbortTimeout(clock, probeTimeoutMs, timedOut, async signal => {
-    // A log has objects with and without its storage class, and a bucket policy may deny either.
-    const store = storeWith({ signal, retryTimeoutMs, isProbe: true }, true)
-    const rewriter = storeWith({ signal, retryTimeoutMs: rewriteRetryMs, isProbe: true }, false)
-    try {
-      check(await store.create(key, [first]), 'it rejects the creation of a new object')
-      check(
-        !(await rewriter.create(key, [second])),
-        'it ignores If-None-Match, so writers would overwrite each other',
-      )
-      const read = await store.get(key, { from: 1, to: 3 })
-      check(read !== undefined, 'it does not find an object that was just written')
-      check(Buffer.from(read ?? []).equals(first.subarray(1, 3)), 'it returns the wrong byte range')
-      check((await store.list(key, { limit: 1 }))[0] === key, 'it does not list new objects')
-      check(
-        (await store.list(key, { after: key, limit: 1 })).length === 0,
-        'it ignores start-after',
-      )
-      await store.remove([key])
-      check((await store.get(key)) === undefined, 'it still returns a deleted object')
-    } catch (error) {
-      await store.remove([key]).catch(() => {})
-      throw error
-    }
-  })
+  // A log has objects with and without its storage class, and a bucket policy may deny either.
+  const send = <T>(request: (store: BlockStore) => Promise<T>, isRewrite = false): Promise<T> =>
+    withAbortTimeout(clock, probeTimeoutMs, timedOut, signal => {
+      const retry = {
+        signal,
+        retryTimeoutMs: isRewrite ? rewriteRetryMs : retryTimeoutMs,
+        isProbe: true,
+      }
+      return request(storeWith(retry, !isRewrite))
+    })
+  try {
+    check(
+      await send(store => store.create(key, [first])),
+      'it rejects the creation of a new object',
+    )
+    const isReplaced = await send(store => store.create(key, [second]), true)
+    check(!isReplaced, 'it ignores If-None-Match, so writers would overwrite each other')
+    const read = await send(store => store.get(key, { from: 1, to: 3 }))
+    check(read !== undefined, 'it does not find an object that was just written')
+    check(Buffer.from(read ?? []).equals(first.subarray(1, 3)), 'it returns the wrong byte range')
+    const [listed] = await send(store => store.list(key, { limit: 1 }))
+    check(listed === key, 'it does not list new objects')
+    const later = await send(store => store.list(key, { after: key, limit: 1 }))
+    check(later.length === 0, 'it ignores start-after')
+    await send(store => store.remove([key]))
+    check((await send(store => store.get(key))) === undefined, 'it still returns a deleted object')
+  } catch (error) {
+    // The first error says what is wrong with the store.
+    if (error !== timedOut) await Promise.allSettled([send(store => store.remove([key]))])
+    throw error
+  }
   if (client.skewMs === 0) return
   const skew = `${Math.round(client.skewMs / 60_000)} minutes`
   const problem = `this machine's clock differs from the store's by ${skew}: correct it`

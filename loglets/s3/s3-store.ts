@@ -11,7 +11,7 @@ import { escapeXml, isDocument, textOf, textsOf } from './xml.ts'
 export type S3Store = BlockStore & {
   /**
    * Checks that the store can hold a log: creates an object, verifies that a second create fails, then reads, lists and
-   * deletes it. Takes at most five seconds.
+   * deletes it. Each request may take five seconds.
    * @throws {StoreError} that says what is missing
    */
   probe(): Promise<void>

@@ -4,7 +4,10 @@ import { isRejection } from './errors.ts'
 import { noData, type ZooKeeper } from './zookeeper.ts'
 
 /** `path` begins with a slash. @throws {ZooKeeperError} */
-export async function makePath(zookeeper: ZooKeeper, path: string): Promise<void> {
+export async function makePath(
+  zookeeper: Pick<ZooKeeper, 'exists' | 'multi'>,
+  path: string,
+): Promise<void> {
   const ends = [...path.matchAll(/\/|$/g)].map(({ index }) => index).slice(1)
   const paths = ends.map(end => path.slice(0, end))
   // Search upwards from the leaf, because the session may lack permissions on ancestors such as the root.

@@ -78,8 +78,12 @@ export class ZooKeeperLogletProvider implements LogletProvider {
       )
     }
     try {
-      const checked = checkPermissions(zookeeper, pathOf(address), random.hex(8))
-      await withTimeout(clock, probeTimeoutMs, checked, timeOut)
+      // Each request has its own timeout, so that a distant ensemble passes.
+      const timed: Pick<ZooKeeper, 'exists' | 'multi'> = {
+        exists: (...args) => withTimeout(clock, probeTimeoutMs, zookeeper.exists(...args), timeOut),
+        multi: (...args) => withTimeout(clock, probeTimeoutMs, zookeeper.multi(...args), timeOut),
+      }
+      await checkPermissions(timed, pathOf(address), random.hex(8))
     } catch (error) {
       throw toLogletError({ name: nameOf(address), credentialsSource }, error)
     } finally {
@@ -178,7 +182,11 @@ export class ZooKeeperLogletProvider implements LogletProvider {
 }
 
 /** Checks permissions by creating the path, then creating, updating and deleting a child in one transaction. */
-async function checkPermissions(zookeeper: ZooKeeper, path: string, nonce: string): Promise<void> {
+async function checkPermissions(
+  zookeeper: Pick<ZooKeeper, 'exists' | 'multi'>,
+  path: string,
+  nonce: string,
+): Promise<void> {
   await makePath(zookeeper, path)
   const probe = `${path}/proof-${nonce}`
   await zookeeper.multi([
