@@ -97,8 +97,12 @@ export async function resumeRemovals(
   graceMs: number,
   closing: AbortSignal,
 ): Promise<void> {
-  for (const key of await store.list(pendingPrefix, { limit: listPageSize }))
-    await removeLoglet(store, key.slice(pendingPrefix.length), clock, graceMs, closing)
+  for (const key of await store.list(pendingPrefix, { limit: listPageSize })) {
+    const id = key.slice(pendingPrefix.length)
+    // Another log may have this folder as its prefix.
+    if (id.includes('/') || id === 'metastore') continue
+    await removeLoglet(store, id, clock, graceMs, closing)
+  }
 }
 
 async function removeAll(store: BlockStore, prefix: string, except?: string): Promise<void> {
