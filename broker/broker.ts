@@ -226,6 +226,10 @@ export class Broker extends StateView implements BrokerCore {
     return this.admin.changeMirror(change)
   }
 
+  retirePrefix(spec: string, verify?: () => Promise<VerifyResult>): Promise<number> {
+    return this.admin.retirePrefix(spec, verify)
+  }
+
   describeLoglet(spec: string, placement?: readonly string[]): SpecProperties {
     return this.admin.describeLoglet(spec, placement)
   }

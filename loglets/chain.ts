@@ -118,6 +118,8 @@ export interface MirrorSource {
   readonly previous?: Required<Pick<Chain, 'segments' | 'checkpoints'>>
   /** Its log has begun a timeline, so a promotion can choose how far offsets jump. */
   readonly hasTimelines?: true
+  /** Present if the primary runs on copied data directories: the copies that may write to this mirror. */
+  readonly directoryCopyIds?: readonly string[]
   /** A promotion has begun. */
   readonly isFenced?: true
   /** Set by a promotion that falls back to `previous`: the primary's log was at least this long. */

@@ -20,6 +20,20 @@ export interface MirrorConfig {
   readonly isRestored?: true
   /** Why nothing is shipped until the mirror is removed. */
   readonly failure?: 'promoted' | 'diverged'
+  readonly damage?: MirrorDamage
+}
+
+/** The last loss of the mirror's objects. It stays after the repair, until an operator dismisses it. */
+export interface MirrorDamage {
+  /** Names the first missing object. */
+  readonly detail: string
+  /** Wall clock, ms since 1970. */
+  readonly foundAt: number
+  /** The number of losses, including this one. */
+  readonly count: number
+  /** The mirror had reached this position. */
+  readonly tail: number
+  readonly isRepaired?: true
 }
 
 /** In the primary's chain, until the mirror has recorded that acks no longer wait for it (mirror/primary-chain.ts). */
@@ -35,6 +49,13 @@ export interface Promotion {
   readonly position: Lsn
   /** Whether it had all acknowledged writes. Then no gap follows `position`, unless release 0.15.0 promoted it. */
   readonly wasSynchronous: boolean
+}
+
+/** Whether the mirror lacks objects, so that a promotion may fail. */
+export function isDamaged(
+  config: MirrorConfig,
+): config is MirrorConfig & { readonly damage: MirrorDamage } {
+  return config.damage !== undefined && config.damage.isRepaired !== true
 }
 
 export function isMirrorConfig(value: Partial<MirrorConfig> | null): boolean {

@@ -19,6 +19,8 @@ export interface ObjectStoreBackendOptions<T>
     'kind' | 'parse' | 'properties' | 'flushMsOf' | 'writesHeads' | 'splitter'
   > {
   readonly policy: StorePolicy
+  /** Whether a copied data directory may write there nevertheless. */
+  readonly isOwn?: (address: T) => boolean
   /** The store's name in operator-facing messages. */
   readonly nameOf: (address: T) => string
   readonly open: (address: T) => ProbeableStore
@@ -29,6 +31,7 @@ export interface ObjectStoreBackendOptions<T>
 export function objectStoreBackend<T>({
   kind,
   policy,
+  isOwn,
   nameOf,
   open,
   cached = (_, store) => store,
@@ -46,9 +49,10 @@ export function objectStoreBackend<T>({
           const name = nameOf(address)
           const monitor = new BackendMonitor(name, nodeClock)
           monitors.set(name, monitor)
+          const isReadOnly = (): boolean => policy.isReadOnly() && isOwn?.(address) !== true
           return cached(
             address,
-            withStorePolicy(withFence(monitoredStore(open(address), monitor), policy), policy),
+            withStorePolicy(withFence(monitoredStore(open(address), monitor), policy), isReadOnly),
           )
         },
         probe: async address => {
@@ -69,7 +73,7 @@ export function objectStoreBackend<T>({
 }
 
 /** Blocks writes from a copied data directory. Even readers write: they store index pages and resume removals. */
-function withStorePolicy(store: ProbeableStore, { isReadOnly }: StorePolicy): ProbeableStore {
+function withStorePolicy(store: ProbeableStore, isReadOnly: () => boolean): ProbeableStore {
   const write = <R>(work: () => Promise<R>): Promise<R> =>
     isReadOnly()
       ? Promise.reject(new StoreError('denied', 'refused', 'this data directory is a copy'))

@@ -27,7 +27,7 @@ export interface BackendUnresponsiveTime {
   readonly ms: number
 }
 
-export interface OpenBackends extends Pick<S3Backend, 'quotaStore'> {
+export interface OpenBackends extends Pick<S3Backend, 'buckets' | 'quotaStore'> {
   readonly registers: readonly MetaStoreProvider[]
   /** Called once. With `sequencing`, one broker writes on behalf of the cluster if the backend benefits from that. */
   createLogletProviders(sequencing: Sequencing | undefined): readonly LogletProvider[]
@@ -96,6 +96,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
         ms: Math.max(0, ...backend.monitors().map(({ unresponsiveMs }) => unresponsiveMs)),
       })),
     s3Stats: s3.stats,
+    buckets: s3.buckets,
     quotaStore: s3.quotaStore,
     close: async () => {
       await Promise.all(builtIn.map(backend => backend.close()))

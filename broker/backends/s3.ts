@@ -20,6 +20,7 @@ import type { S3Options } from '../../loglets/s3/s3-client.ts'
 import { S3MetaStore } from '../../loglets/s3/s3-metastore.ts'
 import { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import { openS3Store } from '../../loglets/s3/s3-store.ts'
+import type { Buckets } from '../engine/broker-options.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { splitByPartition } from '../state/entry/entry-pieces.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
@@ -40,6 +41,7 @@ const cacheDir = 'cache'
 
 export interface S3Backend extends Backend {
   readonly stats: S3Stats
+  readonly buckets: Buckets
   /** The store of a spec, if it is a writable bucket that can have a quota. Buckets on AWS have none. */
   readonly quotaStore: (spec: string) => BlockStore | undefined
 }
@@ -54,11 +56,13 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
     stats,
   })
   const quotaStores = new Map<string, ProbeableStore>()
+  const ownLocations = new Set<string>()
   const metastores: S3MetaStore[] = []
   return {
     ...objectStoreBackend({
       kind: 's3',
       policy: options.policy,
+      isOwn: address => ownLocations.has(locationOf(`s3://${address}`)),
       parse: address => {
         parseS3Address(address)
         return address
@@ -78,6 +82,10 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
       splitter: () => (options.policy.groupsBlocks() ? splitByPartition : undefined),
     }),
     stats,
+    buckets: {
+      openStore: spec => openS3Store(s3OptionsOf(spec.slice('s3://'.length))),
+      allowWrites: spec => void ownLocations.add(locationOf(spec)),
+    },
     quotaStore: spec => {
       if (!isInBucket(spec) || options.policy.isReadOnly()) return undefined
       const address = leafSpecOf(spec).slice('s3://'.length)

@@ -6,7 +6,9 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { SwitchCheck } from '../../wire/responses/log.ts'
 import { type LogDescription, operatorError, type SwitchResult } from '../engine/log-operations.ts'
 import { changeMirror, type MirrorChange } from '../engine/mirror/mirror-admin.ts'
+import { verifyMirror } from '../engine/mirror/mirror-damage.ts'
 import { describeMirror, type MirrorDescription } from '../engine/mirror/mirror-status.ts'
+import { retirePrefix } from '../engine/mirror/retire-prefix.ts'
 import { runWithApplyPaused } from '../engine/paused-scan.ts'
 import type { MovedSegment, MoveOptions } from '../engine/segment-moves.ts'
 import type { ClockGuard } from '../engine/time/clock-guard.ts'
@@ -46,14 +48,33 @@ export class LogAdmin {
 
   /** Resolves once the change is recorded; {@link describeMirror} shows its progress. */
   changeMirror(change: MirrorChange): Promise<void> {
-    const { levels, mirrorContext, options } = this.engine
+    const { levels, mirrorContext, mirroring, options } = this.engine
+    const describeBrokers = mirroring.describeBrokers.bind(mirroring)
     const checkSpec = async (spec: string): Promise<void> => options.prove?.(spec)
     const { kafkaClusterId } = options.mirror ?? {}
     const { signal } = this.engine.stopping
     return this.ifWritable(async () => {
       levels.require('a mirror', disasterRecoveryLevel)
-      await changeMirror({ ...mirrorContext, checkSpec, kafkaClusterId, signal }, change)
+      await changeMirror(
+        { ...mirrorContext, checkSpec, describeBrokers, kafkaClusterId, signal },
+        change,
+      )
     })
+  }
+
+  /**
+   * Verifies the log, and empties the prefix that it has left, except for the fence. `verify` may check more than
+   * {@link verifyLog} does. @returns the number of deleted objects
+   */
+  retirePrefix(
+    spec: string,
+    verify: () => Promise<VerifyResult> = () => this.verifyLog(),
+  ): Promise<number> {
+    const { mirrorContext, mirroring, stopping } = this.engine
+    const describeBrokers = mirroring.describeBrokers.bind(mirroring)
+    return this.ifWritable(() =>
+      retirePrefix({ ...mirrorContext, describeBrokers, verify, signal: stopping.signal }, spec),
+    )
   }
 
   /** What the spec's provider declares. @throws INVALID_SPEC */
@@ -97,6 +118,14 @@ export class LogAdmin {
 
   /** @throws LOG_LOST on a read-only broker whose records were trimmed, and so could not be verified */
   async verifyLog(): Promise<VerifyResult> {
+    const { mirrorContext, options, stopping } = this.engine
+    const result = await this.verifyWithoutMirror()
+    if (options.readOnly !== undefined) return result
+    const damaged = [...result.damaged, ...(await verifyMirror(mirrorContext, stopping.signal))]
+    return { ...result, ok: damaged.length === 0, damaged }
+  }
+
+  private async verifyWithoutMirror(): Promise<VerifyResult> {
     const { engine } = this
     const { log, readOnly } = engine.options
     const result = await verifyLog(log, engine.machine, () => engine.barrier.fresh())

@@ -1,5 +1,6 @@
 // Options of the broker core: dependencies, limits, observers and health findings.
 
+import type { OpenStore } from '../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../loglets/block/block-store.ts'
 import type { LogDir } from '../../loglets/file/log-dir.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
@@ -178,7 +179,19 @@ export interface BrokerOptions {
   readonly logger?: BrokerLogger
 }
 
+/** Access to a bucket's objects that does not go through a loglet. */
+export interface Buckets {
+  /** Does no I/O. The caller closes the store. */
+  readonly openStore: (spec: string) => OpenStore
+  /** Lets a copy of a data directory write to a prefix that is its own. */
+  readonly allowWrites: (spec: string) => void
+}
+
 export interface MirrorOptions {
+  /** Without it, nested prefixes are not detected, and no prefix can be retired. */
+  readonly buckets?: Buckets
+  /** The ids of the data directories of the log's nodes. */
+  readonly directoryIds?: () => readonly string[]
   /** The metastore in a bucket. Does no I/O. @throws INVALID_SPEC for any other spec */
   readonly openMetaStore: (spec: string) => MetaStore
   /** The id that Kafka's clients know the log by, which a promoted mirror keeps. */

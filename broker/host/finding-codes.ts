@@ -199,6 +199,24 @@ export const findingCodes = {
       'The mirror cannot be written. `logloom log mirror` shows the error. Repair the bucket or its credentials, or ' +
       'replace the mirror.',
   },
+  MIRROR_DAMAGED: {
+    level: 'degraded',
+    runbook:
+      'Objects of the mirror were deleted, so a promotion may fail. The brokers copy them again, unless the mirror ' +
+      "is paused. Check the bucket's lifecycle rules.",
+  },
+  MIRROR_LOSING_OBJECTS: {
+    level: 'degraded',
+    runbook:
+      'The mirror was repaired more than once, last within 48 hours. Remove the lifecycle rule or the job that ' +
+      'deletes its objects, then run `logloom log mirror forget`.',
+  },
+  MIRROR_REPAIRED: {
+    level: 'note',
+    runbook:
+      'The mirror had lost objects, and is complete again. Find out what deleted them, then run ' +
+      '`logloom log mirror forget`.',
+  },
   MIRROR_LAGGING: {
     level: 'degraded',
     runbook:

@@ -45,6 +45,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['dropRestore', fields('restore')],
   ['switchLog', withSpec(fields('spec', 'expectedIndex'))],
   ['sealLog', fields()],
+  ['retirePrefix', withSpec(fields('spec'))],
   ['changeMirror', withSpec(fields('action', 'spec', 'acks'))],
   ['confirmTime', fields('time')],
   ['drainLogDir', fields('dir', 'node')],

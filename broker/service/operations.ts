@@ -159,6 +159,7 @@ export const operations: Operations = {
   drainLogDir: clusterAdmin('alter', drainLogDir),
   moveSegment: clusterAdmin('alter', logAdmin.moveSegment),
   trimLog: clusterAdmin('alter', logAdmin.trimLog),
+  retirePrefix: clusterAdmin('alter', logAdmin.retirePrefix),
   verifyLog: clusterAdmin('alter', logAdmin.verifyLog),
   describeCluster: clusterAdmin('describe', logAdmin.describeCluster),
   describeBroker: clusterAdmin('describe', describeBroker),

@@ -331,6 +331,7 @@ export interface Requests {
   readonly moveSegment: { readonly index: number; readonly spec: string }
   readonly drainLogDir: { readonly dir: string; readonly node: string | undefined }
   readonly trimLog: { readonly lsn: number; readonly force?: boolean | undefined }
+  readonly retirePrefix: { readonly spec: string }
   readonly verifyLog: NoParams
   readonly describeCluster: NoParams
   readonly describeBroker: NoParams

@@ -274,6 +274,11 @@ function createBrokerOptions(
     needsStoreCheck,
     mirror: {
       openMetaStore: spec => openMirrorMetaStore(spec, backends),
+      buckets: backends.buckets,
+      directoryIds: () => [
+        ...(directory === undefined ? [] : [directory.store]),
+        ...(cluster?.metaStore.members ?? []).flatMap(member => member.split('@').slice(1)),
+      ],
       kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId ?? nodeId,
       cluster: cluster && mirrorPeersOf(cluster),
     },

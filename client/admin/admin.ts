@@ -366,7 +366,10 @@ export class Admin {
     return this.#list('changeMirror', 'mirror', { action: 'handover' }, options)
   }
 
-  /** Stops trying to reach the removed mirrors in `unnotifiedMirrors`, for buckets that no longer exist. */
+  /**
+   * Stops trying to reach the removed mirrors in `unnotifiedMirrors`, for buckets that no longer exist, and dismisses
+   * the mirror's repaired `damage`.
+   */
   async forgetMirrors(options: AdminOptions = {}): Promise<void> {
     await this.#query('changeMirror', { action: 'forget' }, options)
   }
@@ -374,6 +377,15 @@ export class Admin {
   /** Removes the mirror, if there is one. Its objects stay in the bucket. */
   async removeMirror(options: AdminOptions = {}): Promise<void> {
     await this.#query('changeMirror', { action: 'remove' }, options)
+  }
+
+  /**
+   * Verifies the log, and then empties the prefix that it has left with `--from-storage`. The object that fences the
+   * lost primary stays, and so do the objects of others. It is idempotent, and its default timeout is 10 minutes.
+   * @throws INVALID_REQUEST if the prefix is still in use, or was another log's; LOG_LOST, LOG_UNAVAILABLE
+   */
+  retirePrefix(spec: string, options: AdminOptions = {}): Promise<{ readonly deleted: number }> {
+    return this.#query('retirePrefix', { spec }, { timeoutMs: longTimeoutMs, ...options })
   }
 
   /**

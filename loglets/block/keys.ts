@@ -35,6 +35,9 @@ export interface SealMarker {
   readonly tail: number
 }
 
+/** The object next to the loglets that holds the log's metastore, if the store has it. */
+export const metaStoreKey = 'metastore'
+
 export const blockPrefix = (id: string): string => `${id}/b/`
 export const pagePrefix = (id: string): string => `${id}/i/`
 export const markerPrefix = (id: string): string => `${id}/m/`

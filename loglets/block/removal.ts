@@ -9,7 +9,15 @@ import { LogletExistsError } from '../contract.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import { noNonce } from './format.ts'
-import { blockPrefix, markerPrefix, parseTrimKey, removedKey, trimKey, trimPrefix } from './keys.ts'
+import {
+  blockPrefix,
+  markerPrefix,
+  metaStoreKey,
+  parseTrimKey,
+  removedKey,
+  trimKey,
+  trimPrefix,
+} from './keys.ts'
 
 const pendingPrefix = 'removed/'
 const listPageSize = 1000
@@ -100,7 +108,7 @@ export async function resumeRemovals(
   for (const key of await store.list(pendingPrefix, { limit: listPageSize })) {
     const id = key.slice(pendingPrefix.length)
     // Another log may have this folder as its prefix.
-    if (id.includes('/') || id === 'metastore') continue
+    if (id.includes('/') || id === metaStoreKey) continue
     await removeLoglet(store, id, clock, graceMs, closing)
   }
 }

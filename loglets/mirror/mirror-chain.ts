@@ -15,10 +15,12 @@ import {
   lastSegment,
   lostSpan,
   type MirrorSource,
+  modify,
   type Segment,
   type SegmentPlan,
   validate,
 } from '../chain.ts'
+import { trimLimitOf } from '../checkpoint-record.ts'
 import { type Lsn, lsn } from '../contract.ts'
 
 export type MirrorChain = Chain & { readonly mirrorOf: MirrorSource }
@@ -74,6 +76,22 @@ export function finishSeeding(chain: Chain, from: Lsn): Chain {
   if (chain.mirrorOf?.seedingFrom !== from || checkpoints.length === 0)
     throw new ChainConflictError(`the mirror has no checkpoint after position ${from}`)
   return withSource({ ...chain, checkpoints }, { seedingFrom: undefined, previous: undefined })
+}
+
+/**
+ * Replaces a sealed segment's loglet with a copy that begins at `from`. If the primary has trimmed a part of the
+ * segment, it has trimmed the earlier segments too, and they are dropped. @throws {ChainConflictError}
+ */
+export function replaceSegment(chain: Chain, old: Segment, plan: SegmentPlan, from: Lsn): Chain {
+  const { index, id, start, end } = old
+  const copy = { ...plan, holes: [] }
+  if (from === start) return modify(chain, index, id, copy)
+  if (trimLimitOf(chain.checkpoints ?? []) < from) {
+    throw new ChainConflictError(`the mirror has a checkpoint before position ${from}`)
+  }
+  if (from === end) return modify(chain, index, id, { ...copy, isTrimmed: true })
+  const segments = chain.segments.filter(segment => segment.index >= index)
+  return modify({ ...chain, segments }, index, id, { ...copy, start: from })
 }
 
 /** The chain that a promotion or a drill starts from. The version is unchanged. @throws {MirrorIncompleteError} */

@@ -4,6 +4,7 @@
 // Each append names its position, so the mirror is a prefix of the primary whatever fails, and whoever else writes to
 // it. Unlike a VirtualLog, it never follows a seal: after any error, the caller closes it and opens it again.
 
+import { assert } from '../../wire/assert.ts'
 import { combineBytesMin, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
 import {
   type Chain,
@@ -11,6 +12,7 @@ import {
   firstChain,
   lastSegment,
   type MirrorSource,
+  type Segment,
   type SegmentPlan,
   startOf,
   validate,
@@ -28,7 +30,7 @@ import {
 } from '../contract.ts'
 import { locationOf } from '../s3/s3-address.ts'
 import { ChainView, type ChainViewOptions } from '../virtual-log/chain-view.ts'
-import { CheckpointStore } from '../virtual-log/checkpoint-store.ts'
+import { CheckpointStore, type NewCheckpoint } from '../virtual-log/checkpoint-store.ts'
 import { newFillerMarker } from '../virtual-log/filler-marker.ts'
 import { LogletLifecycle } from '../virtual-log/loglet-lifecycle.ts'
 import { modifySegment } from '../virtual-log/modify.ts'
@@ -36,14 +38,17 @@ import { sealAndDrain } from '../virtual-log/reconfigure.ts'
 import type { LsnItem } from '../virtual-log/segment.ts'
 import { trimSegments, truncateChain } from '../virtual-log/trim.ts'
 import { WriteWindow } from '../virtual-log/write-window.ts'
+import { type Damage, findDamage } from './find-damage.ts'
 import {
   finishSeeding,
   type MirrorChain,
+  replaceSegment,
   type SourceGap,
   skipGap,
   withSource,
 } from './mirror-chain.ts'
 import { restrictToMirror } from './mirror-metastore.ts'
+import { type RecopySource, recopy } from './recopy.ts'
 
 export interface MirrorLogOptions extends Omit<ChainViewOptions, 'onEvent' | 'ownership'> {
   readonly id: string
@@ -67,7 +72,7 @@ export class MirrorLog {
   private readonly lifecycle: LogletLifecycle
   private writer: SegmentWriter | undefined
 
-  /** Does no I/O. Continue with {@link open}, and end with {@link close}. */
+  /** Does no I/O. Continue with {@link refresh} and {@link open}, and end with {@link close}. */
   constructor(options: MirrorLogOptions) {
     const { id, metaStore, random, onProgress } = options
     this.options = options
@@ -94,6 +99,11 @@ export class MirrorLog {
     return seedingFrom === undefined ? this.tail : previous?.segments.at(-1)?.start
   }
 
+  /** The position of the newest checkpoint; 0 if there is none. */
+  get checkpointed(): number {
+    return this.checkpoints.kept.at(-1)?.applied ?? 0
+  }
+
   get isEmpty(): boolean {
     return this.completeTail === undefined && this.tail === this.trimPoint
   }
@@ -102,7 +112,7 @@ export class MirrorLog {
   async create(
     start: Lsn,
     identity: Pick<Chain, 'kafkaClusterId'>,
-    hasTimelines: boolean,
+    source: Pick<MirrorSource, 'hasTimelines' | 'directoryCopyIds'>,
   ): Promise<void> {
     const { id, spec } = this.options
     const first = firstChain(await this.createSegment(0))
@@ -114,19 +124,29 @@ export class MirrorLog {
       location: locationOf(spec),
       // After a promotion, its history may differ from what the primary has published.
       copyId: id,
-      mirrorOf: { id, seedingFrom: start, ...(hasTimelines && { hasTimelines }) },
+      mirrorOf: { id, seedingFrom: start, ...source },
     })
     await this.view.begin(chain)
   }
 
-  /** Finds the tail. @throws {MirrorPromotedError}, {MirrorMissingError}, {LogletLostError} */
-  async open(): Promise<void> {
-    const chain = await this.view.refresh()
-    const { tail, sealed } = await this.view.last.checkTail(this.loglet)
-    this.tail = tail
-    this.next = tail
-    this.trimPoint = startOf(chain)
-    if (sealed || lastSegment(chain).spec !== this.options.spec) await this.roll()
+  /**
+   * Finds the tail, after {@link refresh}. A missing block looks like the tail, so the open segment is inspected if it
+   * ends before a checkpoint, before `written`, which it had reached, or before `expected`, which it may have reached.
+   * @returns its damage; nothing may then be appended before {@link endDamagedSegment}
+   */
+  async open(written = 0, expected = 0): Promise<Damage | undefined> {
+    const { last } = this.view
+    const state = last.loglet && (await last.checkTail(last.loglet))
+    this.tail = state?.tail ?? last.segment.start
+    this.next = this.tail
+    this.trimPoint = startOf(this.chain)
+    if (state === undefined || this.tail < Math.max(written, expected, this.checkpointed)) {
+      const damage = await this.inspectOpenSegment(written)
+      if (damage !== undefined) return damage
+    }
+    if (state === undefined) throw conflict()
+    if (state.sealed || last.segment.spec !== this.options.spec) await this.roll()
+    return undefined
   }
 
   /** @throws {MirrorPromotedError}, {MirrorMissingError} */
@@ -134,9 +154,14 @@ export class MirrorLog {
     await this.view.refresh()
   }
 
-  /** What the mirror has at a position below its tail; undefined below its start. */
+  /** What the mirror has at a position below its tail; undefined below its start, and in a lost end of a segment. */
   async read(at: Lsn): Promise<LsnItem | undefined> {
-    return (await this.view.readerAt(at)?.readNext(at, lsn(at + 1), 1))?.[0]
+    try {
+      return (await this.view.readerAt(at)?.readNext(at, lsn(at + 1), 1))?.[0]
+    } catch (error) {
+      if (error instanceof RangeError) return undefined
+      throw error
+    }
   }
 
   /** Queues the entry or the filler at {@link next}. It is sent with a full block, or by {@link flush}. */
@@ -157,6 +182,11 @@ export class MirrorLog {
 
   /** Continues after a gap that begins at {@link next}. The mirror is incomplete until {@link finishSeeding}. */
   async skip(gap: SourceGap): Promise<void> {
+    assert(
+      gap.from <= this.next && this.next < gap.to,
+      'a mirror skips only a gap at its end',
+      this.next,
+    )
     if (this.next > lastSegment(this.chain).start) await this.roll()
     await this.roll(gap)
   }
@@ -165,6 +195,7 @@ export class MirrorLog {
   async roll(gap?: SourceGap): Promise<void> {
     await this.writer?.window.done()
     this.writer = undefined
+    assert(this.tail === this.next, 'a segment of a mirror ends after its last append', this.next)
     const reader = this.view.last
     const { index } = reader.segment
     const plan = await this.createSegment(index + 1)
@@ -180,6 +211,67 @@ export class MirrorLog {
     this.next = gap?.to ?? end
     this.tail = this.next
     this.options.onProgress?.()
+  }
+
+  /**
+   * Ends the open segment at `end`, although it lacks objects, and starts another. It does not seal, because a seal
+   * would take the key of the first missing block, which another writer has passed.
+   */
+  async endDamagedSegment(end: Lsn): Promise<void> {
+    assert(end >= this.tail, 'the end of a damaged segment keeps its readable entries', end)
+    const { segment } = this.view.last
+    const plan = await this.createSegment(segment.index + 1)
+    await this.options.registry.fence(segment)
+    await this.view.change(
+      chain => extend(chain, segment.index, end, plan),
+      () => false,
+    )
+    this.lifecycle.release(plan.id)
+    if (lastSegment(this.chain).id !== plan.id) throw conflict()
+    this.tail = end
+    this.next = end
+  }
+
+  /**
+   * Replaces a sealed segment with a new copy, unless it changes meanwhile. If the primary has trimmed a part of it,
+   * `prepareTrim` MUST establish what {@link trim} requires. @throws {LogletLostError} like {@link recopy}
+   */
+  async replaceSegment(
+    old: Segment,
+    source: RecopySource,
+    prepareTrim: (before: Lsn) => Promise<void>,
+  ): Promise<void> {
+    const { lifecycle, view } = this
+    const { clock, random, spec } = this.options
+    assert(old.end !== undefined, 'only a sealed segment of a mirror is replaced', old.start)
+    const created = await lifecycle.create(old.index, spec, {})
+    const plan = { ...created.source, fillerMarker: newFillerMarker(random) }
+    try {
+      const copy = {
+        ...source,
+        ...plan,
+        target: created.loglet,
+        clock,
+        signal: view.closing.signal,
+      }
+      const from = await recopy(copy, { from: old.start, to: old.end })
+      await view.abandon(plan.id)
+      if (from > old.start) await prepareTrim(from)
+      await view.change(
+        chain =>
+          lifecycle.isRevoked(chain, plan.id) ? chain : replaceSegment(chain, old, plan, from),
+        () => false,
+      )
+    } finally {
+      await lifecycle.closeAndRelease(plan.id)
+    }
+  }
+
+  /** See {@link CheckpointStore.store}. The mirror MUST have the entries that the checkpoint covers. */
+  storeCheckpoint(checkpoint: NewCheckpoint, signal: AbortSignal): Promise<boolean> {
+    const { applied } = checkpoint
+    assert(applied <= this.tail, "a mirror's checkpoint is not ahead of its log", applied)
+    return this.checkpoints.store(checkpoint, signal)
   }
 
   /**
@@ -221,6 +313,7 @@ export class MirrorLog {
 
   /** The mirror MUST have the entries that made the prefix dead, and both checkpoints MUST follow it. */
   async trim(before: Lsn): Promise<void> {
+    assert(before <= this.tail, 'a mirror is not trimmed past its tail', before)
     const reached = await trimSegments(this.view, before, this.trimPoint)
     await truncateChain(this.view, this.lifecycle, reached)
     this.trimPoint = reached
@@ -245,6 +338,17 @@ export class MirrorLog {
     const closed = this.view.close()
     void this.view.endWrites()
     return closed
+  }
+
+  private async inspectOpenSegment(written: number): Promise<Damage | undefined> {
+    const { options, view } = this
+    // It adopts no newer chain, whose open segment would not be the one that `tail` belongs to.
+    const readChain = async (): Promise<Chain> => (await view.load()) ?? view.chain
+    const [damage] = await findDamage(
+      { ...options, readChain, written, signal: view.closing.signal },
+      view.last.id,
+    )
+    return damage
   }
 
   private get loglet(): Loglet {
@@ -277,6 +381,7 @@ export class MirrorLog {
         throw error
       }
       this.tail = lsn(Math.max(this.tail, start + at + 1))
+      assert(this.tail <= this.next, 'a mirror has only what was appended', this.tail)
       onProgress?.()
       return position(at)
     }

@@ -7,6 +7,7 @@
 
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { StoreError } from '../block/block-store.ts'
+import { metaStoreKey } from '../block/keys.ts'
 import {
   type MetaStore,
   MetaStoreCorruptError,
@@ -26,7 +27,6 @@ interface StoredValue {
   readonly etag: string | undefined
 }
 
-export const metaStoreKey = 'metastore'
 const format = 1
 const headerBytes = 12
 const nonceBytes = 8

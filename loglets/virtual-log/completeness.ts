@@ -62,7 +62,7 @@ export interface Completeness {
 const concurrentSegmentsMax = 16
 const passesMax = 10
 /** A store may briefly deny an object that it has. */
-const confirmAfterMs = 200
+export const confirmAfterMs = 200
 
 /** @throws {LogletUnavailableError} if the store of the open segment or the checkpoints fails */
 export async function checkCompleteness(options: CompletenessOptions): Promise<Completeness> {
@@ -228,21 +228,25 @@ class Pass {
     if (this.missing.length === 0 && (isReplayable || chain.location === undefined)) return own
     for (const record of (chain.checkpoints ?? []).toReversed()) {
       if (record.applied <= own) break
-      const problem = await this.inspectCheckpoint(record)
+      const problem = await inspectCheckpoint(options.registry, record)
       if (problem === undefined) return record.applied
       this.checkpointProblems.push(problem)
     }
     return own
   }
+}
 
-  private async inspectCheckpoint(record: CheckpointRecord): Promise<string | undefined> {
-    const { loglets, spec, index } = record
-    for (const loglet of loglets) {
-      const written = loglet === loglets.at(-1) ? extentEnd(index) : 1
-      const found = await this.options.registry.inspect({ ...loglet, spec }, written)
-      const [missing] = found?.missing ?? []
-      if (missing !== undefined) return missing.detail
-    }
-    return undefined
+/** Names the first object that the checkpoint lacks; undefined if it is complete. */
+export async function inspectCheckpoint(
+  registry: LogletRegistry,
+  { loglets, spec, index }: CheckpointRecord,
+  signal?: AbortSignal,
+): Promise<string | undefined> {
+  for (const loglet of loglets) {
+    const written = loglet === loglets.at(-1) ? extentEnd(index) : 1
+    const found = await registry.inspect({ ...loglet, spec }, written, signal)
+    const [missing] = found?.missing ?? []
+    if (missing !== undefined) return missing.detail
   }
+  return undefined
 }

@@ -555,6 +555,16 @@ export class VirtualLog {
     return this.track(abortable(this.view.ownership.check(), this.view.closing.signal))
   }
 
+  /** Whether this process runs on a copy of a data directory. */
+  get isCopy(): boolean {
+    return this.view.ownership.isCopy
+  }
+
+  /** Like {@link requireOwnership}, but asks the storage of the spec. */
+  checkOwnershipAt(spec: string): Promise<void> {
+    return this.track(abortable(this.view.ownership.require(spec), this.view.closing.signal))
+  }
+
   /** @throws {NotOwnerError} if it is known that this process may not write to the storage of the spec */
   requireOwnership(spec: string): void {
     this.view.ownership.requireKnown(spec)

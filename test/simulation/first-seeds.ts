@@ -100,6 +100,7 @@ export const otherSeeds: SeedTable = {
       'old primary fenced',
       'records lost',
       'task: destroy',
+      'repaired',
       'failed back',
     ],
   },

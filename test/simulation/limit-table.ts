@@ -32,6 +32,7 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'kafka.fetchSessions': { values: [1], reachedIn: 'kafka' },
   'log.openSealedLoglets': { values: [1, 2], reachedIn: 'blocks' },
   'meter.markBytes': { values: [200, 2000], reachedIn: 'broker' },
+  'mirror.checkIntervalMs': { values: [1000, 10_000], reachedIn: 'mirror', only: ['mirror'] },
   'mirror.heartbeats': { values: [1, 20], reachedIn: 'mirror', only: ['mirror'] },
   'mirror.heldBytes': { values: [0, 3000], reachedIn: 'mirror', only: ['mirror'] },
   'mirror.segmentFlushes': { values: [2, 20], reachedIn: 'mirror', only: ['mirror'] },

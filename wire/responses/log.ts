@@ -98,12 +98,21 @@ export interface MirrorStatus {
   readonly lagMs: number
   /** The approximate size of the entries that are not copied yet. */
   readonly lagBytes: number
-  /** A promotion would keep the log below this position. Absent while connecting, and during the first seeding. */
+  /** A promotion would keep the log below this position. Absent unless the mirror is known to be promotable. */
   readonly tail?: Lsn
   /** The broker that ships the log. */
   readonly node?: string
   /** Why it cannot be written. */
   readonly problem?: string
+  /** The last loss of its objects, until it is dismissed. The state is `seeding` during the repair. */
+  readonly damage?: {
+    readonly detail: string
+    /** Ms since 1970. */
+    readonly foundAt: number
+    /** The number of losses, including this one. */
+    readonly count: number
+    readonly isRepaired: boolean
+  }
 }
 
 /** A sealed segment that has permanently lost replicas. */

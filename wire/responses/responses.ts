@@ -109,6 +109,7 @@ export interface Responses {
   drainLogDir: LogDirDrain
   moveSegment: SegmentMove
   trimLog: { trim: Lsn }
+  retirePrefix: { deleted: number }
   verifyLog: LogVerification
   describeCluster: {
     nodes: readonly ClusterNodeStatus[]

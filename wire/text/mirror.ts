@@ -24,8 +24,17 @@ export function formatMirrorLag({ lagMs, lagBytes }: MirrorStatus): string {
   return `${(lagMs / 1000).toFixed(1)} s, ${formatBytes(lagBytes)}`
 }
 
+/** The predicate of a sentence about the mirror. */
+export function formatMirrorDamage(damage: NonNullable<MirrorStatus['damage']>): string {
+  const { detail, foundAt, count, isRepaired } = damage
+  const found = `${count > 1 ? ` ${count} times, last` : ','} found at ${new Date(foundAt).toISOString()}`
+  return `has lost objects${found} (${detail}), and ${isRepaired ? 'was repaired' : 'is not repaired yet'}`
+}
+
 /** What the mirror's state means for the data, as a sentence without the final period. */
-export function mirrorGuarantee({ state, acks, tail }: MirrorStatus): string {
+export function mirrorGuarantee({ state, acks, tail, damage }: MirrorStatus): string {
+  if (state === 'seeding' && damage?.isRepaired === false)
+    return 'it cannot be promoted until it is repaired'
   const guarantees: Readonly<Record<MirrorStatus['state'], string>> = {
     connecting: 'the bucket has not been checked yet',
     seeding:

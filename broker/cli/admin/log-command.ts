@@ -3,6 +3,7 @@
 import { type Command, Option } from 'commander'
 import type { LogSwitch } from '../../../client/index.ts'
 import { windowSecondsMax } from '../../../wire/load-history.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -16,6 +17,7 @@ import {
   subcommandFactory,
 } from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
+import { printableLine } from '../base/printable.ts'
 import { progressLine, withProgress } from '../base/progress.ts'
 import { formatFields, formatTable } from '../base/table.ts'
 import { addMirrorCommand } from './log-mirror.ts'
@@ -101,6 +103,11 @@ export function addLogCommand(program: Command): void {
   ).action((_, command: Command) => confirmTime(globalsOf(command)))
   addMoveCommand(log)
   addMirrorCommand(log)
+  add(
+    'retire <spec>',
+    'verify the log, and empty the prefix that it has left, except for the fence',
+    'retire s3://backups/orders',
+  ).action((spec: string, _, command: Command) => retire(spec, globalsOf(command)))
   addTakeoverCommand(log)
   add('trim', 'delete the log before a position; fails if that includes live records', 'trim 40960')
     .argument('<lsn>', 'first position to keep', integer(0))
@@ -220,9 +227,22 @@ async function verify(o: VerifyOptions & GlobalOptions): Promise<void> {
   if (!result.ok) process.exitCode = exitCodes.error
   if (o.format === 'json') return writeJson(result)
   const { ok, entries, bytes, damaged } = result
-  const summary = `${ok ? 'ok' : 'corrupt'}: ${entries} entries, ${formatBytes(bytes)}\n`
+  const failure = damaged.every(({ kind }) => kind === 'mirror')
+    ? 'only the mirror failed'
+    : 'corrupt'
+  const summary = `${ok ? 'ok' : failure}: ${entries} entries, ${formatBytes(bytes)}\n`
   const rows = damaged.map(({ from, to, kind, detail }) => [`${from}..${to}`, kind, detail])
   await writeText(
     rows.length === 0 ? summary : summary + formatTable(['RANGE', 'KIND', 'DETAIL'], rows),
   )
+}
+
+async function retire(spec: string, o: GlobalOptions): Promise<void> {
+  const result = await withBroker(o.url, client =>
+    withProgress('verifying', o, client.admin().retirePrefix(spec, { timeoutMs: verifyTimeoutMs })),
+  )
+  const text =
+    `retired ${printableLine(spec)}: the log is complete; deleted ${pluralize(result.deleted, 'object')}\n` +
+    'keep its object `metastore`, which stops the lost primary from starting again\n'
+  await writeResult(o.format, result, text)
 }

@@ -26,6 +26,8 @@ interface MirrorOptions extends GlobalOptions {
 
 const targets = 'an s3:// URL, pause, resume or remove, or handover or forget'
 const pollMs = 200
+/** A start makes about 25 serial requests to the bucket, and each has its own timeout. */
+const startTimeoutMs = 300_000
 
 export function addMirrorCommand(log: Command): void {
   subcommandFactory(log)(
@@ -72,7 +74,7 @@ async function run(admin: Admin, target: string | undefined, o: MirrorOptions): 
   if (target === 'forget') return admin.forgetMirrors().then(() => show(admin, o))
   const started = await (target === 'resume'
     ? admin.resumeMirror()
-    : admin.mirrorLog(target, { acks: o.acks }))
+    : admin.mirrorLog(target, { acks: o.acks, timeoutMs: startTimeoutMs }))
   if (o.acks === 'primary') warnIfUnnotified(await admin.describeLog(), o)
   const mirror = o.wait ? await awaitCatchUp(admin, started, o) : checkRunning(started)
   if (!o.wait && mirror.problem !== undefined) warn(mirror.problem, o.format)

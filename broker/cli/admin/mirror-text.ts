@@ -1,13 +1,13 @@
 // Formats the status of the log's mirror.
 
 import type { MirrorStatus } from '../../../client/index.ts'
-import { formatMirrorLag, mirrorGuarantee } from '../../../wire/text/mirror.ts'
+import { formatMirrorDamage, formatMirrorLag, mirrorGuarantee } from '../../../wire/text/mirror.ts'
 import { printableLine } from '../base/printable.ts'
 import { formatFields } from '../base/table.ts'
 
 /** One field per line. */
 export function formatMirror(mirror: MirrorStatus): string {
-  const { id, spec, acks, state, tail, node, problem } = mirror
+  const { id, spec, acks, state, tail, node, problem, damage } = mirror
   return formatFields({
     MIRROR: spec,
     ID: id,
@@ -17,6 +17,7 @@ export function formatMirror(mirror: MirrorStatus): string {
     TAIL: tail ?? null,
     NODE: node ?? null,
     ...(problem !== undefined && { PROBLEM: problem }),
+    ...(damage && { DAMAGE: `it ${formatMirrorDamage(damage)}` }),
   })
 }
 

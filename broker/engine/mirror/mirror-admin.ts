@@ -14,9 +14,17 @@ import { isCopied } from '../../../loglets/relocate-chain.ts'
 import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { MirrorAction } from '../../../wire/text/mirror.ts'
-import { canLoseEntries, type MirrorContext, mirrorLogOptions } from './mirror-context.ts'
+import {
+  canLoseEntries,
+  isSameLocation,
+  type MirrorContext,
+  mirrorLogOptions,
+} from './mirror-context.ts'
 import { warnIfUnnotified } from './mirror-notifier.ts'
-import { promotedError } from './mirror-status.ts'
+import { requireMirrorOwnership } from './mirror-ownership.ts'
+import type { BrokerStorage } from './mirror-peers.ts'
+import { lostFenceHint, promotedError } from './mirror-status.ts'
+import { rejectNestedPrefix } from './nested-prefix.ts'
 
 export type MirrorChange =
   | {
@@ -30,12 +38,15 @@ export type MirrorChange =
 export interface MirrorAdminOptions extends MirrorContext {
   /** Checks that all brokers can use the spec. */
   readonly checkSpec: (spec: string) => Promise<void>
+  readonly describeBrokers: () => Promise<readonly BrokerStorage[]>
   readonly kafkaClusterId: string | undefined
   readonly signal: AbortSignal
 }
 
 /** How long a command waits for the mirror to record the end of the synchronous mode. */
 const notifyTimeoutMs = 3000
+/** The serial requests which that takes, including the probe before a first write. */
+const notifyRequests = 8
 
 /** Idempotent. @throws INVALID_SPEC, INVALID_REQUEST, LOG_UNAVAILABLE, NODE_FENCED */
 export async function changeMirror(
@@ -43,11 +54,21 @@ export async function changeMirror(
   change: MirrorChange,
 ): Promise<void> {
   const { log } = options
-  if (change.action === 'forget') return log.annotateAndPush(forgetRemovedMirrors)
+  if (change.action === 'forget') return forget(options)
   if (change.action === 'remove') return remove(options)
   if (change.action === 'start') await start(options, change)
   else await log.changeMirror(latest => changeMode(latest, change.action))
   await releaseAcks(options)
+}
+
+/** Ends the warnings about removed mirrors, and about losses that were repaired. */
+async function forget({ log }: MirrorAdminOptions): Promise<void> {
+  await log.annotateAndPush(forgetRemovedMirrors)
+  await log.changeMirror(latest => {
+    if (latest?.damage?.isRepaired !== true) return latest
+    const { damage: _, ...config } = latest
+    return config
+  })
 }
 
 function changeMode(config: MirrorConfig | undefined, action: MirrorAction): MirrorConfig {
@@ -67,7 +88,10 @@ function changeMode(config: MirrorConfig | undefined, action: MirrorAction): Mir
 /** Completes a command that has ended the synchronous mode, by force if the mirror cannot be notified in time. */
 async function releaseAcks(options: MirrorAdminOptions): Promise<void> {
   const { log, progress, signal } = options
-  await progress.waitUpTo(notifyTimeoutMs, () => !awaitsNotice(log.chain), signal)
+  const isNotified = (): boolean => !awaitsNotice(log.chain)
+  await progress.waitUpTo(notifyTimeoutMs, isNotified, signal)
+  // By now this broker has measured a bucket that is slow but reachable.
+  await progress.waitUpTo(notifyRequests * progress.requestMs, isNotified, signal)
   if (awaitsNotice(log.chain)) {
     if (signal.aborted) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
     await log.annotateAndPush(forceAsynchronous)
@@ -100,17 +124,19 @@ async function start(
   const metaStore = options.metaStoreOf(fresh)
   const current = (await log.refresh()).mirror
   checkLog(options, spec, current)
-  await options.checkSpec(spec)
+  // A probe writes, so a copy of a data directory sends it only once it has found the prefix unused.
+  if (!log.isCopy) await options.checkSpec(spec)
   const id = await attach(options, fresh, await contentOf(metaStore), current)
   await log.changeMirror(latest => {
     checkLog(options, spec, latest)
-    const { enforcedAfter, isRestored } = latest?.id === id ? latest : {}
+    const { damage, enforcedAfter, isRestored } = latest?.id === id ? latest : {}
     return {
       id,
       spec,
       acks: acks ?? latest?.acks ?? 'primary',
       ...(enforcedAfter !== undefined && { enforcedAfter }),
       ...(isRestored && { isRestored }),
+      ...(damage && { damage }),
     }
   })
 }
@@ -149,18 +175,22 @@ async function attach(
   { chain: value, version }: Content,
   current: MirrorConfig | undefined,
 ): Promise<string> {
-  const { log, kafkaClusterId, machine } = options
+  const { log } = options
   const { spec } = fresh
   const occupied = invalid(
     `${spec} holds another log; nothing was changed`,
     'choose an unused prefix',
   )
   if (version === 0) {
+    if (current !== undefined) {
+      throw invalid(
+        `the metastore of the mirror ${spec} is gone; nothing was changed`,
+        lostFenceHint,
+      )
+    }
     if ((await findLogAt(log.registry, spec)) !== undefined) throw occupied
-    const identity = kafkaClusterId === undefined ? {} : { kafkaClusterId }
-    await withMirror(options, fresh, mirror =>
-      mirror.create(log.trimPoint, identity, machine.history.hasBegun),
-    )
+    await rejectNestedPrefix(options, spec)
+    await create(options, fresh)
     return fresh.id
   }
   const chain = value && decodeChain(value)
@@ -171,14 +201,40 @@ async function attach(
       `${spec} holds a mirror that was written to ${chain.location}; nothing was changed`,
       'use that address, or an unused prefix',
     )
+  requireMirrorOwnership(options, spec, chain)
   if (id === current?.id) return id
   // It may be a mirror that was removed, or that an interrupted command has created.
   return withMirror(options, { id, spec }, async mirror => {
+    await mirror.refresh()
     await mirror.open()
     const comparison = await compareWithLog(mirror, log, await options.checkTail())
     if (comparison === 'prefix' || (comparison === 'unknown' && mirror.isEmpty)) return id
     throw occupied
   })
+}
+
+async function create(
+  options: MirrorAdminOptions,
+  config: Pick<MirrorConfig, 'id' | 'spec'>,
+): Promise<void> {
+  const { kafkaClusterId, log, machine } = options
+  const identity = kafkaClusterId === undefined ? {} : { kafkaClusterId }
+  const source = {
+    ...(machine.history.hasBegun && { hasTimelines: true as const }),
+    ...(log.isCopy && { directoryCopyIds: await claimForCopies(options, config.spec) }),
+  }
+  await withMirror(options, config, mirror => mirror.create(log.trimPoint, identity, source))
+}
+
+/** Lets this copy of a data directory write to an unused prefix. @returns the ids of all brokers' copies */
+async function claimForCopies(
+  options: MirrorAdminOptions,
+  spec: string,
+): Promise<readonly string[]> {
+  const brokers = await options.describeBrokers()
+  await options.log.registry.prove(spec)
+  options.buckets?.allowWrites(spec)
+  return brokers.flatMap(({ directoryCopyId }) => directoryCopyId ?? [])
 }
 
 /** The mirror stays in its bucket, and can still be promoted. */
@@ -207,10 +263,6 @@ async function withMirror<T>(
   } finally {
     await mirror.close()
   }
-}
-
-function isSameLocation({ log }: Pick<MirrorContext, 'log'>, a: string, b: string): boolean {
-  return log.registry.properties(a).location === log.registry.properties(b).location
 }
 
 function invalid(message: string, hint: string): LogloomError {

@@ -1,23 +1,31 @@
 // What the parts of mirroring share, and how they open the mirror.
 
+import { type BlockStore, StoreError } from '../../../loglets/block/block-store.ts'
+import { RetryingStore } from '../../../loglets/block/retrying-store.ts'
+import { LogletUnavailableError } from '../../../loglets/contract.ts'
 import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
 import type { MirrorLogOptions } from '../../../loglets/mirror/mirror-log.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
-import type { BrokerOptions, BrokerSettings } from '../broker-options.ts'
+import type { BrokerOptions, BrokerSettings, Buckets } from '../broker-options.ts'
 import type { Checkpointer } from '../checkpoints/checkpointer.ts'
+import { CheckSchedule } from './check-schedule.ts'
 import { MirrorProgress } from './mirror-progress.ts'
 
 export interface MirrorContext
   extends Pick<
     BrokerOptions,
-    'log' | 'clock' | 'random' | 'nodeId' | 'logger' | 'checkpointSizes'
+    'log' | 'clock' | 'random' | 'nodeId' | 'logger' | 'checkpointSizes' | 'directoryCopyId'
   > {
   readonly settings: BrokerSettings
   readonly machine: StateMachine
   readonly checkpointer: Checkpointer
   readonly progress: MirrorProgress
+  readonly schedule: CheckSchedule
+  readonly buckets: Buckets | undefined
+  /** See `MirrorOptions.directoryIds`. */
+  readonly directoryIds: () => readonly string[]
   /** The log is readable below this position. */
   readonly knownTail: () => number
   /** Reconfigures the log if it is unavailable. */
@@ -31,18 +39,33 @@ export function createMirrorContext(
   options: BrokerOptions,
   parts: Pick<MirrorContext, 'settings' | 'machine' | 'checkpointer' | 'knownTail' | 'checkTail'>,
 ): MirrorContext {
+  const progress = new MirrorProgress(options.clock)
   let last: { readonly key: string; readonly metaStore: MetaStore } | undefined
   const openMetaStore = (spec: string): MetaStore => {
-    if (options.mirror !== undefined) return options.mirror.openMetaStore(spec)
-    throw new LogloomError('INVALID_REQUEST', 'this broker was opened without access to mirrors')
+    if (options.mirror === undefined) throw noAccess()
+    const metaStore = options.mirror.openMetaStore(spec)
+    return {
+      read: () => progress.timeRequest(metaStore.read()),
+      write: (value, version) => metaStore.write(value, version),
+    }
   }
   const metaStoreOf: MirrorContext['metaStoreOf'] = ({ id, spec }) => {
     const key = `${id} ${spec}`
     if (last?.key !== key) last = { key, metaStore: openMetaStore(spec) }
     return last.metaStore
   }
-  const progress = new MirrorProgress(options.clock)
-  return { ...options, ...parts, progress, openMetaStore, metaStoreOf }
+  const schedule = new CheckSchedule(options.clock)
+  const { buckets, directoryIds = () => [] } = options.mirror ?? {}
+  return {
+    ...options,
+    ...parts,
+    progress,
+    schedule,
+    buckets,
+    directoryIds,
+    openMetaStore,
+    metaStoreOf,
+  }
 }
 
 /** The `flush` option of a bucket's address. */
@@ -69,4 +92,29 @@ export function mirrorLogOptions(
 export function canLoseEntries({ log }: Pick<MirrorContext, 'log'>, spec: string): boolean {
   const { volatile, unsyncedMs } = log.registry.properties(spec)
   return volatile || (unsyncedMs > 0 && unsyncedMs < Infinity)
+}
+
+export function isSameLocation({ log }: Pick<MirrorContext, 'log'>, a: string, b: string): boolean {
+  return log.registry.properties(a).location === log.registry.properties(b).location
+}
+
+/** Runs `work` on the objects under a prefix. @throws {LogletUnavailableError} if a request fails */
+export async function withBucket<T>(
+  { buckets, clock }: MirrorContext,
+  spec: string,
+  work: (store: BlockStore) => Promise<T>,
+): Promise<T> {
+  if (buckets === undefined) throw noAccess()
+  const store = buckets.openStore(spec)
+  try {
+    return await work(new RetryingStore(store, clock))
+  } catch (error) {
+    throw error instanceof StoreError ? new LogletUnavailableError(error.message, error) : error
+  } finally {
+    await store.close?.()
+  }
+}
+
+function noAccess(): LogloomError {
+  return new LogloomError('INVALID_REQUEST', 'this broker was opened without access to mirrors')
 }

@@ -1,19 +1,22 @@
-// The shipper's work besides the entries: the mirror's checkpoints and trims, and the start of `acks: 'both'`.
-// It makes no request unless something is due.
+// The shipper's work besides the entries: the mirror's checkpoints, trims and repairs, and the start of
+// `acks: 'both'`. It makes no request unless something is due.
 
 import { lastSegment, type Segment, segmentAt } from '../../../loglets/chain.ts'
 import { trimLimitOf } from '../../../loglets/checkpoint-record.ts'
 import { type Lsn, lsn } from '../../../loglets/contract.ts'
 import { leafSpecOf } from '../../../loglets/durability.ts'
+import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import type { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
 import { maySynchronize } from '../../../loglets/mirror/primary-chain.ts'
-import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { isDamaged, type MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { isPermanent } from '../../../loglets/virtual-log/chain-view.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
+import { hasCode } from '../../../wire/errors.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from '../checkpoints/upload.ts'
 import type { MirrorContext } from './mirror-context.ts'
+import { checkAndRepair, OpenSegmentDamagedError } from './mirror-repair.ts'
 import { hasAllAcked, synchronousFrom } from './mirror-status.ts'
 
 export interface MirrorMaintenanceOptions extends MirrorContext {
@@ -25,7 +28,9 @@ export interface MirrorMaintenanceOptions extends MirrorContext {
 
 const checkIntervalMs = 100
 const collectIntervalMs = 1000
-const retryBackoff = { baseMs: 200, maxMs: 30_000 }
+const repairIntervalMs = 500
+const retryMsMin = 200
+const retryMsMax = 30_000
 /** Acks begin to wait for the mirror once it is this close. */
 const enforceLagMsMax = 3000
 
@@ -36,17 +41,34 @@ export class MirrorMaintenance {
     this.options = options
   }
 
-  /** Errors do not stop the shipping, unless the mirror is no longer this log's. */
+  /** Errors do not stop the shipping, unless the mirror is no longer this log's, or needs a new open segment. */
   run(): Promise<never> {
-    // A deletion takes seconds.
-    const { mirror } = this.options
+    // A deletion takes seconds, and a repair may take hours.
+    const { mirror, schedule } = this.options
+    const repairRetryMsMax = (error: unknown): number =>
+      error instanceof MetaStoreUnavailableError
+        ? retryMsMax
+        : schedule.intervalMs(mirror.chain, mirror.tail)
     return Promise.race([
       this.repeat(checkIntervalMs, () => this.check()),
       this.repeat(collectIntervalMs, () => mirror.collectGarbage()),
+      // In an outage, its first request fails. Any other failure may come after many requests.
+      this.repeat(repairIntervalMs, () => this.repair(), repairRetryMsMax),
     ])
   }
 
-  private async repeat(intervalMs: number, work: () => Promise<void>): Promise<never> {
+  /** False while this broker is still replaying the log. */
+  private get canCheckpoint(): boolean {
+    const { machine, mirror } = this.options
+    const oldest = Math.max(mirror.chain.mirrorOf.seedingFrom ?? 0, mirror.checkpointed)
+    return machine.applied >= oldest && machine.level >= disasterRecoveryLevel
+  }
+
+  private async repeat(
+    intervalMs: number,
+    work: () => Promise<void>,
+    limitBackoff: (error: unknown) => number = () => retryMsMax,
+  ): Promise<never> {
     const { clock, reporter, signal } = this.options
     for (let failures = 0; ; ) {
       try {
@@ -54,20 +76,26 @@ export class MirrorMaintenance {
         if (failures > 0) reporter.succeeded()
         failures = 0
       } catch (error) {
-        if (isPermanent(error) || signal.aborted) throw error
+        if (stopsShipper(error) || signal.aborted) throw error
         reporter.failed(error as Error)
-        await clock.sleep(backoffMs(retryBackoff, failures++), signal)
+        await clock.sleep(
+          backoffMs({ baseMs: retryMsMin, maxMs: limitBackoff(error) }, failures++),
+          signal,
+        )
       }
       await clock.sleep(intervalMs, signal)
     }
   }
 
+  private async repair(): Promise<void> {
+    if (!this.canCheckpoint || this.options.mirror.chain.mirrorOf.seedingFrom !== undefined) return
+    await checkAndRepair({ ...this.options, storeCheckpoint: () => this.storeCheckpoint() })
+  }
+
   private async check(): Promise<void> {
     const { mirror, machine, progress } = this.options
     const { seedingFrom } = mirror.chain.mirrorOf
-    // This broker may still be replaying the log.
-    const oldest = Math.max(seedingFrom ?? 0, mirror.checkpoints.kept.at(-1)?.applied ?? 0)
-    if (machine.applied < oldest || machine.level < disasterRecoveryLevel) return
+    if (!this.canCheckpoint) return
     if (seedingFrom !== undefined) return this.finishSeeding(seedingFrom)
     if (mirror.tail > (machine.history.timelines[0]?.start ?? Infinity))
       await mirror.recordTimelines()
@@ -151,12 +179,20 @@ export class MirrorMaintenance {
   }
 
   private async storeCheckpoint(): Promise<void> {
-    const { mirror, progress, signal } = this.options
+    const { config, mirror, progress, signal } = this.options
     const spec = leafSpecOf(lastSegment(mirror.chain).spec)
     await uploadCheckpoint(this.options, spec, async checkpoint => {
       // A state must not be ahead of its log.
       await progress.reach(checkpoint.applied, signal)
-      return mirror.checkpoints.store(checkpoint, signal)
+      // The objects that it would share may be missing.
+      const isIncremental = checkpoint.isIncremental && !isDamaged(config)
+      return mirror.storeCheckpoint({ ...checkpoint, isIncremental }, signal)
     })
   }
+}
+
+function stopsShipper(error: unknown): boolean {
+  return (
+    isPermanent(error) || error instanceof OpenSegmentDamagedError || hasCode(error, ['INTERNAL'])
+  )
 }

@@ -13,6 +13,7 @@ import { backoffMs } from '../../../wire/async/backoff.ts'
 import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { LogThrottle } from '../../host/log-throttle.ts'
 import { type MirrorContext, mirrorLogOptions } from './mirror-context.ts'
+import { requireMirrorOwnership } from './mirror-ownership.ts'
 
 const retryBackoff = { baseMs: 100, maxMs: 10_000 }
 
@@ -98,7 +99,7 @@ export class MirrorNotifier {
     const metaStore = context.openMetaStore(notice.spec)
     const mirror = new MirrorLog(mirrorLogOptions(context, notice, metaStore))
     const isPending = async (): Promise<boolean> => {
-      log.requireOwnership(notice.spec)
+      requireMirrorOwnership(context, notice.spec, mirror.chain)
       await log.refresh()
       return this.findNotice(notice.version) !== undefined
     }

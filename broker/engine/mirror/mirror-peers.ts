@@ -4,6 +4,7 @@
 // which waits for the shipper.
 
 import { type Message, NetError, RemoteError } from '../../../loglets/ports/net.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import type { MirrorOptions } from '../broker-options.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import type { ShipperReport } from './mirror-progress.ts'
@@ -17,6 +18,13 @@ export type PeerStatus = {
   readonly report?: ShipperReport
 }
 
+/** The storage that a broker's own settings and data directory tie it to. */
+export type BrokerStorage = {
+  readonly node: string
+  readonly tierTo: string
+  readonly directoryCopyId?: string | undefined
+}
+
 type StatusRequest = {
   readonly id: string
   /** Of the caller's chain. */
@@ -27,6 +35,8 @@ type StatusRequest = {
 }
 
 const verb = 'mirror.status'
+const storageVerb = 'mirror.storage'
+const storageTimeoutMs = 10_000
 const reportKeys = ['copied', 'tail', 'isSeeding', 'isSynchronous'] as const
 const pollMs = 1000
 const responseMs = 1000
@@ -47,7 +57,31 @@ export class MirrorPeers {
   serve(signal: AbortSignal): () => void {
     const respond = (_: string, request: unknown): Promise<Message> =>
       this.respond(request as StatusRequest, signal)
-    return this.cluster?.net.handle(verb, respond) ?? (() => {})
+    const net = this.cluster?.net
+    const stops = [net?.handle(verb, respond), net?.handle(storageVerb, () => this.describeSelf())]
+    return () => {
+      for (const stop of stops) stop?.()
+    }
+  }
+
+  /** Describes the brokers that are up, which first read the latest chain. @throws LOG_UNAVAILABLE */
+  describeBrokers(): Promise<readonly BrokerStorage[]> {
+    const describe = async (node: string): Promise<BrokerStorage> => {
+      try {
+        return (await this.cluster?.net.call(
+          node,
+          storageVerb,
+          {},
+          { timeoutMs: storageTimeoutMs },
+        )) as BrokerStorage
+      } catch (cause) {
+        if (!(cause instanceof NetError || cause instanceof RemoteError)) throw cause
+        const message = `broker ${node} does not report its storage (${cause.message}); nothing was changed`
+        const hint = 'retry once all brokers are running release 0.17.0 or later'
+        throw new LogloomError('LOG_UNAVAILABLE', message, {}, { cause, hint })
+      }
+    }
+    return Promise.all([this.describeSelf(), ...(this.cluster?.others() ?? []).map(describe)])
   }
 
   /** The brokers that respond, and know this mirror. */
@@ -88,6 +122,12 @@ export class MirrorPeers {
       if (error instanceof NetError || error instanceof RemoteError) return undefined
       throw error
     }
+  }
+
+  private async describeSelf(): Promise<BrokerStorage> {
+    const { directoryCopyId, log, nodeId, settings } = this.context
+    await log.refresh()
+    return { node: nodeId, tierTo: settings.tierTo, directoryCopyId }
   }
 
   private async respond(

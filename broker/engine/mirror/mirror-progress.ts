@@ -20,6 +20,9 @@ export type ShipperReport = {
   readonly stamp: number
 }
 
+/** A slower response is an outage, and does not show how distant the bucket is. */
+const requestMsMax = 2000
+
 export class MirrorProgress {
   /** Undefined until a broker has compared the mirror with the log. */
   report: ShipperReport | undefined
@@ -31,6 +34,8 @@ export class MirrorProgress {
   problem: string | undefined
   /** How many callers wait for the mirror, which then ships without its flush interval. */
   urgentWaits = 0
+  /** The duration of the last read of the mirror's metastore. Timeouts add it for each serial request. */
+  requestMs = 0
   private neededAtReset = 0
   /** While the mirror is seeded: the time of the oldest entry that a promotion would lose. */
   private seedingSince: number | undefined
@@ -67,6 +72,13 @@ export class MirrorProgress {
     this.behindSince = this.clock.wall()
   }
 
+  async timeRequest<T>(request: Promise<T>): Promise<T> {
+    const startedAt = this.clock.now()
+    const result = await request
+    this.requestMs = Math.min(requestMsMax, this.clock.now() - startedAt)
+    return result
+  }
+
   need(position: number): void {
     if (position <= this.needed) return
     if (!this.isBehind) this.behindSince = this.clock.wall()
@@ -85,6 +97,8 @@ export class MirrorProgress {
 
   /** Resolves once the bucket has the positions below `position`. */
   reach(position: number, signal: AbortSignal): Promise<void> {
+    // The report may be that of the caller's successor.
+    if (signal.aborted) return Promise.reject(signal.reason as Error)
     this.need(position)
     return this.until(() => (this.report?.copied ?? 0) >= position, signal)
   }

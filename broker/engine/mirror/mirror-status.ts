@@ -1,14 +1,18 @@
 // Describes the mirror for operators: its state and lag, and the findings for `health`.
 
 import { type Chain, segmentByIndex, startOf } from '../../../loglets/chain.ts'
+import { MetaStoreRolledBackError } from '../../../loglets/metastore/metastore.ts'
+import { MirrorMissingError } from '../../../loglets/mirror/mirror-metastore.ts'
 import { maySynchronize, unnotifiedMirrors } from '../../../loglets/mirror/primary-chain.ts'
-import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { isDamaged, type MirrorConfig, type MirrorDamage } from '../../../loglets/mirror-record.ts'
+import { NotOwnerError } from '../../../loglets/virtual-log/ownership.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { MirrorStatus } from '../../../wire/responses/log.ts'
 import type { Unbranded } from '../../../wire/responses/responses.ts'
-import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
+import { formatMirrorDamage, unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { type Finding, finding } from '../../host/health.ts'
+import { notOwner } from '../not-owner.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import type { ShipperReport } from './mirror-progress.ts'
 
@@ -17,6 +21,23 @@ export type MirrorDescription = Unbranded<MirrorStatus>
 /** Longer than a failover of the shipper takes. */
 const lagMsMax = 10_000
 export const blockedMs = 3000
+/** How long a repeated loss degrades the log. It spans two runs of a daily lifecycle rule. */
+const repeatedLossMs = 48 * 3_600_000
+
+export const lostFenceHint =
+  'if the mirror was ever promoted, stop this broker, because its writes are lost; ' +
+  'otherwise run `logloom log mirror remove`, and start a mirror on an unused prefix'
+
+/** Whether the mirror's metastore was deleted or replaced, so that it cannot show a promotion. */
+export function isFenceLost(error: Error): boolean {
+  return error instanceof MirrorMissingError || error instanceof MetaStoreRolledBackError
+}
+
+/** The error's message, with a remedy if waiting does not help. */
+export function explainFailure(error: Error): string {
+  if (error instanceof NotOwnerError) return `${error.message}; ${notOwner(error).hint}`
+  return isFenceLost(error) ? `${error.message}; ${lostFenceHint}` : error.message
+}
 
 /** The position from which no broker applies an entry that the mirror lacks; undefined if there is none yet. */
 export function synchronousFrom(chain: Chain): number | undefined {
@@ -45,7 +66,8 @@ export function describeMirror(context: MirrorContext): MirrorDescription | unde
     lagMs,
     lagBytes: isBehind ? Math.max(0, lagBytes) : 0,
     ...(report && { node: report.node }),
-    ...(report?.tail !== undefined && { tail: report.tail }),
+    ...(report?.tail !== undefined && !isDamaged(mirror) && { tail: report.tail }),
+    ...(mirror.damage && { damage: describeDamage(mirror.damage) }),
     ...(problem !== undefined && { problem }),
   }
 }
@@ -85,6 +107,7 @@ export function mirrorFindings(
     findings.push(
       finding('MIRROR_FAILING', `repair the mirror, or replace it: ${mirror} is ${lag}${cause}`),
     )
+  else if (status.damage?.isRepaired === false) return findings
   else if (state === 'seeding' && tail === undefined)
     findings.push(
       finding(
@@ -104,6 +127,18 @@ export function mirrorFindings(
       finding('MIRROR_CATCHING_UP', `acks do not wait for ${mirror} until it has caught up`),
     )
   return findings
+}
+
+/** One repaired loss is a note. Another one suggests a lifecycle rule, which the repairs would otherwise hide. */
+export function damageFindings({ mirror }: Chain, now: number): readonly Finding[] {
+  if (mirror?.damage === undefined) return []
+  const damage = describeDamage(mirror.damage)
+  const remedy = "check the bucket's lifecycle rules"
+  const text = `the mirror ${mirror.spec} ${formatMirrorDamage(damage)}`
+  if (!damage.isRepaired) return [finding('MIRROR_DAMAGED', `${remedy}: ${text}`)]
+  const isRecurring = damage.count > 1 && now - damage.foundAt < repeatedLossMs
+  const code = isRecurring ? 'MIRROR_LOSING_OBJECTS' : 'MIRROR_REPAIRED'
+  return [finding(code, `${remedy}, then run \`logloom log mirror forget\`: ${text}`)]
 }
 
 /** A mirror that was removed does not degrade the log. */
@@ -132,15 +167,25 @@ export function promotedError({ id, spec }: MirrorConfig): LogloomError {
   )
 }
 
+function describeDamage({
+  detail,
+  foundAt,
+  count,
+  isRepaired,
+}: MirrorDamage): NonNullable<MirrorStatus['damage']> {
+  return { detail, foundAt, count, isRepaired: isRepaired === true }
+}
+
 function stateOf(
   chain: Chain,
-  { id, failure, isPaused }: MirrorConfig,
+  config: MirrorConfig,
   report: ShipperReport | undefined,
 ): MirrorStatus['state'] {
+  const { id, failure, isPaused } = config
   if (failure !== undefined) return 'diverged'
   if (isPaused) return 'paused'
   if (report === undefined) return 'connecting'
-  if (report.isSeeding) return 'seeding'
+  if (report.isSeeding || isDamaged(config)) return 'seeding'
   const isMarked = report.isSynchronous && maySynchronize(chain, id)
   return isMarked && hasAllAcked(chain, report) ? 'synchronous' : 'asynchronous'
 }

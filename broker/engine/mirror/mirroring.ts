@@ -4,22 +4,24 @@
 import { LogletSealedError } from '../../../loglets/contract.ts'
 import { MirrorPromotedError, restrictToMirror } from '../../../loglets/mirror/mirror-metastore.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
-import { NotOwnerError } from '../../../loglets/virtual-log/ownership.ts'
 import { abortable, sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
+import { hasCode } from '../../../wire/errors.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import type { Finding } from '../../host/health.ts'
 import { LogThrottle } from '../../host/log-throttle.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import type { MirrorOptions } from '../broker-options.ts'
-import { notOwner } from '../not-owner.ts'
 import type { MirrorContext } from './mirror-context.ts'
 import { MirrorGate } from './mirror-gate.ts'
 import { MirrorNotifier, warnIfUnnotified } from './mirror-notifier.ts'
-import { MirrorPeers, type PeerStatus } from './mirror-peers.ts'
+import { type BrokerStorage, MirrorPeers, type PeerStatus } from './mirror-peers.ts'
 import {
   blockedMs,
+  damageFindings,
   describeMirror,
+  explainFailure,
+  isFenceLost,
   mirrorFindings,
   noticeFindings,
   promotedError,
@@ -36,6 +38,8 @@ const retryBackoff = { baseMs: 50, maxMs: 2000 }
 const electionMs = 50
 /** How long a start, a trim or a shutdown waits for the mirror. */
 const waitMsMax = 3000
+/** The serial requests of a catch-up: a write in flight, a listing of the markers, and the last write. */
+const catchUpRequests = 3
 /** A failure is reported once it has lasted this long, since a change of the shipper can cause one. */
 const reportAfterMs = 2000
 
@@ -100,10 +104,13 @@ export class Mirroring {
   }
 
   onChainChanged(): void {
-    const { log, machine, progress } = this.context
+    const { log, machine, progress, schedule } = this.context
     const { mirror } = log.chain
     if (JSON.stringify(mirror) !== JSON.stringify(this.config)) {
-      if (mirror?.id !== this.config?.id) progress.reset(machine.applied)
+      if (mirror?.id !== this.config?.id) {
+        progress.reset(machine.applied)
+        schedule.reset()
+      }
       this.config = mirror
       this.current.abort()
       if (mirror?.failure === 'promoted') this.options.onFatal(promotedError(mirror))
@@ -127,7 +134,11 @@ export class Mirroring {
       progress.problem !== undefined ||
       (progress.report?.copied ?? 0) >= needed
     progress.urgentWaits++
-    await progress.waitUpTo(waitMsMax, isDone, this.stopping.signal)
+    await progress.waitUpTo(
+      waitMsMax + catchUpRequests * progress.requestMs,
+      isDone,
+      this.stopping.signal,
+    )
     progress.urgentWaits--
   }
 
@@ -135,8 +146,14 @@ export class Mirroring {
     const { context, gate } = this
     return [
       ...mirrorFindings(describeMirror(context), gate.waitMs),
+      ...damageFindings(context.log.chain, context.clock.wall()),
       ...noticeFindings(context.log.chain),
     ]
+  }
+
+  /** See {@link MirrorPeers.describeBrokers}. */
+  describeBrokers(): Promise<readonly BrokerStorage[]> {
+    return this.peers.describeBrokers()
   }
 
   async stop(): Promise<void> {
@@ -226,6 +243,8 @@ export class Mirroring {
       await running
     } finally {
       ended.abort()
+      // The next shipper reports its own failures.
+      this.options.reporter.succeeded()
       this.isShipping = false
       this.context.progress.notify()
     }
@@ -260,14 +279,14 @@ export class Mirroring {
   private async onError(config: MirrorConfig, error: Error, signal: AbortSignal): Promise<void> {
     const { clock, log, logger, progress } = this.context
     if (error instanceof MirrorPromotedError) return this.onPromoted(config)
+    if (hasCode(error, ['INTERNAL'])) return this.fail(error)
     const { spec } = config
     this.failingSince ??= clock.now()
     const isDiverged = error instanceof MirrorDivergedError
-    if (isDiverged || clock.now() - this.failingSince >= reportAfterMs) {
-      const hint = error instanceof NotOwnerError ? `; ${notOwner(error).hint}` : ''
-      progress.problem = error.message + hint
+    if (isDiverged || isFenceLost(error) || clock.now() - this.failingSince >= reportAfterMs) {
+      progress.problem = explainFailure(error)
       if (this.logThrottle.isDue)
-        logger?.warn({ spec, error: error.message }, 'cannot write to the mirror')
+        logger?.warn({ spec, error: progress.problem }, 'cannot write to the mirror')
     }
     this.gate.warnIfWaiting()
     progress.notify()
@@ -285,7 +304,11 @@ export class Mirroring {
   private async onPromoted(config: MirrorConfig): Promise<void> {
     this.gate.close()
     await this.record(config, 'promoted')
-    this.options.onFatal(promotedError(config))
+    this.fail(promotedError(config))
+  }
+
+  private fail(error: Error): void {
+    this.options.onFatal(error)
     this.stopping.abort()
   }
 

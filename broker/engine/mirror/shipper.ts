@@ -4,25 +4,29 @@
 
 import { type Chain, isPromotionGap, lastSegment, segmentAt } from '../../../loglets/chain.ts'
 import { LogletLostError, LogletUnavailableError, lsn } from '../../../loglets/contract.ts'
-import { Knob } from '../../../loglets/knob.ts'
 import { compareWithLog } from '../../../loglets/mirror/compare.ts'
+import type { Damage } from '../../../loglets/mirror/find-damage.ts'
 import type { SourceGap } from '../../../loglets/mirror/mirror-chain.ts'
 import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
-import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { isDamaged, type MirrorConfig } from '../../../loglets/mirror-record.ts'
 import type { LsnItem } from '../../../loglets/virtual-log/virtual-log.ts'
+import { assert } from '../../../wire/assert.ts'
 import { abortable, onFirstAbort, withTimeout } from '../../../wire/async/abortable.ts'
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { TaskReporter } from '../../host/background-tasks.ts'
 import { stampOf } from '../../state/entry/entry.ts'
 import { readWithRefresh } from '../read/read-with-refresh.ts'
 import { tailTimeoutMs } from '../read-barrier.ts'
+import { segmentFlushesMax } from './check-schedule.ts'
 import {
   canLoseEntries,
   flushMsOf,
   type MirrorContext,
   mirrorLogOptions,
 } from './mirror-context.ts'
+import { knownMirrorTail, recordDamage } from './mirror-damage.ts'
 import { MirrorMaintenance } from './mirror-maintenance.ts'
+import { requireMirrorOwnership } from './mirror-ownership.ts'
 
 /** The mirror has entries that the log does not have. */
 export class MirrorDivergedError extends Error {
@@ -35,8 +39,6 @@ const readIntervalMs = 20
 const readBytes = 4 << 20
 /** How often a mirror that is not written is checked for a promotion, while the log grows. */
 const promotionCheckMs = 10_000
-/** A promotion lists the blocks of the last segment, so a segment ends after this many flushes. */
-const segmentFlushesMax = new Knob('mirror.segmentFlushes', 100_000)
 
 /** Calls `check`, which throws once the mirror was promoted, some time after each write to the log. */
 export async function watchForPromotion(
@@ -103,22 +105,49 @@ export class Shipper {
 
   private async open(): Promise<void> {
     const { context, config, mirror } = this
-    try {
-      context.log.requireOwnership(config.spec)
-    } catch (error) {
-      // A promotion also fences a copy of the data directory.
-      await mirror.refresh()
-      throw error
-    }
-    await mirror.open()
+    const written = knownMirrorTail(context, config)
+    // A promotion also fences a copy of the data directory, so the chain is read first.
+    await mirror.refresh()
+    requireMirrorOwnership(context, config.spec, mirror.chain)
+    // After a start, only the state suggests how far the mirror had come.
+    const expected = context.progress.report === undefined ? context.machine.applied : 0
+    const damage = await mirror.open(written, isDamaged(config) ? Infinity : expected)
     // This comes first, because acks do not wait for a mirror that has diverged either.
     await this.clearOutdatedMark()
+    if (damage !== undefined && config.isRestored) {
+      throw new MirrorDivergedError(
+        `the log was restored, and cannot be compared with the mirror: ${damage.detail}`,
+      )
+    }
     await this.compare()
+    if (damage !== undefined) await this.endDamagedSegment(damage, written)
     const last = await mirror.read(lsn(mirror.tail - 1))
     this.signal.throwIfAborted()
     this.stamp = last?.kind === 'entry' ? stampOf(last.bytes) : 0
     this.isVerified = true
     this.publish()
+  }
+
+  /**
+   * The segment keeps a missing position even if its true end is unknown. A promotion therefore fails until the repair,
+   * instead of taking a shortened mirror for a synchronous one.
+   */
+  private async endDamagedSegment(damage: Damage, written: number): Promise<void> {
+    const { config, context, mirror } = this
+    const [reached, tail] = [
+      Math.max(written, mirror.tail, mirror.checkpointed),
+      await this.checkTail(),
+    ]
+    if (reached > tail) {
+      throw new MirrorDivergedError(
+        `the mirror had reached position ${reached}, but the log ends at ${tail}`,
+      )
+    }
+    await recordDamage(context, config, damage)
+    // A new record has started another shipper.
+    this.signal.throwIfAborted()
+    if (config.isPaused) return
+    await mirror.endDamagedSegment(lsn(Math.max(reached, Math.min(tail, damage.from + 1))))
   }
 
   /** No notice exists if release 0.15.0 ended the synchronous mode, if it was dropped, or after a restore. */
@@ -186,6 +215,11 @@ export class Shipper {
       if (last !== undefined) this.stamps.push({ end: last.lsn + 1, stamp: stampOf(last.bytes) })
       for (const item of items) {
         signal.throwIfAborted()
+        assert(
+          item.kind === 'gap' || item.lsn === mirror.next,
+          'an entry has the same position in the mirror',
+          mirror.next,
+        )
         if (this.isBoundary()) await mirror.roll()
         if (item.kind === 'entry') await mirror.append(item.bytes)
         else if (item.gap === 'filler') while (mirror.next < item.to) await mirror.append('filler')

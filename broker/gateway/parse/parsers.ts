@@ -54,6 +54,7 @@ export const parsers: Parsers = {
   moveSegment: frame => ({ index: uint(frame, 'index'), spec: str(frame, 'spec') }),
   drainLogDir: frame => ({ dir: str(frame, 'dir'), node: optStr(frame, 'node') }),
   trimLog: frame => ({ lsn: uint(frame, 'lsn'), force: optBool(frame, 'force') }),
+  retirePrefix: frame => ({ spec: str(frame, 'spec') }),
   verifyLog: noFields,
   describeCluster: noFields,
   describeBroker: noFields,

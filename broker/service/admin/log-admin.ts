@@ -6,6 +6,7 @@ import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../engine/log-operations.ts'
+import type { VerifyResult } from '../../engine/verify-log.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
@@ -105,7 +106,7 @@ export const trimLog: OpHandler<'trimLog'> = async ({ broker }, { lsn, force = f
 }
 
 /** Lists as many corrupt ranges as fit in a frame. `ok` is false if there are any. */
-export const verifyLog: OpHandler<'verifyLog'> = async context => {
+export async function verifyLog(context: ServiceContext): Promise<VerifyResult> {
   // Replicas first: a corrupt entry that a read of the log finds may be repaired before it is reported.
   const replicas = (await context.cluster?.replication.verify()) ?? []
   const { ok, entries, bytes, damaged } = await context.broker.verifyLog()
@@ -115,6 +116,16 @@ export const verifyLog: OpHandler<'verifyLog'> = async context => {
     bytes,
     damaged: [...damaged, ...replicas].slice(0, 1000),
   }
+}
+
+/** A node that is down may have the prefix as its tiered storage, and its replicas cannot be verified. */
+export const retirePrefix: OpHandler<'retirePrefix'> = async (context, { spec }) => {
+  const down = context.nodes().find(({ up }) => !up)
+  if (down !== undefined) {
+    const message = `cannot retire a prefix while node ${down.node} is down; nothing was deleted`
+    throw new LogloomError('LOG_UNAVAILABLE', message, {}, { hint: 'start or remove that node' })
+  }
+  return { deleted: await context.broker.retirePrefix(spec, () => verifyLog(context)) }
 }
 
 /** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */

@@ -393,6 +393,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   drainLogDir: [{ fields: () => ({ dir: '/none' }), refused: 'any' }],
   moveSegment: [{ fields: () => ({ index: 0, spec: 'memory' }), refused: 'any' }],
   trimLog: [{ fields: () => ({ lsn: 1 }) }],
+  retirePrefix: [{ fields: () => ({ spec: 'memory' }), refused: 'any' }],
   verifyLog: plain,
   describeCluster: plain,
   checkSwitch: [{ fields: () => ({ spec: 'memory' }) }],

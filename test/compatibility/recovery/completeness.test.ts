@@ -26,7 +26,7 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
   ],
   'belongs to an operator task that affects all clients, like an event': [
     'Admin.switchLog.checkSwitch.sealLog.moveSegment.drainLogDir.trimLog.verifyLog.confirmTime',
-    'Admin.mirrorLog.pauseMirror.resumeMirror.removeMirror.handOverToMirror.forgetMirrors',
+    'Admin.mirrorLog.pauseMirror.resumeMirror.removeMirror.handOverToMirror.forgetMirrors.retirePrefix',
     'Admin.describeCluster.addNode.removeNode.drainNode.describeDrain.cancelDrain',
     'Admin.closeConnection.abortTransaction',
   ],

@@ -1,11 +1,12 @@
 // The S3 metastore against a real MinIO server.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { metaStoreKey } from '../../../loglets/block/keys.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { probeConditionalWrites } from '../../../loglets/s3/conditional-put.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
 import { S3Client, type S3Options } from '../../../loglets/s3/s3-client.ts'
-import { metaStoreKey, S3MetaStore } from '../../../loglets/s3/s3-metastore.ts'
+import { S3MetaStore } from '../../../loglets/s3/s3-metastore.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { type MinioServer, startMinio } from '../../support/backends/minio-server.ts'
 import { testMetaStoreContract, text } from '../../support/loglets/metastore-contract.ts'

@@ -2,8 +2,10 @@
 
 import type { Broker } from '../../../broker/broker.ts'
 import type { MirrorChange } from '../../../broker/engine/mirror/mirror-admin.ts'
+import { verifyMirror } from '../../../broker/engine/mirror/mirror-damage.ts'
 import { knobs } from '../../../loglets/knob.ts'
 import { brokerErrors } from '../broker-errors.ts'
+import { unavailable } from '../expected-errors.ts'
 import { isLowered } from '../lowered-limits.ts'
 import { check } from '../service/checks.ts'
 import type { Strict } from '../strict.ts'
@@ -39,6 +41,7 @@ export class MirrorOperator {
   private version = Infinity
   private isWatching = true
   private id = ''
+  private hasLostObjects = false
 
   constructor(options: MirrorOperatorOptions) {
     this.options = options
@@ -190,7 +193,8 @@ export class MirrorOperator {
     const { driver, history } = this.options
     for (; this.isWatching; await driver.latency(100)) {
       this.assumeLoss &&= this.currentBrokers().every(broker => this.isUnnotified(broker))
-      for (const { state, tail = 0 } of this.statuses()) {
+      for (const { damage, state, tail = 0 } of this.statuses()) {
+        check(damage === undefined || this.hasLostObjects, `a false alarm: ${damage?.detail}`)
         check(state !== 'diverged', 'the mirror has diverged')
         history.promise(tail)
         if (state === 'synchronous') history.setSynchronous(true)
@@ -250,6 +254,33 @@ export class MirrorOperator {
       )
     })
     await this.change({ action: 'resume' })
+  }
+
+  /** The promotion checks the repair: it must find all objects, and all that was safe before the loss. */
+  async loseObjects(): Promise<void> {
+    const { driver, reached, site } = this.options
+    this.hasLostObjects = true
+    // The log may be trimmed past what is left of the open segment.
+    this.mayReseed = true
+    await this.bucket.loseObjects()
+    await driver.latency(1000)
+    if (this.statuses().some(({ damage }) => damage?.isRepaired === false))
+      reached('loss found by the shipper')
+    const isRepaired = async (broker: Broker): Promise<boolean> => {
+      const { mirrorContext, stopping } = broker['engine']
+      const tail = await mirrorContext.checkTail()
+      const found = await verifyMirror(mirrorContext, stopping.signal)
+      await driver.sleep(1200)
+      const status = broker.describeMirror()
+      if (status?.damage?.isRepaired) reached('repaired')
+      return (
+        found.length === 0 &&
+        status?.state.endsWith('synchronous') === true &&
+        (status.tail ?? 0) >= tail
+      )
+    }
+    while (!(await site.retry('verify', [...commandErrors, ...unavailable], isRepaired)))
+      await driver.sleep(100)
   }
 
   /** Then the operator starts another, on a new bucket. */

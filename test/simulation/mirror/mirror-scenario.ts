@@ -3,6 +3,7 @@
 // otherwise the result is a prefix. No offset is reused, and the old primary stops.
 // SIMULATION_LOG=1 prints the steps and the warnings.
 
+import { isBlockKey } from '../../../loglets/block/keys.ts'
 import { type Chain, decodeChain, isPromotionGap } from '../../../loglets/chain.ts'
 import { handOver } from '../../../loglets/metastore/handover.ts'
 import { completeCopyOf } from '../../../loglets/mirror/mirror-chain.ts'
@@ -12,13 +13,14 @@ import { checkCompleteness, lacksState } from '../../../loglets/virtual-log/comp
 import { brokerErrors } from '../broker-errors.ts'
 import { unavailable } from '../expected-errors.ts'
 import type { RunResult } from '../log-scenario.ts'
+import { isLowered } from '../lowered-limits.ts'
 import { check } from '../service/checks.ts'
 import { Strict } from '../strict.ts'
 import { Process, StalledError, World } from '../world.ts'
 import { History } from './history.ts'
 import { MirrorOperator, progressMs } from './mirror-operator.ts'
 import { bucketProvider, SimBucket, SimMetaStore } from './sim-bucket.ts'
-import { Site, type SiteOptions } from './site.ts'
+import { failbackDirectoryId, Site, type SiteOptions } from './site.ts'
 import { SiteClients } from './site-clients.ts'
 
 const runMs = 900_000
@@ -137,6 +139,7 @@ class MirrorRun {
       await driver.latency(500)
       await this.withProgress('a task', site, operator.doSomething())
     }
+    if (rng.chance(0.4)) await this.withProgress('the repair', site, operator.loseObjects())
     if (rng.chance(0.3)) await operator.checkProgress()
     if (site.isTiered) await driver.latency(15_000)
     await this.withProgress('the last step', site, operator.finish())
@@ -218,16 +221,16 @@ class MirrorRun {
     this.reached('old primary fenced')
   }
 
-  /** The metastore leaves the bucket, the records follow, and the bucket is deleted. */
+  /** The metastore leaves the bucket, the records follow, and the bucket is retired. */
   private async failBack(promoted: Primary, bucket: SimBucket): Promise<Primary> {
     promoted.site.destroy()
-    const metaStore = Object.assign(new SimMetaStore(), { birth: 'local' })
+    const metaStore = Object.assign(new SimMetaStore(), { birth: failbackDirectoryId })
     await handOver({
       from: bucket.metaStore,
       to: metaStore,
       name: 'local',
       node: 'n1',
-      store: 'local',
+      store: failbackDirectoryId,
     })
     const primary = await this.startSite({ metaStore })
     const { site } = primary
@@ -240,8 +243,19 @@ class MirrorRun {
         await broker.moveSegment(index, spec)
     })
     await this.withProgress('the move', site, moved)
+    // Beyond that limit, the chain does not record unused loglets, so they cannot be told from another log's.
+    if (!isLowered('chain.notes')) await this.retire(site, bucket)
     await this.readBack(primary)
     this.reached('failed back')
     return primary
+  }
+
+  private async retire(site: Site, bucket: SimBucket): Promise<void> {
+    bucket.isPartitioned = false
+    const codes = [...brokerErrors.moveSegment, 'INVALID_REQUEST']
+    const retired = site.retry('retire', codes, broker => broker.retirePrefix(bucket.spec))
+    await this.withProgress('the retirement', site, retired)
+    check(!bucket.keys.some(isBlockKey), 'a retired bucket still has blocks')
+    this.reached('retired')
   }
 }

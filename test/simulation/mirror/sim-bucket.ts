@@ -3,6 +3,7 @@
 import { splitByPartition } from '../../../broker/state/entry/entry-pieces.ts'
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
+import { isBlockKey } from '../../../loglets/block/keys.ts'
 import {
   type MetaStore,
   MetaStoreUnavailableError,
@@ -68,6 +69,28 @@ export class SimBucket {
   async destroy(): Promise<void> {
     this.metaStore = new SimMetaStore()
     await this.store.remove([...this.store.objects.keys()])
+  }
+
+  get keys(): readonly string[] {
+    return [...this.store.objects.keys()]
+  }
+
+  /** Deletes some objects, but not the metastore. */
+  async loseObjects(): Promise<void> {
+    const { rng } = this.world
+    // In the order of their creation.
+    const { keys } = this
+    const blocks = keys.filter(isBlockKey)
+    const [loglet = ''] = rng.pick(blocks).split('/')
+    const selections = [
+      [rng.pick(blocks)],
+      blocks.slice(-1),
+      keys.slice(0, 1 + rng.int(keys.length)),
+      keys.filter(key => key.startsWith(loglet)),
+      keys.filter(() => rng.chance(0.2)),
+      keys,
+    ]
+    await this.store.remove(rng.pick(selections))
   }
 
   /** The objects, as one process sees them. */

@@ -48,6 +48,7 @@ const settings = {
   logCleanerBackoffMs: 5000,
   logSizeTargetPercent: 200,
 }
+export const failbackDirectoryId = 'local'
 const reseedLine = 'the log has a gap after the mirror'
 const logLines: LogLines = {
   ...brokerLogLines(false),
@@ -56,6 +57,7 @@ const logLines: LogLines = {
   'could not move a log segment to tiered storage': [],
   'waiting for the mirror': [],
   'promote the mirror': [],
+  'the mirror lacks objects': [],
   'the mirror was removed': [],
   [reseedLine]: [],
 }
@@ -190,6 +192,11 @@ export class Site {
         mirror: {
           openMetaStore: spec => (buckets.get(spec) as SimBucket).openMetaStore(process),
           cluster: { net, others },
+          buckets: {
+            openStore: spec => (buckets.get(spec) as SimBucket).openStore(process),
+            allowWrites() {},
+          },
+          directoryIds: () => [failbackDirectoryId],
         },
         onFatal: error => stopIfFenced(error) || started.fail(error),
       },

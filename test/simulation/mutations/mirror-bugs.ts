@@ -1,4 +1,4 @@
-// Planted bugs in the fence, the ack, the mode and the trim limits of a mirror.
+// Planted bugs in the fence, the ack, the mode, the trim limits and the repair of a mirror.
 
 import type { PlantedBug } from './bugs.ts'
 
@@ -116,6 +116,20 @@ const bugs: readonly Omit<PlantedBug, 'scenario'>[] = [
     file: 'broker/engine/mirror/mirror-gate.ts',
     find: 'Math.max(machine.visiblePosition, progress.report?.tail ?? 0)',
     replace: 'Infinity',
+  },
+  {
+    name: 'mirror assertion: a checkpoint is stored before its entries',
+    file: 'broker/engine/mirror/mirror-maintenance.ts',
+    find: 'await progress.reach(checkpoint.applied, signal)',
+    replace: '',
+    failure: "a mirror's checkpoint is not ahead of its log",
+  },
+  {
+    name: 'mirror repair: sealed segments are not checked',
+    file: 'loglets/mirror/find-damage.ts',
+    find: 'discarded || end === start',
+    replace: 'discarded || end !== undefined',
+    failure: 'the mirror lacks objects',
   },
 ]
 

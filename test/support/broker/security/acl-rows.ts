@@ -354,6 +354,12 @@ export const rows: readonly Row[] = [
     may: ['INVALID_REQUEST'],
   },
   { op: 'trimLog', needs: cluster('alter'), fields: () => ({ lsn: 0 }) },
+  {
+    op: 'retirePrefix',
+    needs: cluster('alter'),
+    fields: () => ({ spec: 'memory' }),
+    may: ['INVALID_SPEC'],
+  },
   { op: 'verifyLog', needs: cluster('alter'), fields: nothing },
   { op: 'describeCluster', needs: cluster('describe'), fields: nothing },
   { op: 'checkSwitch', needs: cluster('alter'), fields: () => ({ spec: 'memory' }) },

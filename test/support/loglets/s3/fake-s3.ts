@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Hedger } from '../../../../loglets/s3/hedging.ts'
 import '../../no-instance-metadata.ts'
 
@@ -28,6 +29,8 @@ export interface FakeS3 {
   readonly endpoint: string
   readonly objects: Map<string, Buffer>
   readonly requests: FakeRequest[]
+  /** Delays each request. */
+  latencyMs: number
   /** Called before a request is executed. */
   before: (request: FakeRequest) => InjectedFault
   /** Called after a request is executed. */
@@ -67,6 +70,7 @@ export async function startFakeS3(): Promise<FakeS3> {
       body: Buffer.concat(pieces),
     }
     fake.requests.push(request)
+    if (fake.latencyMs > 0) await sleep(fake.latencyMs)
     const result = fake.before(request) ?? withDefault(execute(objects, request), request)
     if (result === 'drop') incoming.socket.destroy()
     else if (result !== 'silence')
@@ -85,6 +89,7 @@ export async function startFakeS3(): Promise<FakeS3> {
     endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     objects,
     requests: [],
+    latencyMs: 0,
     before: () => undefined,
     after: () => undefined,
     close: async () => {

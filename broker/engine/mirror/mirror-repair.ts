@@ -1,0 +1,103 @@
+// The shipper's check of the mirror, and its repair (docs/design/mirror.md). Shipping continues meanwhile.
+//
+//   a sealed segment    is copied from the log again, and replaced
+//   a checkpoint        is displaced by new ones that share no objects with it
+//   the open segment    is ended by the next shipper, and is then a sealed one
+//   the metastore       is never created again: it may have held the fence of a promotion
+
+import { lastSegment, type Segment } from '../../../loglets/chain.ts'
+import { keptCheckpoints, ownLogletOf, trimLimitOf } from '../../../loglets/checkpoint-record.ts'
+import { LogletUnavailableError, type Lsn } from '../../../loglets/contract.ts'
+import type { Damage } from '../../../loglets/mirror/find-damage.ts'
+import type { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
+import type { RecopySource } from '../../../loglets/mirror/recopy.ts'
+import { isDamaged, type MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { readWithRefresh } from '../read/read-with-refresh.ts'
+import type { MirrorContext } from './mirror-context.ts'
+import { checkMirror } from './mirror-damage.ts'
+
+export interface MirrorRepairOptions extends MirrorContext {
+  readonly mirror: MirrorLog
+  readonly config: MirrorConfig
+  readonly signal: AbortSignal
+  /** Stores a checkpoint that shares no objects with earlier ones. */
+  readonly storeCheckpoint: () => Promise<void>
+}
+
+/** It stops the shipper, whose successor ends that segment. */
+export class OpenSegmentDamagedError extends Error {
+  override readonly name = 'OpenSegmentDamagedError'
+}
+
+const readBytes = 4 << 20
+
+/** Makes no request unless a check is due, or the mirror is damaged. */
+export async function checkAndRepair(options: MirrorRepairOptions): Promise<void> {
+  const { clock, config, mirror, schedule, signal } = options
+  if (isDamaged(config)) return repair(options)
+  if (!schedule.isDue(mirror.chain, mirror.tail)) return
+  const startedAt = clock.now()
+  await checkMirror(options, config, signal)
+  schedule.onChecked(mirror.tail, clock.now() - startedAt)
+}
+
+async function repair(options: MirrorRepairOptions): Promise<void> {
+  const { checkTail, config, progress, signal } = options
+  await progress.reach(await checkTail(), signal)
+  const found = await checkMirror(options, config, signal)
+  if (found.length > 0) {
+    await replaceDamaged(options, found)
+    const [left] = await checkMirror(options, config, signal)
+    if (left !== undefined)
+      throw new LogletUnavailableError(`the mirror is incomplete after a repair: ${left.detail}`)
+  }
+  await recordRepair(options)
+}
+
+async function replaceDamaged(
+  options: MirrorRepairOptions,
+  found: readonly Damage[],
+): Promise<void> {
+  const { mirror, storeCheckpoint } = options
+  await mirror.refresh()
+  const inOpen = found.find(({ id }) => id === lastSegment(mirror.chain).id)
+  if (inOpen !== undefined) throw new OpenSegmentDamagedError(inOpen.detail)
+  for (const { id } of found) {
+    const segment = mirror.chain.segments.find(each => each.id === id)
+    if (segment !== undefined) await replaceSegment(options, segment)
+    else if (mirror.checkpoints.kept.some(record => ownLogletOf(record).id === id)) {
+      for (let i = 0; i < keptCheckpoints; i++) await storeCheckpoint()
+    }
+  }
+}
+
+function replaceSegment(options: MirrorRepairOptions, segment: Segment): Promise<void> {
+  const { log, mirror, signal } = options
+  const source: RecopySource = {
+    read: (from, to) => readWithRefresh(log, () => log.readNext(from, to, readBytes, signal)),
+    trimPoint: () => log.trimPoint,
+  }
+  return mirror.replaceSegment(segment, source, before => prepareTrim(options, before))
+}
+
+/** The mirror needs the entries that deleted or relocated the trimmed batches, and checkpoints after the batches. */
+async function prepareTrim(options: MirrorRepairOptions, before: Lsn): Promise<void> {
+  const { checkTail, mirror, progress, signal, storeCheckpoint } = options
+  await progress.reach(await checkTail(), signal)
+  for (let stored = 0; trimLimitOf(mirror.checkpoints.kept) < before; stored++) {
+    if (stored === keptCheckpoints) {
+      throw new LogletUnavailableError(`the mirror has no checkpoints after position ${before} yet`)
+    }
+    await storeCheckpoint()
+  }
+}
+
+async function recordRepair({ config, log, logger, schedule }: MirrorRepairOptions): Promise<void> {
+  schedule.reset()
+  await log.changeMirror(latest => {
+    if (latest?.id !== config.id || !isDamaged(latest)) return latest
+    if (latest.damage.foundAt !== config.damage?.foundAt) return latest
+    return { ...latest, damage: { ...latest.damage, isRepaired: true } }
+  })
+  logger?.info({ spec: config.spec }, 'the mirror is repaired')
+}
