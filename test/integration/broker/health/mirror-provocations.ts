@@ -2,6 +2,7 @@
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { isBlockKey } from '../../../../loglets/block/keys.ts'
 import { send } from '../../../support/broker/cluster/storage-brokers.ts'
 import { mirrored } from '../../../support/broker/start/mirrored.ts'
 import { takeOver } from '../../../support/broker/start/take-over.ts'
@@ -22,6 +23,12 @@ export const mirrorProvocations = {
     setup.bucket.faults.delayMs = 1000
     for (let i = 0; i < 40; i++) await setup.write('x'.repeat(100_000))
   }),
+
+  MIRROR_DAMAGED: afterLosses(1),
+
+  MIRROR_REPAIRED: afterLosses(1),
+
+  MIRROR_LOSING_OBJECTS: afterLosses(2),
 
   MIRROR_FAILING: duringOutage('primary', setup => setup.write()),
 
@@ -64,4 +71,16 @@ async function restoreBackup(): Promise<string> {
   await original.close()
   rmSync(primary.data, { recursive: true })
   return backup
+}
+
+/** The background check finds each loss. */
+function afterLosses(losses: number): Provocation {
+  return onStandalone(async setup => {
+    const { broker, bucket, clock } = setup
+    for (let count = 1; count <= losses; count++) {
+      await setup.startMirror('primary')
+      await bucket.openStore(clock).remove(bucket.keys.filter(isBlockKey))
+      while (broker.describeMirror()?.damage?.count !== count) await clock.sleep(100)
+    }
+  })
 }
