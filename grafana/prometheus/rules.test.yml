@@ -56,6 +56,19 @@ tests:
             exp_annotations:
               summary: 'a:1 is unavailable: STORAGE_FULL'
               runbook_url: docs/reference/health.md#storage_full
+  # The wait after a jump of the clock is a note, and has an alert of its own.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_health_finding{instance="a:1",code="CLOCK_JUMP_WAIT",level="note"}'
+        values: '0 1 1'
+    alert_rule_test:
+      - alertname: LogloomClockJumped
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: 'a:1', code: CLOCK_JUMP_WAIT, level: note }
+            exp_annotations:
+              summary: 'a:1 was off or its clock has jumped: check the clock within a day'
+              runbook_url: docs/guides/alerts.md#logloomclockjumped
   # One alert per cluster. A paused mirror is neither lagging nor failing, and a healthy one fires nothing.
   - interval: 1m
     input_series:

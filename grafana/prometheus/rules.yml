@@ -38,6 +38,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is {{ $labels.level }}: {{ $labels.code }}'
           runbook_url: 'docs/reference/health.md#{{ $labels.code | toLower }}'
+      - alert: LogloomClockJumped
+        expr: 'logloom_health_finding{code="CLOCK_JUMP_WAIT"} > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} was off or its clock has jumped: check the clock within a day'
+          runbook_url: docs/guides/alerts.md#logloomclockjumped
       - alert: LogloomLogDamaged
         expr: 'logloom_log_damaged_ranges > 0'
         for: 0m

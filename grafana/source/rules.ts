@@ -112,6 +112,14 @@ export const alerts: readonly Alert[] = [
     runbook: 'docs/reference/health.md#{{ $labels.code | toLower }}',
   },
   {
+    name: 'LogloomClockJumped',
+    value: 'logloom_health_finding{code="CLOCK_JUMP_WAIT"}',
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: '{{ $labels.instance }} was off or its clock has jumped: check the clock within a day',
+  },
+  {
     name: 'LogloomLogDamaged',
     value: 'logloom_log_damaged_ranges',
     condition: '> 0',

@@ -9,6 +9,7 @@ import {
   type ClockWait,
   latin1Bytes,
   skewMsMax,
+  unverifiedMs,
 } from '../../application-api.ts'
 import type { JobStore, StoredRow } from './state/job-store.ts'
 import { dueKey, parseDueKey, sectionKey, sections, timeOfKey } from './state/rows.ts'
@@ -46,8 +47,8 @@ export class DueSchedules {
 
   *due(topicId: number, now: number): Generator<StoredRow> {
     const wait = this.broker.clockGuard.scheduleWait
-    if (wait.kind !== 'ahead') return yield* this.all(topicId, now)
-    yield* this.all(topicId, now - wait.ms)
+    yield* this.all(topicId, now - unverifiedMs(wait))
+    if (wait.kind !== 'ahead') return
     for (const row of this.addedSince(topicId, wait, now)) {
       if (timeOfKey(row[0]) > now - wait.ms) yield row
     }

@@ -62,7 +62,7 @@ export class UnexpiredRows {
     return reverse ? { from: range.from, to: key } : { from: keyAfter(key), to: range.to }
   }
 
-  /** Returns conditions for apply that hold if these hold without the overdue rows. @throws THROTTLED, LIMIT_EXCEEDED */
+  /** Returns the equivalent conditions for apply, which sees the held rows. @throws THROTTLED, LIMIT_EXCEEDED */
   async prepare(conditions: Conditions): Promise<Conditions> {
     await this.deleteCovered(conditions.tables)
     if (this.wait.kind !== 'ahead') return conditions

@@ -19,8 +19,8 @@ import { isStep, type TimeCorrection, type TimeCorrections, type TimeMove } from
 
 /** A longer step forward is no downtime: the log began on a clock that was not set. */
 const unsetClockMs = 3650 * 86_400_000
-/** No log is older, so a later clock was set. */
-const unsetClockBefore = Date.UTC(2020, 0)
+/** No log is older than 2020, so a later clock was set. */
+const unsetClockBefore = 1_577_836_800_000
 /** Two opposite steps that differ by less cancel each other. */
 const undoMarginMs = 60_000
 

@@ -57,4 +57,12 @@ export const assertionBugs = [
     scenario: 'register',
     failure: 'a ballot is used for one proposal',
   },
+  {
+    name: 'assertions: the rest of a jump of the clock belongs to no gap',
+    file: 'broker/state/time/clock-wait.ts',
+    find: ' ?? 0) + restMs)',
+    replace: ' ?? 0))',
+    scenario: 'clocks',
+    failure: 'the gaps account for the whole jump of the clock',
+  },
 ] as const

@@ -98,8 +98,8 @@ export const serviceBugs: readonly PlantedBug[] = [
   {
     name: 'jobs: the scheduler appends jobs that are almost due',
     file: 'broker/applications/jobs/scheduler.ts',
-    find: `dueKey({ dueAt: now + 1, sequence: 0 })`,
-    replace: `dueKey({ dueAt: now + 100, sequence: 0 })`,
+    find: `schedules.due(topic.id, now)`,
+    replace: `schedules.due(topic.id, now + 99)`,
     scenario: 'jobs',
   },
   {

@@ -1,10 +1,9 @@
 // Provokes the findings about clocks.
 
-import { encodeEntry } from '../../../../broker/state/entry/entry.ts'
-import { featureLevel } from '../../../../broker/state/feature-level.ts'
-import { type Provocations } from './provocation.ts'
+import { onTestFinished, vi } from 'vitest'
+import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
+import { overHttp, type Provocations } from './provocation.ts'
 import { onNodes, type SimNodes } from './sim-nodes.ts'
-import { onStandalone } from './sim-standalone.ts'
 
 const dayMs = 86_400_000
 
@@ -22,12 +21,14 @@ export const clockProvocations = {
 
   CLOCK_JUMP_WAIT: onNodes(nodes => rebootWithClock(nodes, 3 * dayMs), 1),
 
-  CLOCK_BEHIND_LOG: onStandalone(async setup => {
-    // Another broker, whose clock is ahead, has written to the log.
-    const header = { session: -1, sequence: 0, stamp: Math.floor(setup.clock.wall()) + 30 * dayMs }
-    const open = { type: 'open', node: 'n2', incarnation: 'i', level: featureLevel } as const
-    await setup.log.append(encodeEntry(header, [open]).buffers)
-    await setup.write()
+  CLOCK_BEHIND_LOG: overHttp(async () => {
+    const brokers = await storageBrokers()
+    await (await brokers.start()).close()
+    const drill = await brokers.start({ readOnly: true })
+    const now = Date.now.bind(Date)
+    const slow = vi.spyOn(Date, 'now').mockImplementation(() => now() - dayMs)
+    onTestFinished(() => slow.mockRestore())
+    return drill
   }),
 } satisfies Provocations
 
