@@ -208,7 +208,7 @@ export const findingCodes = {
   MIRROR_LOSING_OBJECTS: {
     level: 'degraded',
     runbook:
-      'The mirror was repaired more than once, last within 48 hours. Remove the lifecycle rule or the job that ' +
+      'The mirror was repaired more than once, last within 48 hours. Remove the lifecycle rule or the script that ' +
       'deletes its objects, then run `logloom log mirror forget`.',
   },
   MIRROR_REPAIRED: {

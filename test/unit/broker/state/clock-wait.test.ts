@@ -1,6 +1,6 @@
 // Log time and its corrections against the true time, through generated downtimes and clock errors.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Sessions } from '../../../../broker/state/sessions.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
