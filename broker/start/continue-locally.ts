@@ -1,30 +1,16 @@
 // The last step of leave-storage.ts, once the data directory has the chain.
 
-import { join } from 'node:path'
 import { lastSegment } from '../../loglets/chain.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { Broker } from '../broker.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { readOptional, writeDurably } from '../host/small-files.ts'
 import { leftBucketReason } from './plan/facts.ts'
-
-const formerBucketFile = 'former-bucket'
 
 /** The name by which the bucket's metastore refers to its successor. */
 export function directoryMetaStoreName(node: string): string {
   return `in the data directory of node ${node}`
-}
-
-/** The location of the bucket that the log in this data directory came from. */
-export function readFormerBucket(path: string): string | undefined {
-  return readOptional(join(path, formerBucketFile))?.trim()
-}
-
-/** Call it once the directory has the chain. */
-export function recordFormerBucket(path: string, location: string): void {
-  writeDurably(path, formerBucketFile, `${location}\n`)
 }
 
 /** Call it before the broker opens. The seal stops the appends of the bucket's brokers. */

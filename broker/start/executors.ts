@@ -6,11 +6,13 @@ import { claimAsCache } from '../cluster/storage-directory.ts'
 import { noCluster, readOnlyOwner } from '../host/cluster-file.ts'
 import type { OpenOptions } from '../host/data-directory.ts'
 import { type BucketStepOptions, withMetaStore } from './bucket-step.ts'
-import { continueLocally, finishLeaving, recordFormerBucket } from './continue-locally.ts'
+import { continueLocally, finishLeaving } from './continue-locally.ts'
 import { nodeSteps, standaloneSteps } from './core-steps.ts'
 import { leaveStorage } from './leave-storage.ts'
+import { recordCreatedHere, recordFormerBucket } from './log-provenance.ts'
 import { moveToStorage } from './move-to-storage.ts'
 import type { CoreSteps } from './open-core.ts'
+import { showsLocalCreation } from './plan/facts.ts'
 import type { PlannedStart } from './plan/plan-start.ts'
 import { promote } from './promote.ts'
 import { openReadOnlyBroker, openReadOnlyLog, resetReadOnlyDirectory } from './read-only-log.ts'
@@ -33,7 +35,7 @@ export function executorOf(start: PlannedStart): Executor {
     case 'create':
     case 'resume':
       if (plan.site === 'bucket') return { ...inBucket(start, []), objects }
-      return plan.site === 'cluster' ? inCluster(start) : standalone
+      return plan.site === 'cluster' ? inCluster(start) : inDirectory(start)
     case 'join':
     case 'logServer':
       return inCluster(start)
@@ -79,6 +81,14 @@ const keepSecrets: Step = ({ settings, directory, logger }) =>
 
 const detach: Step = options =>
   withMetaStore(options, metaStore => detachCopy(metaStore, options.logger))
+
+function inDirectory({ plan: { chain } }: PlannedStart): Executor {
+  const prepare: Step[] = []
+  if (chain === undefined || showsLocalCreation(chain)) {
+    prepare.push(({ directory, logger }) => recordCreatedHere(directory.path, logger))
+  }
+  return { ...standalone, prepare }
+}
 
 function inCluster({ config, settings: { clusterId, node: nodeId } }: PlannedStart): Executor {
   return { ...nodeSteps(config), owner: { membership: { clusterId, nodeId } }, prepare: [] }

@@ -76,7 +76,9 @@ const fixedParts: TestList = {
         'backend-outage incomplete-store log-dirs move-cluster move-standalone ownership read-only',
     }),
   },
-  startup: { files: longFiles({ 'integration/broker/start/plans': 'crashes releases table' }) },
+  startup: {
+    files: longFiles({ 'integration/broker/start/plans': 'crashes mistakes releases table' }),
+  },
   guard: {
     files: longFiles({ 'compatibility/upgrade': 'programs/planted-breaks' }),
     guard: '0.9.1',

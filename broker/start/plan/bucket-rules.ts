@@ -200,7 +200,10 @@ export function requireFinishedHandover(
 ): void {
   const { path, owner } = directory
   const { name } = bucket
-  const mayBeLeftover = cameFromBucket(directory, own, name) !== 'no'
+  const origin = cameFromBucket(directory, own, name)
+  // A start with `promote` leaves a promotion in the chain, which no trim removes.
+  const matchesFlags = !promote || own.promotion !== undefined
+  const mayBeLeftover = origin === 'yes' || (origin === 'unknown' && matchesFlags)
   if ('error' in bucket || bucket.content.kind === 'empty') {
     if (mayBeLeftover) return
     throw otherLogError(path, `it did not come from ${name}`)
@@ -216,8 +219,9 @@ export function requireFinishedHandover(
   if (mirrorOf !== undefined && mirrorOf.isFenced !== true) {
     const isCurrent = mirrorOf.id === own.mirror?.id
     const isOfThisLog = isCurrent || kafkaClusterId === (own.kafkaClusterId ?? owner?.nodeId)
+    if (mayBeLeftover && isOfThisLog) return
     // Only `promote` asks for the mirror's log, of which the directory may be an older backup.
-    if (promote ? mayBeLeftover && isOfThisLog : mayBeLeftover || isCurrent) return
+    if (!promote && (origin === 'yes' || isCurrent)) return
   }
   throw otherLogError(path, `${name} holds another one`)
 }

@@ -47,6 +47,8 @@ export interface DirectoryFacts {
   readonly isCopy: boolean
   /** The location of the bucket that its log came from. Releases before 0.17.0 did not record it. */
   readonly formerBucket: string | undefined
+  /** A start has created its log, or has seen from the untrimmed chain that it came from no bucket. */
+  readonly isCreatedHere: boolean
   /** The ids of the log directories that an earlier start has declared lost. */
   readonly lostLogDirs: readonly string[]
   /** They are compared only if the settings name a bucket. */
@@ -98,8 +100,8 @@ export const leftBucketReason = 'left the bucket'
 
 /** Whether the directory's log came from the bucket `name`. It is unknown once an older release has trimmed the log. */
 export function cameFromBucket(
-  { formerBucket }: DirectoryFacts,
-  { segments }: Chain,
+  { formerBucket, isCreatedHere }: DirectoryFacts,
+  chain: Chain,
   name: string,
 ): 'yes' | 'no' | 'unknown' {
   // The endpoint may have been renamed since.
@@ -107,6 +109,15 @@ export function cameFromBucket(
   if (formerBucket !== undefined) {
     return withoutEndpoint(formerBucket) === withoutEndpoint(locationOf(name)) ? 'yes' : 'no'
   }
-  if (segments.some(({ reason }) => reason === leftBucketReason)) return 'yes'
-  return segments[0]?.index === 0 ? 'no' : 'unknown'
+  if (showsHandover(chain)) return 'yes'
+  return isCreatedHere || showsLocalCreation(chain) ? 'no' : 'unknown'
+}
+
+/** Whether the chain is untrimmed, and has never left a bucket. */
+export function showsLocalCreation(chain: Chain): boolean {
+  return chain.segments[0]?.index === 0 && !showsHandover(chain)
+}
+
+function showsHandover({ segments }: Chain): boolean {
+  return segments.some(({ reason }) => reason === leftBucketReason)
 }

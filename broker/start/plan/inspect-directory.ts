@@ -12,7 +12,7 @@ import { readOwner } from '../../host/data-directory.ts'
 import { DirectoryOrigin } from '../../host/directory-origin.ts'
 import { readRecords } from '../../host/log-dir-files.ts'
 import { absolutePath, unwritable } from '../../host/make-directory.ts'
-import { readFormerBucket } from '../continue-locally.ts'
+import { isCreatedHere, readFormerBucket } from '../log-provenance.ts'
 import { hasState } from '../open-store.ts'
 import { compareSecretFiles } from '../secret-files.ts'
 import { type DirectoryFacts, decodeContent } from './facts.ts'
@@ -48,7 +48,8 @@ function readSmallFiles(
       owner: readOwner(path),
       hasState: hasState({ path }),
       isCopy: new DirectoryOrigin(path).isCopy,
-      formerBucket: readFormerBucket(path),
+      formerBucket: readFormerBucket(path)?.location,
+      isCreatedHere: isCreatedHere(path),
       lostLogDirs: readRecords(path).flatMap(({ id, lost }) => (lost ? id : [])),
       secrets: namesBucket ? compareSecretFiles(settings, path) : [],
     }

@@ -1,0 +1,58 @@
+// Mistaken starts that the table lacks, because they need a trimmed log, secrets, an outage or a second attempt.
+
+import { existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import type { RunningBroker } from '../../../../../broker/index.ts'
+import { dryRun } from '../../../../../broker/start/dry-run.ts'
+import {
+  clusterSecret,
+  copyPrefix,
+  readAll,
+  send,
+  storageBrokers,
+} from '../../../../support/broker/cluster/storage-brokers.ts'
+import { mirrored, trimAll, untilMirrored } from '../../../../support/broker/start/mirrored.ts'
+import { until } from '../../../../support/until.ts'
+import { silent, tryStart } from './check-row.ts'
+
+const foreign = { code: 'DATA_DIR_FOREIGN' }
+
+async function trimFirstSegment(running: RunningBroker): Promise<void> {
+  await running.broker.switchLog('file')
+  await trimAll(running)
+  await until(() => running.broker.describeLog().segments[0]?.index !== 0)
+}
+
+it('fromStorage does not serve a trimmed log in place of another', async () => {
+  const { primary, startLocal, spec } = await mirrored('both', {}, trimFirstSegment)
+  const { data, close } = await startLocal()
+  await Promise.all([close(), primary.close()])
+  // Earlier releases did not write this file.
+  rmSync(join(data, 'created-here'))
+  const unrelated = await startLocal({ data })
+  await trimFirstSegment(unrelated).then(() => unrelated.close())
+  for (const each of [data, primary.data]) {
+    await expect(startLocal({ data: each, fromStorage: spec('mistyped') })).rejects.toMatchObject(
+      foreign,
+    )
+    rmSync(join(each, 'created-here'))
+    await expect(
+      startLocal({ data: each, fromStorage: spec(), promote: true }),
+    ).rejects.toMatchObject(foreign)
+  }
+  await expect(startLocal({ data, fromStorage: spec() })).rejects.toMatchObject(foreign)
+})
+
+it('the flags of a failback may stay after an earlier release has trimmed the log', async () => {
+  const { primary, startLocal, spec, s3 } = await mirrored('both')
+  await primary.close()
+  const flags = { fromStorage: spec(), promote: true }
+  const local = await startLocal(flags)
+  await trimFirstSegment(local)
+  await until(() => local.broker.describeLog().segments.every(each => each.spec === 'file'))
+  await send(local, 'a').then(() => local.close())
+  rmSync(join(local.data, 'former-bucket'))
+  s3.objects.clear()
+  expect(await readAll(await startLocal({ ...flags, data: local.data }))).toEqual(['a'])
+})
