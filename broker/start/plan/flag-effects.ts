@@ -114,6 +114,7 @@ function explainAcceptLoss(start: PlannedStart): Effect {
 
 function explainRemoveMirror(start: PlannedStart): Effect {
   const { plan, settings } = start
+  if (plan.kind === 'detachCopy') return none('a copy does not keep the mirror of its original')
   if (plan.chain === undefined) {
     return (
       explainNoRecovery(start) ?? ['conditional', 'has no effect unless the log has that mirror']

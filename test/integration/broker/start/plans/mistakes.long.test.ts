@@ -56,3 +56,21 @@ it('the flags of a failback may stay after an earlier release has trimmed the lo
   s3.objects.clear()
   expect(await readAll(await startLocal({ ...flags, data: local.data }))).toEqual(['a'])
 })
+
+it('the copy of a fenced primary is detached without its mirror', async () => {
+  const brokers = await storageBrokers()
+  const { root, spec, start } = brokers
+  const primary = await start()
+  await send(primary, 'a')
+  await primary.broker.changeMirror({ action: 'start', spec: spec('mirror'), acks: 'both' })
+  await untilMirrored(primary).then(() => primary.close())
+  await start({ storage: spec('mirror'), promote: true })
+  await expect(start()).rejects.toMatchObject({ code: 'NODE_FENCED' })
+  copyPrefix(brokers, 'copy')
+  const options = { data: join(root, 'new'), port: 0, storage: spec('copy'), removeMirror: 'any' }
+  expect(await dryRun(options, 'broker', silent)).toMatchObject({
+    plan: 'detachCopy',
+    flags: [{ effect: 'none' }],
+  })
+  expect((await tryStart(options)).records).toEqual(['a'])
+})
