@@ -10,8 +10,10 @@ import { type AdminToken, openAdminToken, readSuppliedToken } from './admin-toke
 import { Certificate } from './certificate.ts'
 import {
   clusterTokenKey,
-  formerClusterKey,
+  deleteFormerKeys,
   formerTokenKey,
+  keepFormerKeys,
+  mintedTokenLifetimeMsMax,
   ScopedTokens,
   standaloneTokenKey,
 } from './scoped-tokens.ts'
@@ -31,8 +33,8 @@ export interface SecretsOptions {
   readonly directory: string | undefined
   /** Whether this is the first start of a node that joins a cluster. */
   readonly isJoining?: boolean
-  /** Whether the log came from a bucket. The tokens that its brokers have minted stay valid. */
-  readonly hasLeftBucket?: boolean
+  /** When the log left a bucket, if it did. The tokens that its brokers have minted stay valid. */
+  readonly leftBucketAt?: number | undefined
   /** The cluster secret of those brokers. */
   readonly formerClusterSecret?: string | undefined
   readonly logger: BrokerLogger
@@ -107,19 +109,29 @@ function scopedTokens(admin: AdminToken | undefined, options: SecretsOptions): S
     // A single broker signs with this key. Its tokens stay valid when it gets a cluster secret.
     ...(settings.storage === '' ? [] : [admin.signingKey]),
   ]
-  const former = [
-    formerTokenKey(cluster && directory, settings.tokenKeyFile),
-    ...formerBucketKeys(admin, options),
-  ]
-  return new ScopedTokens(key, ...others, ...former.filter(each => each !== undefined))
+  const former = formerTokenKey(cluster && directory, settings.tokenKeyFile)
+  const tokens = new ScopedTokens(key, ...others, ...(former ? [former] : []))
+  const isOtherKey = former !== undefined && Buffer.compare(former, key) !== 0
+  acceptBucketKeys(tokens, admin, isOtherKey ? former : undefined, options)
+  return tokens
 }
 
-/** The admin token's key is not stored, so that replacing the token still invalidates it. */
-function formerBucketKeys(
+/** Accepts the keys of the former bucket's brokers until the last token that they can have minted has expired. */
+function acceptBucketKeys(
+  tokens: ScopedTokens,
   admin: AdminToken,
-  { settings, directory, hasLeftBucket, formerClusterSecret: secret }: SecretsOptions,
-): readonly (Uint8Array | undefined)[] {
-  if (hasLeftBucket !== true || directory === undefined) return []
-  const given = secret === undefined ? undefined : clusterTokenKey(secret, settings.clusterId)
-  return [admin.signingKey, given, formerClusterKey(directory, given)]
+  tokenKey: Uint8Array | undefined,
+  { settings, directory, leftBucketAt, formerClusterSecret: secret }: SecretsOptions,
+): void {
+  if (leftBucketAt === undefined || directory === undefined) return
+  const until = leftBucketAt + mintedTokenLifetimeMsMax
+  if (Date.now() >= until) {
+    deleteFormerKeys(directory)
+    return
+  }
+  const given = secret === undefined ? [] : [clusterTokenKey(secret, settings.clusterId)]
+  if (tokenKey !== undefined && settings.fromStorage !== '') given.push(tokenKey)
+  // The admin token's key is not stored, so that replacing the token still invalidates it.
+  for (const key of [admin.signingKey, ...keepFormerKeys(directory, given)])
+    tokens.accept(key, until)
 }

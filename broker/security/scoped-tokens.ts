@@ -8,13 +8,15 @@
 // brokers reject: `llt_<claims>.<mac>.2`, whose MAC also covers the suffix. Likewise, a token that can read only some
 // keys has version 3, which brokers below level 26 reject.
 
-import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { createHash, createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { type Grant, limitsReads } from './grant.ts'
 import type { Principal } from './principal.ts'
 import { secretFile } from './secret-file.ts'
+
+export const mintedTokenLifetimeMsMax = 86_400_000
 
 const prefix = 'llt_'
 const keyBytes = 32
@@ -47,18 +49,23 @@ export function tokenVersionFor(subject: string | undefined, scope: readonly Gra
 
 export class ScopedTokens {
   private readonly key: Uint8Array
-  private readonly accepted: readonly Uint8Array[]
+  private readonly accepted: { readonly key: Uint8Array; readonly until: number }[] = []
 
   /**
    * Tokens are signed with the first key and verified against all of them.
    * @throws RangeError if a key has the wrong length, since tokens signed with a short key could be forged
    */
   constructor(key: Uint8Array, ...others: readonly Uint8Array[]) {
-    this.accepted = [key, ...others]
-    for (const { length } of this.accepted)
-      if (length !== keyBytes)
-        throw new RangeError(`a signing key must have ${keyBytes} bytes, got ${length}`)
+    for (const each of [key, ...others]) this.accept(each, Infinity)
     this.key = key
+  }
+
+  /** Verifies tokens against this key too. They expire at `until` at the latest. @throws like the constructor */
+  accept(key: Uint8Array, until: number): void {
+    if (key.length !== keyBytes) {
+      throw new RangeError(`a signing key must have ${keyBytes} bytes, got ${key.length}`)
+    }
+    this.accepted.push({ key, until })
   }
 
   /** A key for another purpose, which all brokers share and a restart keeps. */
@@ -89,22 +96,22 @@ export class ScopedTokens {
     const signed = token.slice(prefix.length, token.length - suffix.length)
     const [text = '', mac = '', ...rest] = signed.split('.')
     const presented = Buffer.from(mac, 'base64url')
-    const isValid = this.accepted
-      .map(key => macOf(key, text + suffix))
-      .some(
-        expected => presented.length === expected.length && timingSafeEqual(presented, expected),
-      )
-    if (rest.length > 0 || !isValid) return 'the scoped token has an invalid signature'
+    const signer = this.accepted.find(({ key }) => {
+      const expected = macOf(key, text + suffix)
+      return presented.length === expected.length && timingSafeEqual(presented, expected)
+    })
+    if (rest.length > 0 || signer === undefined) return 'the scoped token has an invalid signature'
     const claims = JSON.parse(Buffer.from(text, 'base64url').toString()) as Claims
     // Such a token could not be revoked.
     if (claims.s === true && claims.k === undefined) return 'the scoped token names no admin token'
-    if (claims.e <= now) return `a scoped token of ${claims.p} has expired`
+    const expiresAt = Math.min(claims.e, signer.until)
+    if (expiresAt <= now) return `a scoped token of ${claims.p} has expired`
     return {
       name: claims.p,
       mechanism: 'scoped-token',
       superUser: claims.s === true,
       ...(claims.k === undefined ? {} : { tokenId: claims.k }),
-      expiresAt: claims.e,
+      expiresAt,
       scope: claims.g,
       ...withoutUndefined({ subject: claims.u, issuedAt: claims.i }),
     }
@@ -147,15 +154,30 @@ export function standaloneTokenKey(directory: string | undefined): Uint8Array {
   return readKey('data', path, () => randomBytes(keyBytes).toString('base64url'), hint)
 }
 
-/**
- * The key of the cluster whose log a standalone broker has taken out of a bucket. A given `key` is stored, unless the
- * directory has one. @throws INVALID_CONFIG
- */
-export function formerClusterKey(directory: string, key?: Uint8Array): Uint8Array | undefined {
-  const path = `${directory}/cluster-token.key`
-  if (key === undefined && !existsSync(path)) return undefined
-  const hint = `delete ${path}; this invalidates the scoped tokens of the bucket's brokers`
-  return readKey('data', path, () => Buffer.from(key ?? []).toString('base64url'), hint)
+/** Stores keys of the brokers whose log was taken out of a bucket, and returns all of them. @throws INVALID_CONFIG */
+export function keepFormerKeys(
+  directory: string,
+  keys: readonly Uint8Array[],
+): readonly Uint8Array[] {
+  for (const key of keys) {
+    const id = createHash('sha256').update(key).digest('hex').slice(0, 8)
+    secretFile('data', `${directory}/former-token-${id}.key`, () =>
+      Buffer.from(key).toString('base64url'),
+    )
+  }
+  return listFormerKeys(directory).map(path => {
+    const hint = `delete ${path}; this invalidates the scoped tokens of the bucket's brokers`
+    return readKey('data', path, () => '', hint)
+  })
+}
+
+export function deleteFormerKeys(directory: string): void {
+  for (const path of listFormerKeys(directory)) rmSync(path)
+}
+
+function listFormerKeys(directory: string): readonly string[] {
+  const names = readdirSync(directory).filter(name => /^former-token-\w+\.key$/.test(name))
+  return names.map(name => `${directory}/${name}`)
 }
 
 const keyFileHint =

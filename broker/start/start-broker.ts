@@ -207,8 +207,8 @@ async function execute(
     const options = { ...parts.access, settings: start.settings, directory, onFatal }
     for (const step of executor.prepare) await step(options)
   }
-  const hasLeftBucket = directory !== undefined && readFormerBucket(directory.path) !== undefined
-  const secrets = openSecrets({ ...parts.secretsOptions, hasLeftBucket })
+  const leftBucketAt = directory && readFormerBucket(directory.path)?.leftAt
+  const secrets = openSecrets({ ...parts.secretsOptions, leftBucketAt })
   let gateway: Gateway | undefined
   const core = await openCore(executor, {
     ...parts,

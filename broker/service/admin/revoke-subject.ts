@@ -9,6 +9,7 @@
 
 import { invalidRequest, LogloomError } from '../../../wire/errors.ts'
 import { checkPrincipal } from '../../security/principal-name.ts'
+import { mintedTokenLifetimeMsMax } from '../../security/scoped-tokens.ts'
 import { checkSubject, isMinter, jwtMinter } from '../../security/subject.ts'
 import { subjectsLevel } from '../../state/feature-level.ts'
 import type { Call, Caller } from '../caller.ts'
@@ -18,7 +19,6 @@ import type { Requests } from '../requests.ts'
 
 /** A revocation is kept this much longer than its tokens can live, in case a broker's clock is wrong. */
 const clockMarginMs = 3_600_000
-const mintedTokenLifetimeMsMax = 86_400_000
 const jwtLifetimeMsMax = 3650 * 86_400_000
 /** Well below the default timeout of a request. */
 const waitMsMax = 10_000

@@ -130,6 +130,10 @@ describe('a scoped token', () => {
       clusterTokenKey(each, 'c'),
     )
     const token = new ScopedTokens(before as Uint8Array).mint(alice, scope, 2000)
+    const limited = new ScopedTokens(after as Uint8Array)
+    limited.accept(before as Uint8Array, 1500)
+    expect(limited.check(token, 1000)).toMatchObject({ expiresAt: 1500 })
+    expect(limited.check(token, 1500)).toMatch(/has expired/)
     const both = new ScopedTokens(after as Uint8Array, before as Uint8Array)
     expect(both.check(token, 1000)).toMatchObject({ name: alice.name })
     expect(new ScopedTokens(after as Uint8Array).check(token, 1000)).toMatch(/invalid signature/)
