@@ -16,7 +16,7 @@ import { showsLocalCreation } from './plan/facts.ts'
 import type { PlannedStart } from './plan/plan-start.ts'
 import { promote } from './promote.ts'
 import { openReadOnlyBroker, openReadOnlyLog, resetReadOnlyDirectory } from './read-only-log.ts'
-import { keepSecretFiles } from './secret-files.ts'
+import { keepSecretFiles, renameStraySecrets } from './secret-files.ts'
 import { applyStorageOptions } from './storage-options.ts'
 
 type Step = (options: BucketStepOptions) => Promise<void> | void
@@ -54,6 +54,7 @@ export function executorOf(start: PlannedStart): Executor {
       )
     case 'leaveBucket':
       return leaving(plan.chain, [
+        ({ settings, directory, logger }) => renameStraySecrets(settings, directory.path, logger),
         keepSecrets,
         ...(plan.promotion ? [promoteMirror] : []),
         leaveStorage,
@@ -82,11 +83,13 @@ const keepSecrets: Step = ({ settings, directory, logger }) =>
 const detach: Step = options =>
   withMetaStore(options, metaStore => detachCopy(metaStore, options.logger))
 
-function inDirectory({ plan: { chain } }: PlannedStart): Executor {
+function inDirectory({ plan: { chain }, settings, directory: facts }: PlannedStart): Executor {
   const prepare: Step[] = []
   if (chain === undefined || showsLocalCreation(chain)) {
     prepare.push(({ directory, logger }) => recordCreatedHere(directory.path, logger))
   }
+  // The start that took the log over may have lacked a secret.
+  if (settings.fromStorage !== '' && facts?.formerBucket !== undefined) prepare.push(keepSecrets)
   return { ...standalone, prepare }
 }
 

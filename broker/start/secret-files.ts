@@ -1,7 +1,7 @@
 // The secrets that a standalone broker keeps in its data directory, and that a broker with `storage` is given as files.
 // A log keeps them when it moves in either direction.
 
-import { existsSync } from 'node:fs'
+import { existsSync, renameSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -41,6 +41,24 @@ export function compareSecretFiles(settings: Settings, directory: string): reado
   })
 }
 
+/** Renames the secrets that differ from the supplied ones. Call it only on a directory that has served no log. */
+export function renameStraySecrets(
+  settings: Settings,
+  directory: string,
+  logger: BrokerLogger,
+): void {
+  for (const { setting, purpose, localPath, isLocal, supplied } of compareSecretFiles(
+    settings,
+    directory,
+  )) {
+    if (!isLocal || supplied === 'none' || supplied === 'missing') continue
+    if (readSecret(localPath) === readSecret(settings[setting])) continue
+    const file = `${localPath}.replaced`
+    renameSync(localPath, file)
+    logger.warn({ file }, `renamed a file in the data directory that differs from ${purpose}`)
+  }
+}
+
 /** Copies the supplied secrets into the directory, so that later starts need no flags for them. It replaces none. */
 export function keepSecretFiles(settings: Settings, directory: string, logger: BrokerLogger): void {
   for (const { setting, purpose, localPath: file, supplied } of compareSecretFiles(
@@ -52,7 +70,8 @@ export function keepSecretFiles(settings: Settings, directory: string, logger: B
     if (!existsSync(file)) {
       secretFile(setting, file, () => secret)
       logger.info({ file }, `copied ${purpose} into the data directory`)
-    } else if (readSecret(file) !== secret) {
+    } else if (setting !== 'tokenKeyFile' && readSecret(file) !== secret) {
+      // A second token key needs no warning, because open-security.ts stores it.
       const hint = `keep ${setting} set, or replace that file with ${settings[setting]}`
       logger.warn({ file, hint }, `the data directory has a file that differs from ${purpose}`)
     }

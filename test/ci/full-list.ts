@@ -77,7 +77,10 @@ const fixedParts: TestList = {
     }),
   },
   startup: {
-    files: longFiles({ 'integration/broker/start/plans': 'crashes mistakes releases table' }),
+    files: longFiles({
+      'integration/broker/start': 'failback',
+      'integration/broker/start/plans': 'crashes mistakes releases table',
+    }),
   },
   guard: {
     files: longFiles({ 'compatibility/upgrade': 'programs/planted-breaks' }),

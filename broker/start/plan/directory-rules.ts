@@ -103,9 +103,22 @@ export function requireMovable(settings: Settings, directory: DirectoryFacts): v
 }
 
 /** A bucket stores no secrets, and a generated admin token would invalidate the operator's and all minted ones. */
-export function requireAdminToken({ secrets }: DirectoryFacts): void {
+export function requireAdminToken({ secrets, owner, content }: DirectoryFacts): void {
   const token = secrets.find(({ setting }) => setting === 'adminTokenFile')
   if (token === undefined) return
+  // Once the handover has begun, the directory's token has passed this check.
+  if (
+    token.supplied === 'none' &&
+    token.isLocal &&
+    owner !== undefined &&
+    content.kind === 'empty'
+  ) {
+    throw invalidConfig(
+      `adminTokenFile: no file is set, and an earlier start may have generated ${token.localPath}; nothing was changed`,
+      'adminTokenFile',
+      "pass the --admin-token-file of the bucket's brokers, even if it is that file",
+    )
+  }
   const isMissing = token.supplied === 'missing'
   if (!isMissing && (token.supplied !== 'none' || token.isLocal)) return
   throw invalidConfig(
@@ -114,6 +127,16 @@ export function requireAdminToken({ secrets }: DirectoryFacts): void {
     'adminTokenFile',
     "pass the --admin-token-file of the bucket's brokers, and their other secret files; if there is none, run " +
       '`(umask 077; echo lla_$(openssl rand -hex 32) > FILE)`',
+  )
+}
+
+/** Whether the log needs the key is known only after the handover, so a mistyped path must not reach that. */
+export function requireProofKey({ proofKeyFile }: Settings, { secrets }: DirectoryFacts): void {
+  if (secrets.find(({ setting }) => setting === 'proofKeyFile')?.supplied !== 'missing') return
+  throw invalidConfig(
+    `proofKeyFile: there is no file ${proofKeyFile}; nothing was changed`,
+    'proofKeyFile',
+    "pass the file of the bucket's brokers; if they had none, omit --proof-key-file for this start",
   )
 }
 

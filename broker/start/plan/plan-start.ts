@@ -37,6 +37,7 @@ import {
   requireNoDiskSettings,
   requireNoRecords,
   requireOwner,
+  requireProofKey,
   requireUnfenced,
   unfinishedHandoverError,
 } from './directory-rules.ts'
@@ -228,6 +229,7 @@ function planFromStorage(
   const bucket = requireReadable(found)
   const chain = requireHandoverSource(directory, bucket)
   requireAdminToken(directory)
+  requireProofKey(settings, directory)
   // An earlier start was interrupted after it had closed the bucket's metastore.
   if (bucket.content.kind === 'left') return { kind: 'leaveBucket', chain }
   requireStorageLog(bucket)

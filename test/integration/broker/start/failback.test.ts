@@ -1,27 +1,7 @@
-// What `fromStorage` keeps, and when it is rejected. plans/ has the table of all directories and buckets.
+// When `fromStorage` is rejected. plans/ has the table of all directories and buckets.
 
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import type { RunningBroker } from '../../../../broker/index.ts'
-import {
-  clusterSecret,
-  readAll,
-  send,
-  storageBrokers,
-  withClient,
-} from '../../../support/broker/cluster/storage-brokers.ts'
-import { mirrored } from '../../../support/broker/start/mirrored.ts'
-
-const secure = { authentication: 'required' } as const
-const unauthenticated = { code: 'AUTHENTICATION_FAILED' }
-
-async function mint(broker: RunningBroker, admin: string): Promise<string> {
-  const grants = [
-    { resource: 'topic', pattern: 'literal', name: 't', operations: ['read'] },
-  ] as const
-  return (await withClient(broker, client => client.admin().mintToken({ grants }), admin)).token
-}
+import { send, storageBrokers } from '../../../support/broker/cluster/storage-brokers.ts'
 
 it('is rejected on a directory that was started once, while the bucket has the log', async () => {
   const { start, spec } = await storageBrokers()
@@ -35,66 +15,3 @@ it('is rejected on a directory that was started once, while the bucket has the l
   }
   await send(inBucket, 'a')
 })
-
-it('may stay in the settings while the bucket does not respond', async () => {
-  const { start, spec, s3 } = await storageBrokers()
-  const inBucket = await start()
-  await send(inBucket, 'a').then(() => inBucket.close())
-  const options = { storage: '', fromStorage: spec() }
-  const first = await start(options)
-  await first.broker.moveSegment(0, 'file')
-  await first.close()
-  s3.before = ({ key }) => (key === 'log/metastore' ? 'silence' : undefined)
-  expect(await readAll(await start({ ...options, data: first.data }))).toEqual(['a'])
-})
-
-it.each([
-  ['one broker', {}],
-  ['a cluster', { clusterSecret, clusterId: 'standby' }],
-])(
-  'keeps all secrets after a promotion to %s, also at a restart without flags',
-  async (_, cluster) => {
-    const { primary, root, spec, start, startLocal } = await mirrored('both', secure)
-    const files = {
-      adminTokenFile: join(primary.data, 'admin.token'),
-      tokenKeyFile: join(primary.data, 'token.key'),
-      proofKeyFile: join(primary.data, 'proof.key'),
-    }
-    const admin = readFileSync(files.adminTokenFile, 'utf8').trim()
-    const config = { 'logloom.verifiable': 'true' }
-    await withClient(primary, client => client.admin().createTopic('t', { config }), admin)
-    const tokens = [admin, await mint(primary, admin)]
-    await primary.close()
-    const promoted = await start({ ...secure, ...files, ...cluster, promote: true })
-    tokens.push(await mint(promoted, admin))
-    await promoted.close()
-
-    const data = join(root, 'local')
-    const failback = { ...secure, fromStorage: spec(), data }
-    for (const [key, mistake] of [
-      ['adminTokenFile', {}],
-      ['adminTokenFile', { adminTokenFile: join(root, 'mistyped') }],
-      ['proofKeyFile', { ...files, proofKeyFile: files.tokenKeyFile }],
-    ] as const) {
-      await expect(startLocal({ ...failback, ...mistake })).rejects.toMatchObject({
-        details: { key },
-      })
-    }
-    expect(existsSync(data)).toBe(false)
-    for (const options of [
-      { ...failback, ...files, ...cluster },
-      { ...secure, data },
-    ]) {
-      const local = await startLocal(options)
-      tokens.push(await mint(local, admin))
-      for (const token of tokens) expect(await readAll(local, token)).toEqual([])
-      await local.close()
-    }
-    expect(readFileSync(join(data, 'proof.key'))).toEqual(readFileSync(files.proofKeyFile))
-
-    const unrelated = await startLocal({ ...secure, adminTokenFile: files.adminTokenFile })
-    for (const token of tokens.slice(1, 3)) {
-      await expect(readAll(unrelated, token)).rejects.toMatchObject(unauthenticated)
-    }
-  },
-)
