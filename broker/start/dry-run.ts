@@ -96,10 +96,6 @@ async function checkSpecs(
   }
   if (plan.chain !== undefined) registry.requireProviders(plan.chain)
   if (plan.kind !== 'create') return
-  for (const spec of [settings.loglet, settings.tierTo].filter(each => each !== '')) {
-    // Loglets on this node have no provider here.
-    if (backendOf(spec) !== undefined || !registry.knows(spec)) registry.validate(spec)
-  }
   const occupied = await checkAddress({ registry }, settings.loglet)
   if (occupied !== undefined) throw occupied
 }

@@ -4,7 +4,6 @@
 import { StoreError } from '../../loglets/block/block-store.ts'
 import { type Chain, decodeChain } from '../../loglets/chain.ts'
 import { type LogletProvider, LogletUnavailableError } from '../../loglets/contract.ts'
-import { backendOf } from '../../loglets/durability.ts'
 import { logletsRoot } from '../../loglets/file/log-dir.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
@@ -15,7 +14,7 @@ import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { isNative } from '../../loglets/native/placement.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
-import { LogletRegistry } from '../../loglets/registry.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
 import { locationOf } from '../../loglets/s3/s3-address.ts'
 import type { Loss } from '../../loglets/virtual-log/accept-loss.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
@@ -39,10 +38,10 @@ import { memorySpace, type SpaceSource, standaloneSpace } from '../host/log-spac
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
-import { checkTierTarget } from '../maintenance/tiering/tier-target.ts'
 import type { Cordon } from '../service/context.ts'
 import { monitorLogDirs } from './log-dir-monitor.ts'
 import { type LogObserver, reportEvent } from './log-observer.ts'
+import { createClusterRegistry, createStandaloneRegistry, rejectLocalSpec } from './log-registry.ts'
 import { requireNoOrphans } from './plan/directory-rules.ts'
 import { ownershipOf } from './remote-ownership.ts'
 
@@ -116,13 +115,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
     directory === undefined ? new MemoryMetaStore() : new FileMetaStore({ disk, dir: 'metastore' })
   if (file !== undefined) await checkChainExists(file.dirs, metaStore)
   const local = file === undefined ? [memory] : [file, memory]
-  const registry = new LogletRegistry([...local, ...backendLoglets], {
-    native:
-      'it needs a cluster, and one restart with --node and --peers turns this broker into one, ' +
-      'with all its data (docs/reference/cluster.md, "From one broker to a cluster")',
-    ...(directory === undefined ? { file: 'it needs a data directory (--data)' } : {}),
-  })
-  checkTierTarget(registry, settings.tierTo, 'process')
+  const registry = createStandaloneRegistry([...local, ...backendLoglets])
   // Do not wait for a new log's backend to accept connections, because its address may be wrong.
   const exists = (await metaStore.read()).value !== undefined
   const log = await openWithRetry(
@@ -170,12 +163,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
 async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Promise<OpenLog> {
   const { settings, backendLoglets, observer, logger } = options
   const { metaStore: metastore, provider } = cluster
-  const registry = new LogletRegistry([provider, ...backendLoglets], {
-    file: 'it keeps records on one node only',
-    memory: 'it keeps records on one node only',
-  })
-  checkTierTarget(registry, settings.tierTo, 'cluster')
-  if (settings.tierTo !== '') rejectLocalSpec(settings, settings.tierTo)
+  const registry = createClusterRegistry([provider, ...backendLoglets])
   let opened: VirtualLog | undefined
   serveBackendChecks(cluster.net, {
     prove: async spec => {
@@ -184,8 +172,6 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       await registry.prove(spec)
     },
   })
-  // An invalid setting must not be noticed only after a standalone log has been imported.
-  registry.validate(settings.loglet)
   const check = storeCheck(options, metastore, registry)
   await cluster.awaitLog(registry, check, async () => {
     const standalone = { ...options, cluster: undefined, settings: { ...settings, loglet: 'file' } }
@@ -235,17 +221,6 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     return { ...source, moveOut: id => replication.moveOut(id, node, source.id) }
   }
   return { log, probe, cordon }
-}
-
-/** @throws INVALID_SPEC for a loglet on the brokers' own disks, if those are only a cache */
-function rejectLocalSpec({ storage }: Pick<Settings, 'storage'>, spec: string): void {
-  if (storage === '' || backendOf(spec) !== undefined) return
-  throw new LogloomError(
-    'INVALID_SPEC',
-    `${spec} keeps records on the brokers, but with storage their directories are only a cache`,
-    { spec },
-    { hint: 'use a storage backend; see docs/reference/backends.md' },
-  )
 }
 
 function commonOptions({

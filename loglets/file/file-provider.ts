@@ -77,7 +77,7 @@ export class FileLogletProvider implements LogletProvider {
   }
 
   validate(params: LogletParams): void {
-    parseSettings(params)
+    parseFileSettings(params)
   }
 
   properties(params: LogletParams): LogletProperties {
@@ -85,7 +85,7 @@ export class FileLogletProvider implements LogletProvider {
   }
 
   async create(id: string, params: LogletParams): Promise<FileLoglet> {
-    const settings = parseSettings(params)
+    const settings = parseFileSettings(params)
     const { disk, root } = this.options
     const directory = this.directoryOf(id)
     if (id.length > idBytesMax)
@@ -126,7 +126,7 @@ export class FileLogletProvider implements LogletProvider {
 
   /** Whether acked entries may be missing at the end. Read-only; call it before opening, which repairs the loglet. */
   async lacksTail(id: string, params: LogletParams): Promise<boolean> {
-    const settings = parseSettings(params)
+    const settings = parseFileSettings(params)
     if (settings.syncIntervalMs === undefined) return false
     const directory = this.directoryOf(id)
     const segments = await listSegments(this.options.disk, directory, id)
@@ -145,7 +145,7 @@ export class FileLogletProvider implements LogletProvider {
     params: LogletParams,
     isReplica: boolean,
   ): Promise<FileLoglet> {
-    const settings = parseSettings(params)
+    const settings = parseFileSettings(params)
     const { disk } = this.options
     const directory = this.directoryOf(id)
     await removeTemporaryFiles(disk, directory)
@@ -310,7 +310,7 @@ export class FileLogletProvider implements LogletProvider {
   }
 }
 
-function parseSettings(params: LogletParams): FileSettings {
+export function parseFileSettings(params: LogletParams): FileSettings {
   for (const key of Object.keys(params.options))
     if (key !== segmentBytesOption && key !== syncOption)
       throw new LogletSpecError(

@@ -92,14 +92,7 @@ export class NativeLogletProvider implements LogletProvider {
   }
 
   validate(params: LogletParams): void {
-    parseReplicas(params)
-    syncIntervalOf(params)
-    const { on } = params.options
-    if (on !== undefined && !topologyNamePattern.test(on))
-      throw new LogletSpecError(`on=${on} is not a valid label: ${topologyNameRule}`)
-    for (const key of Object.keys(params.options))
-      if (!optionNames.includes(key))
-        throw new LogletSpecError(`native has no option ${key}: use ${optionNames.join(', ')}`)
+    validateNativeParams(params)
   }
 
   properties({ options, placement }: LogletParams): LogletProperties {
@@ -328,4 +321,16 @@ function unavailableFrom(id: string, error: unknown): LogletUnavailableError {
     `loglet ${id} cannot be created: ${source}${(error as Error).message}`,
     error,
   )
+}
+
+/** @throws {LogletSpecError} */
+export function validateNativeParams(params: LogletParams): void {
+  parseReplicas(params)
+  syncIntervalOf(params)
+  const { on } = params.options
+  if (on !== undefined && !topologyNamePattern.test(on))
+    throw new LogletSpecError(`on=${on} is not a valid label: ${topologyNameRule}`)
+  for (const key of Object.keys(params.options))
+    if (!optionNames.includes(key))
+      throw new LogletSpecError(`native has no option ${key}: use ${optionNames.join(', ')}`)
 }

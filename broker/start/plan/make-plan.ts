@@ -13,6 +13,7 @@ import {
 import { DirectoryOrigin } from '../../host/directory-origin.ts'
 import { checkPaths, readRecords } from '../../host/log-dir-files.ts'
 import { planLogDirs } from '../../host/log-dir-plan.ts'
+import { validateSpecs } from '../log-registry.ts'
 import type { DirectoryFacts, StartRequest } from './facts.ts'
 import { type InspectBucketOptions, inspectBucket } from './inspect-bucket.ts'
 import { type PlannedStart, planStart } from './plan-start.ts'
@@ -37,6 +38,8 @@ export async function makePlan(
       : undefined
   const plan = planStart(request, directory, bucket)
   if (plan.kind === 'reject') throw plan.error
+  if (plan.kind !== 'drill' && plan.kind !== 'logServer')
+    await checkSpecs(request, directory, access)
   const usesLogDirs = settings.storage === '' || plan.kind === 'moveToBucket'
   if (directory !== undefined && usesLogDirs) await checkLogDirs(request, directory)
   const objects = bucket && 'objects' in bucket ? bucket.objects : ({ kind: 'pending' } as const)
@@ -54,6 +57,21 @@ export async function withReadOnlyBackends<T>(
   } finally {
     await backends.close()
   }
+}
+
+async function checkSpecs(
+  { settings, config }: StartRequest,
+  directory: DirectoryFacts | undefined,
+  access: BackendAccess,
+): Promise<void> {
+  const localSite = directory === undefined ? 'memory' : 'directory'
+  await withReadOnlyBackends({ ...access, settings }, async backends =>
+    validateSpecs(
+      settings,
+      config ? 'cluster' : localSite,
+      backends.createLogletProviders(undefined),
+    ),
+  )
 }
 
 /** @throws INVALID_CONFIG, LOG_LOST, DATA_DIR_FOREIGN, DATA_DIR_UNWRITABLE */

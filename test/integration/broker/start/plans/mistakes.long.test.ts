@@ -74,3 +74,22 @@ it('the copy of a fenced primary is detached without its mirror', async () => {
   })
   expect((await tryStart(options)).records).toEqual(['a'])
 })
+
+it('an invalid spec is rejected before any write, as a dry run predicts', async () => {
+  const { primary, root, spec, s3 } = await mirrored('both')
+  await primary.close()
+  const [data, before] = [join(root, 'new'), new Map(s3.objects)]
+  for (const [code, flags] of [
+    ['INVALID_SPEC', { fromStorage: spec(), loglet: 'flie' }],
+    ['INVALID_SPEC', { fromStorage: spec(), loglet: 'file,unknown=1' }],
+    ['INVALID_SPEC', { fromStorage: spec(), loglet: 'native' }],
+    ['INVALID_CONFIG', { fromStorage: spec(), tierTo: 'memory' }],
+    ['INVALID_CONFIG', { storage: spec(), tierTo: 'flie' }],
+    ['INVALID_SPEC', { storage: spec(), tierTo: 'native' }],
+  ] as const) {
+    const options = { ...flags, data, port: 0, promote: true }
+    await expect(dryRun(options, 'broker', silent)).rejects.toMatchObject({ code })
+    expect((await tryStart(options)).error).toMatchObject({ code })
+  }
+  expect([existsSync(data), s3.objects]).toEqual([false, before])
+})
