@@ -7,6 +7,7 @@ import { completeCopyOf } from '../../../loglets/mirror/mirror-chain.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import type { LogletRegistry } from '../../../loglets/registry.ts'
 import { relocateChain } from '../../../loglets/relocate-chain.ts'
+import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import { findLogAt } from '../../../loglets/virtual-log/occupied.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { awaitBackend, isOutage } from '../../backends/await-backend.ts'
@@ -44,7 +45,7 @@ export async function inspectBucket(options: InspectBucketOptions): Promise<Buck
   const metaStore = openDetachedMetaStore(name, backends)
   const own = settings.fromStorage === '' ? undefined : findOwnChain(directory)
   // An address that has responded before is right, so the wait for it has no limit.
-  let hasResponded = directory.seen !== undefined
+  let hasResponded = hasReached(directory, name)
   const read = async (): Promise<ReadableBucket> => {
     const found = await readMetaStore(metaStore)
     hasResponded = true
@@ -63,6 +64,12 @@ export async function inspectBucket(options: InspectBucketOptions): Promise<Buck
   } catch (error) {
     return { name, error: error as Error }
   }
+}
+
+/** `seen` may also describe a cluster's metastore, or another bucket. */
+function hasReached({ seen, owner }: DirectoryFacts, name: string): boolean {
+  if (seen === undefined || owner?.storage === undefined) return false
+  return locationOf(owner.storage) === locationOf(name)
 }
 
 async function readMetaStore(metaStore: BackendMetaStore): Promise<ReadableBucket> {

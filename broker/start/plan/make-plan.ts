@@ -16,7 +16,7 @@ import { planLogDirs } from '../../host/log-dir-plan.ts'
 import { validateSpecs } from '../log-registry.ts'
 import type { DirectoryFacts, StartRequest } from './facts.ts'
 import { type InspectBucketOptions, inspectBucket } from './inspect-bucket.ts'
-import { type PlannedStart, planStart } from './plan-start.ts'
+import { type PlannedStart, planStart, requireSuitableDirectory } from './plan-start.ts'
 
 /** What each set of backends in one start is opened with. */
 export type BackendAccess = Pick<OpenBackendsOptions, 'logger' | 'custom' | 'aws'>
@@ -30,6 +30,7 @@ export async function makePlan(
 ): Promise<PlannedStart> {
   const { settings, role } = request
   const namesBucket = role === 'broker' && (settings.storage || settings.fromStorage) !== ''
+  if (directory && namesBucket) requireSuitableDirectory(settings, directory)
   const bucket =
     directory && namesBucket
       ? await withReadOnlyBackends({ ...access, settings }, (backends, registry) =>

@@ -135,20 +135,30 @@ function choosePlan(
   if (bucket === undefined) {
     return config === undefined ? planStandalone(directory) : planNode(request, config, directory)
   }
+  requireSuitableDirectory(settings, directory)
   if (settings.fromStorage !== '') return planFromStorage(settings, directory, bucket)
   if (settings.readOnly) {
-    requireDrillDirectory(directory)
     requireDrillSource(requireReadable(bucket))
     return { kind: 'drill' }
   }
   const from = findOldDeployment(directory)
   if (from !== undefined) {
-    requireMovable(settings, directory)
     requireMoveTarget(settings, directory, from, requireReadable(bucket))
     return { kind: 'moveToBucket', from, chain: directory.content.chain }
   }
-  requireCache(directory)
   return planStorage(settings, directory, requireReadable(bucket))
+}
+
+/** Throws the rejections that hold whatever the named bucket contains, so that they need not wait for it. */
+export function requireSuitableDirectory(settings: Settings, directory: DirectoryFacts): void {
+  const { content } = directory
+  if (settings.fromStorage !== '') {
+    requireOwner(directory, noCluster)
+    if (content.kind === 'left') throw new LogElsewhereError(content.notice)
+    if (content.kind === 'empty') requireNoRecords(directory)
+  } else if (settings.readOnly) requireDrillDirectory(directory)
+  else if (findOldDeployment(directory) === undefined) requireCache(directory)
+  else requireMovable(settings, directory)
 }
 
 /** The settings name only the data directory. */
@@ -217,15 +227,11 @@ function planFromStorage(
   directory: DirectoryFacts,
   found: BucketFacts,
 ): StartPlan {
-  const { content } = directory
-  requireOwner(directory, noCluster)
-  if (content.kind === 'left') throw new LogElsewhereError(content.notice)
   const own = findOwnChain(directory)
   if (own !== undefined) {
     requireFinishedHandover(settings, directory, own, found)
     return { kind: 'resume', site: 'directory', chain: own }
   }
-  if (content.kind === 'empty') requireNoRecords(directory)
   const bucket = requireReadable(found)
   const chain = requireHandoverSource(directory, bucket)
   requireAdminToken(directory)

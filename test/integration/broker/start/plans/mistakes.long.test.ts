@@ -3,7 +3,8 @@
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import type { RunningBroker } from '../../../../../broker/index.ts'
+import { freePort } from '../../../../../bench/free-port.ts'
+import type { RunningBroker, StartBrokerOptions } from '../../../../../broker/index.ts'
 import { dryRun } from '../../../../../broker/start/dry-run.ts'
 import {
   clusterSecret,
@@ -13,6 +14,7 @@ import {
   storageBrokers,
 } from '../../../../support/broker/cluster/storage-brokers.ts'
 import { mirrored, trimAll, untilMirrored } from '../../../../support/broker/start/mirrored.ts'
+import { startFakeS3 } from '../../../../support/loglets/s3/fake-s3.ts'
 import { until } from '../../../../support/until.ts'
 import { silent, tryStart } from './check-row.ts'
 
@@ -92,4 +94,31 @@ it('an invalid spec is rejected before any write, as a dry run predicts', async 
     expect((await tryStart(options)).error).toMatchObject({ code })
   }
   expect([existsSync(data), s3.objects]).toEqual([false, before])
+})
+
+it('a cache is rejected for a failback or a drill without a request to the bucket', async () => {
+  const { start, spec, s3 } = await storageBrokers()
+  const { data, close } = await start()
+  await close()
+  s3.requests.length = 0
+  for (const flags of [{ storage: '', fromStorage: spec() }, { readOnly: true }]) {
+    await expect(start({ ...flags, data })).rejects.toMatchObject(foreign)
+  }
+  expect(s3.requests).toEqual([])
+})
+
+async function singleNode(metastore = 'paxos'): Promise<StartBrokerOptions> {
+  const peers = [`n1=ws://127.0.0.1:${await freePort()}`]
+  return { storage: '', node: 'n1', peers, clusterSecret, metastore }
+}
+
+it('a move gives up on an endpoint that has never responded', async () => {
+  const { start, spec } = await storageBrokers()
+  const node = await singleNode(spec('metastore'))
+  const { data, close } = await start(node)
+  await close()
+  const stopped = await startFakeS3()
+  await stopped.close()
+  const storage = `s3://logs/log?endpoint=${stopped.endpoint}`
+  await expect(start({ ...node, data, storage })).rejects.toMatchObject({ code: 'LOG_UNAVAILABLE' })
 })
