@@ -2,6 +2,7 @@
 // that cannot serve the log must fail earlier. The plan of its start has checked what the prefix holds.
 
 import { decodeChain, LogElsewhereError } from '../../loglets/chain.ts'
+import type { SeenState } from '../../loglets/metastore/backend-metastore.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
 import { HandoverRejectedError } from '../../loglets/metastore/handover.ts'
 import {
@@ -12,6 +13,7 @@ import {
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
 import { awaitBackend, isOutage } from '../backends/await-backend.ts'
+import { invalidConfig } from '../config/setting-value.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { Discovery } from './discovery.ts'
 import { rejectCopy } from './storage-copy.ts'
@@ -35,6 +37,7 @@ export async function joinStorage(options: JoinStorageOptions): Promise<void> {
     const { value } = await metaStore.read()
     // This also waits for a log that is being moved to the bucket.
     if (value !== undefined) rejectCopy(metaStore.name, decodeChain(value))
+    rejectFixedPeers(metaStore.name, metaStore.header)
     await options.checkStore()
     await discovery.register()
   }
@@ -43,6 +46,17 @@ export async function joinStorage(options: JoinStorageOptions): Promise<void> {
   await awaitBackend(join, { clock, logger, shouldWait }).catch((error: Error) => {
     throw explainStorageError(error)
   })
+}
+
+/** @throws INVALID_CONFIG */
+export function rejectFixedPeers(name: string, header: SeenState | undefined): void {
+  const { members = [], registry, version = 0 } = header ?? {}
+  if (members.length === 0 || registry !== undefined || version === 0) return
+  throw invalidConfig(
+    `${name} is the metastore of a cluster with fixed peers; nothing was changed`,
+    'storage',
+    'join that cluster with --node, --peers and --metastore, or choose another prefix',
+  )
 }
 
 const explanations: readonly (readonly [new (message: string) => Error, ErrorCode, string])[] = [

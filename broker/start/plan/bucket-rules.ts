@@ -5,6 +5,7 @@ import { findDiscontinuity } from '../../../loglets/metastore/backend-metastore.
 import { checkTarget } from '../../../loglets/metastore/handover.ts'
 import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { rejectFixedPeers } from '../../cluster/join-storage.ts'
 import { rejectCopy } from '../../cluster/storage-copy.ts'
 import { invalidConfig } from '../../config/setting-value.ts'
 import type { Settings } from '../../config/settings.ts'
@@ -75,15 +76,8 @@ export function requirePromoteFlag(
 
 /** The metastore must be one of brokers with `storage`, at a feature level that this release supports. */
 export function requireStorageLog({ name, header }: ReadableBucket): void {
-  const { members = [], registry, version = 0 } = header ?? {}
-  if (members.length > 0 && registry === undefined && version > 0) {
-    throw invalidConfig(
-      `${name} is the metastore of a cluster with fixed peers; nothing was changed`,
-      'storage',
-      'join that cluster with --node, --peers and --metastore, or choose another prefix',
-    )
-  }
-  const { level = 0 } = registry ?? {}
+  rejectFixedPeers(name, header)
+  const { level = 0 } = header?.registry ?? {}
   if (level <= featureLevel) return
   throw new LogloomError(
     'UNSUPPORTED_VERSION',

@@ -122,3 +122,15 @@ it('a move gives up on an endpoint that has never responded', async () => {
   const storage = `s3://logs/log?endpoint=${stopped.endpoint}`
   await expect(start({ ...node, data, storage })).rejects.toMatchObject({ code: 'LOG_UNAVAILABLE' })
 })
+
+it('a broker does not register with fixed peers that took the prefix after its plan', async () => {
+  const { start, spec, s3 } = await storageBrokers()
+  await (await start(await singleNode(spec()))).close()
+  const objects = new Map(s3.objects)
+  s3.objects.clear()
+  const info = (fields: object): void => {
+    if ('plan' in fields) for (const [key, value] of objects) s3.objects.set(key, value)
+  }
+  await expect(start({ logger: { ...silent, info } })).rejects.toThrow('fixed peers')
+  expect(s3.objects).toEqual(objects)
+})
