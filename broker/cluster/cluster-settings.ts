@@ -77,7 +77,11 @@ const clusterOnly = [
 ] as const satisfies readonly SettingName[]
 
 /** With `fromStorage`, these keep the tokens valid that the bucket's brokers have minted. */
-const tokenKeySettings: readonly SettingName[] = ['clusterId', 'clusterSecret', 'clusterSecretFile']
+export const tokenKeySettings: readonly SettingName[] = [
+  'clusterId',
+  'clusterSecret',
+  'clusterSecretFile',
+]
 
 /** The secret of the cluster that `fromStorage` replaces, if one is given. @throws INVALID_CONFIG */
 export function readFormerClusterSecret(settings: Settings): string | undefined {

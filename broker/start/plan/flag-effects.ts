@@ -3,6 +3,7 @@
 
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { settingsTable } from '../../applications/settings.ts'
+import { tokenKeySettings } from '../../cluster/cluster-settings.ts'
 import { flagName, type SettingName } from '../../config/settings.ts'
 import { describeLoss } from '../../engine/check-store.ts'
 import type { PlannedStart } from './plan-start.ts'
@@ -41,11 +42,14 @@ const explanations = {
 export function explainFlags(start: PlannedStart): readonly FlagEffect[] {
   return (Object.entries(explanations) as [SettingName, Explain][]).flatMap(
     ([setting, explain]) => {
-      const isSet = String(start.settings[setting]) !== String(settingsTable[setting].default)
-      const [effect, predicate] = (isSet && explain(start)) || []
+      const [effect, predicate] = (isSet(start, setting) && explain(start)) || []
       return effect ? { setting, effect, description: `--${flagName(setting)} ${predicate}` } : []
     },
   )
+}
+
+function isSet({ settings }: PlannedStart, setting: SettingName): boolean {
+  return String(settings[setting]) !== String(settingsTable[setting].default)
 }
 
 /** Returns the reason if the plan does not write to an existing log. */
@@ -56,16 +60,21 @@ function explainNoRecovery({ plan }: PlannedStart): Effect | undefined {
   return undefined
 }
 
-function explainFromStorage({ plan, directory, bucket }: PlannedStart): Effect {
-  if (plan.kind !== 'resume') return ['applies', 'takes the log over']
+function explainFromStorage(start: PlannedStart): Effect {
+  if (start.plan.kind !== 'resume') return ['applies', 'takes the log over']
+  // A standalone broker rejects these flags without `fromStorage`.
+  const dependents = ['promote' as const, ...tokenKeySettings].filter(name => isSet(start, name))
+  const flags = dependents.map(name => `--${flagName(name)}`).join(', ')
+  return none(describeFormerBucket(start) + (flags && `; remove it together with ${flags}`))
+}
+
+function describeFormerBucket({ directory, bucket }: PlannedStart): string {
   if (bucket === undefined || 'error' in bucket) {
-    return none(
-      `${directory?.path} has a log, and the bucket cannot be read: ${bucket?.error.message}`,
-    )
+    return `${directory?.path} has a log, and the bucket cannot be read: ${bucket?.error.message}`
   }
-  if (bucket.content.kind === 'left') return none('the log has left that bucket already')
+  if (bucket.content.kind === 'left') return 'the log has left that bucket already'
   const found = bucket.content.kind === 'log' ? 'only a mirror' : 'none'
-  return none(`${directory?.path} has a log, and that prefix has ${found}`)
+  return `${directory?.path} has a log, and that prefix has ${found}`
 }
 
 function explainPromote({ plan }: PlannedStart): Effect {

@@ -88,7 +88,7 @@ it.each([
 )
 
 it('replaces stray secrets, adds forgotten ones, and drops the former keys after a day', async () => {
-  const { primary, root, spec, start, startLocal } = await mirrored('both', secure)
+  const { warnings, primary, root, spec, start, startLocal } = await mirrored('both', secure)
   const adminTokenFile = join(primary.data, 'admin.token')
   const forgotten = {
     tokenKeyFile: join(primary.data, 'token.key'),
@@ -120,6 +120,7 @@ it('replaces stray secrets, adds forgotten ones, and drops the former keys after
   const own = await mint(first, admin)
   await first.close()
   await (await startLocal({ ...failback, ...forgotten })).close()
+  expect(warnings.join()).toContain('remove it together with --cluster-id, --cluster-secret')
   const restarted = await startLocal(plain)
   for (const token of [admin, own, ...former]) expect(await readAll(restarted, token)).toEqual([])
   expect(readFileSync(join(plain.data, 'proof.key'))).toEqual(readFileSync(forgotten.proofKeyFile))
