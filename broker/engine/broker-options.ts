@@ -117,6 +117,8 @@ export interface BrokerObserver {
 export interface BrokerOptions {
   readonly disk: Disk
   readonly clock: Clock
+  /** Called if `assumeLoss` is set, but has no effect. */
+  readonly onAssumeLossUnused?: (reason: string) => void
   /** Without it, each start counts as a reboot. */
   readonly clockStore?: ClockStore | undefined
   /** Shared logs only. */

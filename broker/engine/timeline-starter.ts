@@ -19,6 +19,7 @@ type StarterOptions = Pick<
   | 'log'
   | 'logger'
   | 'nodeId'
+  | 'onAssumeLossUnused'
   | 'random'
 >
 type StarterSettings = Pick<BrokerSettings, 'assumeLoss' | 'offsetJump' | 'promote'>
@@ -169,7 +170,7 @@ export class TimelineStarter {
       const hint = 'remove --assume-loss now, or the next start repeats this'
       logger?.warn({ hint }, 'assuming a loss: offsets jump, and open transactions are aborted')
     } else if (this.settings.assumeLoss && cause === undefined) {
-      logger?.warn({}, `assumeLoss has no effect, because ${this.explainNoEffect()}`)
+      this.options.onAssumeLossUnused?.(this.explainNoEffect())
     }
     if (offsetJump >= lostOffsets || (cause !== 'loss' && !assumesLoss)) return
     logger?.warn(

@@ -11,9 +11,11 @@ import {
 import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
+import type { FlagListener } from './plan/flag-effects.ts'
 
 export interface BucketStepOptions extends OpenBackendsOptions {
   readonly directory: DataDirectory
+  readonly onFlagChecked: FlagListener
   readonly onFatal: (error: Error) => void
 }
 

@@ -128,7 +128,7 @@ class Move {
   }
 
   private async withCore(work: (core: Core) => Promise<void>): Promise<void> {
-    const { directory, logger, onFatal } = this.options
+    const { directory, logger, onFatal, onFlagChecked } = this.options
     const settings = oldSettings(this.options.settings, this.old, directory)
     const steps = this.old.kind === 'standalone' ? standaloneSteps : this.oldNodeSteps(settings)
     logger.info({ storage: this.storage }, 'moving the log to the bucket')
@@ -150,6 +150,7 @@ class Move {
           beforeLog,
           logger,
           onFatal,
+          onFlagChecked,
         }),
       )
     } finally {

@@ -20,7 +20,7 @@ import { metaStoreKindOf, openDetachedMetaStore } from '../cluster/metastore-kin
 import { machinePorts } from '../cluster/node-ports.ts'
 import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { createStandaloneLog } from '../cluster/standalone-log.ts'
-import type { SettingName, Settings } from '../config/settings.ts'
+import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import type { Application } from '../gateway/application.ts'
 import type { Task } from '../host/background-tasks.ts'
@@ -43,7 +43,7 @@ import type { OpenLog, OpenLogOptions } from './open-log.ts'
 import { mirrorPeersOf, openMirrorMetaStore, removeMirror } from './open-mirror.ts'
 import { hasState, openStore, shrinkStoreIfFull, statePosition } from './open-store.ts'
 import type { ObjectCheck } from './plan/facts.ts'
-import { describeOtherMirror } from './plan/flag-effects.ts'
+import { describeOtherMirror, type FlagListener } from './plan/flag-effects.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import type { ResourceStack } from './resource-stack.ts'
 
@@ -74,8 +74,7 @@ export interface CoreOptions {
   readonly applications?: readonly Application[]
   /** The admin token, if all nodes are expected to share it. */
   readonly sharedToken?: AdminToken | undefined
-  /** Called if the open log gives a recovery flag nothing to do. */
-  readonly onNoEffect?: (setting: SettingName, reason: string) => void
+  readonly onFlagChecked?: FlagListener
   /** See the same option of `ClusterNodeOptions`. */
   readonly previousIncarnation?: string | undefined
   /** See the same option of `StartBrokerOptions`. */
@@ -209,7 +208,7 @@ async function openCheckedLog(
   }
   const opened = await openLog(logOptions, backends)
   const log = resources.use(opened.log)
-  if (!hasAcceptedLoss) options.onNoEffect?.('acceptLoss', 'no objects are missing')
+  options.onFlagChecked?.('acceptLoss', hasAcceptedLoss ? undefined : 'no objects are missing')
   for (const spec of new Set(await log.pendingSpecs())) {
     if (log.registry.knows(spec)) continue
     const hint = 'add its module to logletModules until they are deleted'
@@ -224,13 +223,12 @@ async function openCheckedLog(
 async function prepareForWrites(
   { log }: OpenLog,
   { cluster }: Host,
-  { settings, directory, logger, onNoEffect }: CoreOptions,
+  { settings, directory, logger, onFlagChecked }: CoreOptions,
 ): Promise<void> {
   const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
   if (directory !== undefined) await establishOwnership(log, directory, usage, logger)
-  const { mirror } = log.chain
-  if (mirror?.id === settings.removeMirror) await removeMirror(log, mirror.id, logger)
-  else onNoEffect?.('removeMirror', describeOtherMirror(mirror))
+  const isRemoved = await removeMirror(log, settings.removeMirror, logger)
+  onFlagChecked?.('removeMirror', isRemoved ? undefined : describeOtherMirror(log.chain.mirror))
 }
 
 function createBrokerOptions(
@@ -272,6 +270,7 @@ function createBrokerOptions(
     dataDir: readOnly ? undefined : logDirs?.dirs.data,
     quotaStore: backends.quotaStore,
     needsStoreCheck,
+    onAssumeLossUnused: reason => more.onFlagChecked?.('assumeLoss', reason),
     mirror: {
       openMetaStore: spec => openMirrorMetaStore(spec, backends),
       buckets: backends.buckets,

@@ -39,14 +39,15 @@ export function mirrorPeersOf(cluster: ClusterNode): MirrorOptions['cluster'] {
   return { net: cluster.net, others }
 }
 
-/** For a broker that cannot start with its mirror. The id makes a setting that is left in place harmless. */
+/** Returns whether the log had that mirror. The id makes a setting that is left in place harmless. */
 export async function removeMirror(
   log: VirtualLog,
   id: string,
   logger: BrokerLogger,
-): Promise<void> {
+): Promise<boolean> {
   const { mirror } = log.chain
-  if (mirror?.id !== id) return
+  if (mirror?.id !== id) return false
   await log.changeMirror(latest => (latest?.id === id ? undefined : latest))
   logger.warn({ spec: mirror.spec }, 'the mirror was removed')
+  return true
 }

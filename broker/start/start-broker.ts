@@ -23,7 +23,7 @@ import { type Executor, executorOf } from './executors.ts'
 import { readFormerBucket } from './log-provenance.ts'
 import { openCore } from './open-core.ts'
 import { createGateway } from './open-gateway.ts'
-import { describePlan, logPlan, warnOfNoEffect } from './plan/describe-plan.ts'
+import { createFlagListener, describePlan, logPlan } from './plan/describe-plan.ts'
 import { makePlan } from './plan/make-plan.ts'
 import type { PlannedStart } from './plan/plan-start.ts'
 import {
@@ -203,8 +203,9 @@ async function execute(
 ): Promise<RunningBroker> {
   const { settings, directory, certificate, certificates, lastRun, releasePorts, onFatal } = parts
   const { config } = start
+  const onFlagChecked = createFlagListener(start, parts.logger)
   if (directory !== undefined) {
-    const options = { ...parts.access, settings: start.settings, directory, onFatal }
+    const options = { ...parts.access, settings: start.settings, directory, onFatal, onFlagChecked }
     for (const step of executor.prepare) await step(options)
   }
   const leftBucketAt = directory && readFormerBucket(directory.path)?.leftAt
@@ -218,7 +219,7 @@ async function execute(
       ...(certificate?.findings(Date.now()) ?? []),
       ...(gateway?.services.findings() ?? []),
     ],
-    onNoEffect: (setting, reason) => warnOfNoEffect(start, setting, reason, parts.logger),
+    onFlagChecked,
     beforeLog: async node => {
       certificates.add(node?.certificate)
       if (node !== undefined) lastRun.incarnation = node.incarnation

@@ -1,10 +1,10 @@
 // Puts a plan into words, for the broker's log and for `start --dry-run`.
 
 import { redactSpec } from '../../../loglets/spec.ts'
-import { flagName, type SettingName } from '../../config/settings.ts'
+import { flagName } from '../../config/settings.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { describePromotionOutcome } from '../promote.ts'
-import { explainFlags, type FlagEffect } from './flag-effects.ts'
+import { explainFlags, type FlagEffect, type FlagListener } from './flag-effects.ts'
 import type { PlannedPromotion, PlannedStart, StartPlan } from './plan-start.ts'
 
 export interface PlanDescription {
@@ -26,20 +26,18 @@ export function logPlan({ plan, description, flags }: PlanDescription, logger: B
   }
 }
 
-/** Reports a flag without an effect, if the plan had to leave that open. */
-export function warnOfNoEffect(
-  start: PlannedStart,
-  setting: SettingName,
-  reason: string,
-  logger: BrokerLogger,
-): void {
-  // A move has opened the log once before, where the flag may have applied.
-  if (start.plan.kind === 'moveToBucket') return
-  if (explainFlags(start).find(flag => flag.setting === setting)?.effect !== 'conditional') return
-  logger.warn(
-    { setting, effect: 'none' },
-    `--${flagName(setting)} has no effect, because ${reason}`,
-  )
+/** Warns of flags without an effect, if the plan had to leave that open. */
+export function createFlagListener(start: PlannedStart, logger: BrokerLogger): FlagListener {
+  const conditional = explainFlags(start).filter(({ effect }) => effect === 'conditional')
+  const pending = new Set(conditional.map(({ setting }) => setting))
+  return (setting, reason) => {
+    // A move opens the log twice, and the first result counts.
+    if (!pending.delete(setting) || reason === undefined) return
+    logger.warn(
+      { setting, effect: 'none' },
+      `--${flagName(setting)} has no effect, because ${reason}`,
+    )
+  }
 }
 
 function describeAction({ plan, settings, directory, bucket }: PlannedStart): string {

@@ -15,6 +15,9 @@ export interface FlagEffect {
   readonly description: string
 }
 
+/** Receives why a flag has no effect on the open log, or undefined if it has one. */
+export type FlagListener = (setting: SettingName, reason: string | undefined) => void
+
 type Effect = readonly [effect: FlagEffect['effect'], predicate: string]
 /** Returns undefined where the setting is ordinary configuration. */
 type Explain = (start: PlannedStart) => Effect | undefined
@@ -32,8 +35,8 @@ const explanations = {
   lostLogDirs: start => explainOldLogFlag(start) ?? explainLostLogDirs(start),
   logDirs: explainOldLogFlag,
   peers: explainOldLogFlag,
-  join: ({ directory }) =>
-    directory?.hasState
+  join: ({ plan, directory }) =>
+    (plan.kind === 'logServer' ? directory?.birth !== undefined : directory?.hasState)
       ? none('this node has joined its cluster already')
       : ['applies', 'keeps this node from creating a cluster'],
 } satisfies { readonly [name in SettingName]?: Explain }

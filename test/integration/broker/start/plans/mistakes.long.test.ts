@@ -134,3 +134,37 @@ it('a broker does not register with fixed peers that took the prefix after its p
   await expect(start({ logger: { ...silent, info } })).rejects.toThrow('fixed peers')
   expect(s3.objects).toEqual(objects)
 })
+
+it('a move warns once of each id that matches nothing', async () => {
+  const { start, spec } = await storageBrokers()
+  const node = await singleNode()
+  const { data, close } = await start({ ...node, loglet: spec() })
+  await close()
+  const flags = { acceptLoss: 'loss-00000000', removeMirror: 'mistyped' }
+  const { error, lines } = await tryStart({ ...node, ...flags, data, port: 0, storage: spec() })
+  const unused = lines.filter(line => line['effect'] === 'none').map(line => line['setting'])
+  expect(error ?? unused).toEqual(Object.keys(flags))
+})
+
+it('an unused assumeLoss causes one warning', async () => {
+  const { start } = await storageBrokers()
+  for (const options of [{ storage: '' }, await singleNode()]) {
+    const warnings: string[] = []
+    const warn = (_: object, message: string): void => void warnings.push(message)
+    await start({ ...options, assumeLoss: true, logger: { ...silent, warn } })
+    expect(warnings.filter(message => message.includes('has no effect'))).toHaveLength(1)
+  }
+})
+
+it('join has no effect on a log server that has reached its cluster', async () => {
+  const node = await singleNode()
+  const { data, close } = await (await storageBrokers()).start(node)
+  await close()
+  rmSync(join(data, 'state'), { recursive: true })
+  const { flags } = await dryRun(
+    { ...node, data, roles: ['logserver'], join: true },
+    'logserver',
+    silent,
+  )
+  expect(flags).toMatchObject([{ setting: 'join', effect: 'none' }])
+})
