@@ -172,6 +172,8 @@ async function planAndRun(attempt: Attempt): Promise<RunningBroker> {
   const otherPorts = applications.flatMap(({ ports = [] }) => ports)
   const releasePorts = await reservePorts(settings, otherPorts)
   resources.defer(releasePorts)
+  // TCP probes must fail while a standalone broker waits for a bucket.
+  if (request.config === undefined) await releasePorts()
 
   const start = await makePlan(request, checked.directory, access, 'wait')
   const executor = executorOf(start)
@@ -221,10 +223,11 @@ async function execute(
     ],
     onFlagChecked,
     beforeLog: async node => {
-      certificates.add(node?.certificate)
-      if (node !== undefined) lastRun.incarnation = node.incarnation
-      // TCP probes must fail while a broker waits for its log. One that fences its predecessor must keep its ports.
-      if (node?.fence === undefined) await releasePorts()
+      if (node === undefined) return
+      certificates.add(node.certificate)
+      lastRun.incarnation = node.incarnation
+      // TCP probes must fail while a node waits for a quorum. One that fences its predecessor must keep its ports.
+      if (node.fence === undefined) await releasePorts()
     },
   })
   const gatewayParts = { ...parts, config, secrets, canary: new CanaryStats() }

@@ -1,6 +1,8 @@
 // Mistaken starts that the table lacks, because they need a trimmed log, secrets, an outage or a second attempt.
 
+import { once } from 'node:events'
 import { existsSync, rmSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { freePort } from '../../../../../bench/free-port.ts'
@@ -14,7 +16,7 @@ import {
   storageBrokers,
 } from '../../../../support/broker/cluster/storage-brokers.ts'
 import { mirrored, trimAll, untilMirrored } from '../../../../support/broker/start/mirrored.ts'
-import { startFakeS3 } from '../../../../support/loglets/s3/fake-s3.ts'
+import { errorResponse, startFakeS3 } from '../../../../support/loglets/s3/fake-s3.ts'
 import { until } from '../../../../support/until.ts'
 import { silent, tryStart } from './check-row.ts'
 
@@ -167,4 +169,18 @@ it('join has no effect on a log server that has reached its cluster', async () =
     silent,
   )
   expect(flags).toMatchObject([{ setting: 'join', effect: 'none' }])
+})
+
+it('a failback refuses connections while it waits for the bucket', async () => {
+  const { start, spec, s3 } = await storageBrokers()
+  await (await start()).close()
+  const port = await freePort()
+  s3.requests.length = 0
+  s3.before = () => errorResponse(503, 'SlowDown')
+  const starting = start({ storage: '', fromStorage: spec(), port })
+  await until(() => s3.requests.length > 0)
+  const probed = await once(connect(port, '127.0.0.1'), 'connect').catch((error: Error) => error)
+  s3.before = () => undefined
+  await starting
+  expect(probed).toMatchObject({ code: 'ECONNREFUSED' })
 })
