@@ -4,6 +4,8 @@ import { type Chain, decodeChain } from '../../loglets/chain.ts'
 import { completeCopyOf, findLossRisk } from '../../loglets/mirror/mirror-chain.ts'
 import { type PromotionResult, promoteMirror } from '../../loglets/mirror/promote.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
+import { isCopied } from '../../loglets/relocate-chain.ts'
+import type { Loss } from '../../loglets/virtual-log/accept-loss.ts'
 import { backendRegistry } from '../backends/open-backends.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
@@ -25,6 +27,19 @@ const lossReasons = {
 } as const
 
 export type LossReason = keyof typeof lossReasons
+
+/** Returns undefined if the promotion of the mirror at `name` leaves no gap. */
+export function findLossReason(
+  chain: Chain,
+  name: string,
+  { assumeLoss }: PromotionSettings,
+  accepted: Loss | undefined,
+): LossReason | undefined {
+  const risk = findLossRisk(chain)
+  if (risk !== undefined) return risk
+  if (isCopied(chain, name)) return 'copy'
+  return assumeLoss ? 'assumed' : accepted?.discarded && 'accepted'
+}
 
 /** @throws INVALID_CONFIG if the operator asks for a gap after a promotion that left none */
 export function rejectLateAssumeLoss(
@@ -59,8 +74,9 @@ export function promote(options: BucketStepOptions, objects: ObjectCheck): Promi
     const result = await promoteMirror({ ...common, metaStore, spec, acceptedLoss, assumeLoss })
     rejectLateAssumeLoss(result.chain, settings)
     const { position, wasSynchronous } = result.chain.promotion ?? {}
-    const chosen = assumeLoss ? 'assumed' : acceptedLoss?.discarded && 'accepted'
-    const loss = wasSynchronous ? undefined : (findLossRisk(found) ?? chosen ?? 'asynchronous')
+    const loss = wasSynchronous
+      ? undefined
+      : (findLossReason(found, spec, settings, acceptedLoss) ?? 'asynchronous')
     const outcome = describePromotionOutcome(loss, offsetJump)
     logger.warn(
       { position, wasSynchronous },

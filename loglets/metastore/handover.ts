@@ -124,7 +124,7 @@ export function noticeIn(value: Uint8Array | undefined): Notice | undefined {
   }
 }
 
-export function isReservedFor(notice: Notice | undefined, store: string): boolean {
+function isReservedFor(notice: Notice | undefined, store: string): boolean {
   return notice?.notice === 'expected' && notice.store === store
 }
 

@@ -5,7 +5,6 @@
 // A start serves the log that its settings name, or it is rejected. The `require…` functions throw the rejections.
 
 import { type Chain, LogElsewhereError } from '../../../loglets/chain.ts'
-import { findLossRisk } from '../../../loglets/mirror/mirror-chain.ts'
 import { isCopied } from '../../../loglets/relocate-chain.ts'
 import type { ClusterConfig } from '../../cluster/cluster-settings.ts'
 import { explainStorageError } from '../../cluster/join-storage.ts'
@@ -15,7 +14,12 @@ import { rejectCopy, requireSelfContained } from '../../cluster/storage-copy.ts'
 import type { Settings } from '../../config/settings.ts'
 import { noCluster } from '../../host/cluster-file.ts'
 import { findOldDeployment, type OldDeployment } from '../old-deployment.ts'
-import { type LossReason, rejectLateAssumeLoss, requireSupportedJump } from '../promote.ts'
+import {
+  findLossReason,
+  type LossReason,
+  rejectLateAssumeLoss,
+  requireSupportedJump,
+} from '../promote.ts'
 import { toLogloomError } from '../startup-errors.ts'
 import {
   requireComplete,
@@ -253,10 +257,8 @@ function planPromotion(
 ): PlannedPromotion | undefined {
   if (chain.mirrorOf === undefined) return undefined
   const of = isCopied(chain, name) ? 'copy' : 'mirror'
-  let loss: LossReason | undefined = findLossRisk(chain)
-  if (of === 'copy') loss ??= 'copy'
-  if (settings.assumeLoss) loss ??= 'assumed'
-  if (objects.kind === 'accepted' && objects.loss.discarded) loss ??= 'accepted'
+  const accepted = objects.kind === 'accepted' ? objects.loss : undefined
+  const loss = findLossReason(chain, name, settings, accepted)
   if (loss !== undefined) requireSupportedJump(chain, settings)
   return { of, loss }
 }
