@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { verifiableState } from '../../../../broker/applications/verifiable/state/verifiable-machine.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import {
   clusterSecret,
@@ -12,6 +13,7 @@ import {
   withClient,
 } from '../../../support/broker/cluster/storage-brokers.ts'
 import { mirrored } from '../../../support/broker/start/mirrored.ts'
+import { until } from '../../../support/until.ts'
 
 const secure = { authentication: 'required' } as const
 const unauthenticated = { code: 'AUTHENTICATION_FAILED' }
@@ -98,6 +100,8 @@ it('replaces stray secrets, adds forgotten ones, and drops the former keys after
   const admin = readFileSync(adminTokenFile, 'utf8').trim()
   const config = { 'logloom.verifiable': 'true' }
   await withClient(primary, client => client.admin().createTopic('t', { config }), admin)
+  // A broker generates a missing key as long as the log has signed nothing.
+  await until(() => primary.broker.machineOf(verifiableState).hasSigners)
   const former = [await mint(primary, admin)]
   await primary.close()
   const promoted = await start({
