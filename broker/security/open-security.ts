@@ -3,6 +3,7 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Clock } from '../../loglets/ports/ports.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -37,6 +38,7 @@ export interface SecretsOptions {
   readonly leftBucketAt?: number | undefined
   /** The cluster secret of those brokers. */
   readonly formerClusterSecret?: string | undefined
+  readonly clock: Clock
   readonly logger: BrokerLogger
 }
 
@@ -121,11 +123,11 @@ function acceptBucketKeys(
   tokens: ScopedTokens,
   admin: AdminToken,
   tokenKey: Uint8Array | undefined,
-  { settings, directory, leftBucketAt, formerClusterSecret: secret }: SecretsOptions,
+  { settings, directory, clock, leftBucketAt, formerClusterSecret: secret }: SecretsOptions,
 ): void {
   if (leftBucketAt === undefined || directory === undefined) return
   const until = leftBucketAt + mintedTokenLifetimeMsMax
-  if (Date.now() >= until) {
+  if (clock.wall() >= until) {
     deleteFormerKeys(directory)
     return
   }

@@ -11,7 +11,7 @@ import {
 import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
-import type { FlagListener } from './plan/flag-effects.ts'
+import type { FlagListener } from './plan/facts.ts'
 
 export interface BucketStepOptions extends OpenBackendsOptions {
   readonly directory: DataDirectory

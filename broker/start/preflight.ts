@@ -64,6 +64,7 @@ export async function preflight(options: PreflightOptions): Promise<Preflight> {
     directory: directory?.path,
     isJoining: directory?.hasState === false && config?.join === true,
     formerClusterSecret: readFormerClusterSecret(settings),
+    clock: nodeClock,
     logger,
   }
   checkSecrets(secretsOptions)

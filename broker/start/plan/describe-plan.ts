@@ -4,7 +4,8 @@ import { redactSpec } from '../../../loglets/spec.ts'
 import { flagName } from '../../config/settings.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import { describePromotionOutcome } from '../promote.ts'
-import { explainFlags, type FlagEffect, type FlagListener } from './flag-effects.ts'
+import type { FlagListener } from './facts.ts'
+import { explainFlags, type FlagEffect } from './flag-effects.ts'
 import type { PlannedPromotion, PlannedStart, StartPlan } from './plan-start.ts'
 
 export interface PlanDescription {

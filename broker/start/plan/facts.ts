@@ -7,7 +7,7 @@ import type { ExpectedNotice, LeftNotice } from '../../../loglets/metastore/noti
 import { locationOf } from '../../../loglets/s3/s3-address.ts'
 import type { Loss } from '../../../loglets/virtual-log/accept-loss.ts'
 import type { ClusterConfig, Role } from '../../cluster/cluster-settings.ts'
-import type { Settings } from '../../config/settings.ts'
+import type { SettingName, Settings } from '../../config/settings.ts'
 import type { ClusterFile } from '../../host/cluster-file.ts'
 import type { SecretFile } from '../secret-files.ts'
 
@@ -19,6 +19,9 @@ export interface StartRequest {
   /** `logserver` starts a node without a broker. */
   readonly role: Role
 }
+
+/** Receives why a flag has no effect on the open log, or undefined if it has one. */
+export type FlagListener = (setting: SettingName, reason: string | undefined) => void
 
 /** The value of a metastore. loglets/metastore/handover.ts explains the two notices. */
 export type MetaStoreContent =

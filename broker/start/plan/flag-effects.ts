@@ -15,9 +15,6 @@ export interface FlagEffect {
   readonly description: string
 }
 
-/** Receives why a flag has no effect on the open log, or undefined if it has one. */
-export type FlagListener = (setting: SettingName, reason: string | undefined) => void
-
 type Effect = readonly [effect: FlagEffect['effect'], predicate: string]
 /** Returns undefined where the setting is ordinary configuration. */
 type Explain = (start: PlannedStart) => Effect | undefined

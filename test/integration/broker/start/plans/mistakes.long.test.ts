@@ -22,6 +22,12 @@ import { silent, tryStart } from './check-row.ts'
 
 const foreign = { code: 'DATA_DIR_FOREIGN' }
 
+/** Returns the broker's data directory. */
+async function stop(running: RunningBroker): Promise<string> {
+  await running.close()
+  return running.data
+}
+
 async function trimFirstSegment(running: RunningBroker): Promise<void> {
   await running.broker.switchLog('file')
   await trimAll(running)
@@ -30,8 +36,8 @@ async function trimFirstSegment(running: RunningBroker): Promise<void> {
 
 it('fromStorage does not serve a trimmed log in place of another', async () => {
   const { primary, startLocal, spec } = await mirrored('both', {}, trimFirstSegment)
-  const { data, close } = await startLocal()
-  await Promise.all([close(), primary.close()])
+  const data = await stop(await startLocal())
+  await primary.close()
   // Earlier releases did not write this file.
   rmSync(join(data, 'created-here'))
   const unrelated = await startLocal({ data })
@@ -100,8 +106,7 @@ it('an invalid spec is rejected before any write, as a dry run predicts', async 
 
 it('a cache is rejected for a failback or a drill without a request to the bucket', async () => {
   const { start, spec, s3 } = await storageBrokers()
-  const { data, close } = await start()
-  await close()
+  const data = await stop(await start())
   s3.requests.length = 0
   for (const flags of [{ storage: '', fromStorage: spec() }, { readOnly: true }]) {
     await expect(start({ ...flags, data })).rejects.toMatchObject(foreign)
@@ -117,8 +122,7 @@ async function singleNode(metastore = 'paxos'): Promise<StartBrokerOptions> {
 it('a move gives up on an endpoint that has never responded', async () => {
   const { start, spec } = await storageBrokers()
   const node = await singleNode(spec('metastore'))
-  const { data, close } = await start(node)
-  await close()
+  const data = await stop(await start(node))
   const stopped = await startFakeS3()
   await stopped.close()
   const storage = `s3://logs/log?endpoint=${stopped.endpoint}`
@@ -140,8 +144,7 @@ it('a broker does not register with fixed peers that took the prefix after its p
 it('a move warns once of each id that matches nothing', async () => {
   const { start, spec } = await storageBrokers()
   const node = await singleNode()
-  const { data, close } = await start({ ...node, loglet: spec() })
-  await close()
+  const data = await stop(await start({ ...node, loglet: spec() }))
   const flags = { acceptLoss: 'loss-00000000', removeMirror: 'mistyped' }
   const { error, lines } = await tryStart({ ...node, ...flags, data, port: 0, storage: spec() })
   const unused = lines.filter(line => line['effect'] === 'none').map(line => line['setting'])
@@ -160,8 +163,7 @@ it('an unused assumeLoss causes one warning', async () => {
 
 it('join has no effect on a log server that has reached its cluster', async () => {
   const node = await singleNode()
-  const { data, close } = await (await storageBrokers()).start(node)
-  await close()
+  const data = await stop(await (await storageBrokers()).start(node))
   rmSync(join(data, 'state'), { recursive: true })
   const { flags } = await dryRun(
     { ...node, data, roles: ['logserver'], join: true },
