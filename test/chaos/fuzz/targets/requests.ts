@@ -116,7 +116,13 @@ class Fixture {
       authenticator: new Authenticator({
         clock: nodeClock,
         random: nodeRandom,
-        ...openSecrets({ settings, cluster: undefined, directory: undefined, logger }),
+        ...openSecrets({
+          clock: nodeClock,
+          settings,
+          cluster: undefined,
+          directory: undefined,
+          logger,
+        }),
         settings,
         keys: running.broker.security,
         catchUp: () => running.broker.sync(),

@@ -35,7 +35,13 @@ beforeAll(async () => {
     authenticator: new Authenticator({
       clock: nodeClock,
       random: nodeRandom,
-      ...openSecrets({ settings, cluster: undefined, directory: undefined, logger }),
+      ...openSecrets({
+        clock: nodeClock,
+        settings,
+        cluster: undefined,
+        directory: undefined,
+        logger,
+      }),
       settings,
       keys: broker.security,
       catchUp: () => broker.sync(),
