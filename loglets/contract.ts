@@ -228,6 +228,12 @@ export interface MissingObjects {
   readonly detail: string
 }
 
+/** The entries of one object, from the position `first` on. */
+export interface StoredBlock {
+  readonly first: number
+  readonly entries: readonly Uint8Array[]
+}
+
 /** What a store holds of a loglet. */
 export interface Inspection {
   readonly trimPoint: number
@@ -313,6 +319,8 @@ export interface LogletProvider {
   markSuccessor?(id: string, params: LogletParams, successor: string): Promise<void>
   /** The id that `markSuccessor` has recorded, if any. MUST NOT write. */
   readSuccessor?(id: string, params: LogletParams): Promise<string | undefined>
+  /** With `inspect`: the last intact, ungrouped block with entries, even if it was not committed. MUST NOT write. */
+  readLastBlock?(id: string, params: LogletParams): Promise<StoredBlock | undefined>
   /** With `inspect`: stops the writers of a loglet that cannot be sealed because objects are missing. */
   fence?(id: string, params: LogletParams): Promise<void>
   /** Deletes the store of a loglet that is no longer in a chain. Idempotent. */

@@ -14,6 +14,7 @@ import {
   LogletSpecError,
   type PlaceRequest,
   type Scope,
+  type StoredBlock,
 } from './contract.ts'
 import { combineProperties, type SpecProperties } from './durability.ts'
 import {
@@ -201,6 +202,12 @@ export class LogletRegistry {
   async readSuccessor({ id, spec, placement = [] }: LogletSource): Promise<string | undefined> {
     const [leaf, [leafId = id]] = [leafOf(parseSpec(spec)), leafIdsOf(id, spec, placement)]
     return this.providerOf(leaf).readSuccessor?.(leafId, paramsOf(leaf))
+  }
+
+  /** See {@link LogletProvider.readLastBlock}. The loglet MUST NOT be striped. */
+  async readLastBlock({ id, spec }: LogletSource): Promise<StoredBlock | undefined> {
+    const [provider, params] = this.resolve(spec)
+    return provider.readLastBlock?.(id, params)
   }
 
   /** See {@link LogletProvider.fence}. */

@@ -12,6 +12,7 @@ import {
   LogletSpecError,
   LogletUnavailableError,
   type PlaceRequest,
+  type StoredBlock,
 } from '../contract.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
@@ -19,6 +20,7 @@ import { type BlockStore, StoreError } from './block-store.ts'
 import type { SplitEntry } from './group-entries.ts'
 import { inspectLoglet } from './inspect.ts'
 import { successorPrefix } from './keys.ts'
+import { readLastBlock } from './last-block.ts'
 import { graceMsDefault } from './markers.ts'
 import { PartCache } from './part-cache.ts'
 import { EntryRing } from './recent-entries.ts'
@@ -164,6 +166,14 @@ export class BlockLogletProvider<T> implements LogletProvider {
       const [key] = await this.retrying(store).list(successorPrefix(id), { limit: 1 })
       await release()
       return key?.slice(successorPrefix(id).length)
+    })
+  }
+
+  readLastBlock(id: string, params: LogletParams): Promise<StoredBlock | undefined> {
+    return this.withReadOnlyStore(params, async (store, release) => {
+      const block = await readLastBlock(this.retrying(store.uncached ?? store), id)
+      await release()
+      return block
     })
   }
 

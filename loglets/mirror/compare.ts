@@ -3,7 +3,8 @@
 // An entry has its session, sequence number and time, and each append to the mirror continued from an entry that had
 // been compared. So the last entry stands for all.
 
-import { lsn } from '../contract.ts'
+import { lastSegment, segmentAt } from '../chain.ts'
+import { type Lsn, lsn } from '../contract.ts'
 import type { LsnItem } from '../virtual-log/segment.ts'
 import type { VirtualLog } from '../virtual-log/virtual-log.ts'
 import type { MirrorLog } from './mirror-log.ts'
@@ -13,7 +14,7 @@ export type Comparison = 'prefix' | 'diverged' | 'unknown'
 
 /** `tail` is the log's tail, from a check that began after the mirror was opened. */
 export async function compareWithLog(
-  mirror: MirrorLog,
+  mirror: Pick<MirrorLog, 'tail' | 'read'>,
   log: VirtualLog,
   tail: number,
 ): Promise<Comparison> {
@@ -28,6 +29,32 @@ export async function compareWithLog(
       return Buffer.compare(copy.bytes, original.bytes) === 0 ? 'prefix' : 'diverged'
     if (copy.kind !== original.kind) return 'diverged'
   }
+}
+
+/**
+ * Whether the last block that is left of a damaged mirror has entries that the log lacks. Readers cannot reach that
+ * block, but a repair would delete it.
+ */
+export async function hasDivergedBlock(
+  { chain, tail }: MirrorLog,
+  log: VirtualLog,
+  checkTail: () => Promise<number>,
+): Promise<boolean> {
+  for (const segment of new Set([lastSegment(chain), segmentAt(chain, lsn(tail - 1))])) {
+    const block = segment && (await log.registry.readLastBlock(segment))
+    if (segment === undefined || block === undefined) continue
+    const start = segment.start + block.first
+    const marker = Buffer.from(segment.fillerMarker ?? '', 'hex')
+    const read = async (at: Lsn): Promise<LsnItem | undefined> => {
+      const bytes = block.entries[at - start]
+      if (bytes === undefined) return undefined
+      if (marker.equals(bytes)) return { kind: 'gap', gap: 'filler', from: at, to: lsn(at + 1) }
+      return { kind: 'entry', lsn: at, bytes }
+    }
+    const copy = { tail: lsn(start + block.entries.length), read }
+    return (await compareWithLog(copy, log, await checkTail())) === 'diverged'
+  }
+  return false
 }
 
 function isUnreadable(item: LsnItem): boolean {

@@ -206,7 +206,13 @@ async function attach(
   // It may be a mirror that was removed, or that an interrupted command has created.
   return withMirror(options, { id, spec }, async mirror => {
     await mirror.refresh()
-    await mirror.open()
+    const damage = await mirror.open(0, Infinity)
+    if (damage !== undefined) {
+      throw invalid(
+        `${spec} holds a mirror that cannot be compared with this log: ${damage.detail}; nothing was changed`,
+        'restore the missing objects, or choose an unused prefix',
+      )
+    }
     const comparison = await compareWithLog(mirror, log, await options.checkTail())
     if (comparison === 'prefix' || (comparison === 'unknown' && mirror.isEmpty)) return id
     throw occupied

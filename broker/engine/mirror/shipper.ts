@@ -4,7 +4,7 @@
 
 import { type Chain, isPromotionGap, lastSegment, segmentAt } from '../../../loglets/chain.ts'
 import { LogletLostError, LogletUnavailableError, lsn } from '../../../loglets/contract.ts'
-import { compareWithLog } from '../../../loglets/mirror/compare.ts'
+import { compareWithLog, hasDivergedBlock } from '../../../loglets/mirror/compare.ts'
 import type { Damage } from '../../../loglets/mirror/find-damage.ts'
 import type { SourceGap } from '../../../loglets/mirror/mirror-chain.ts'
 import { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
@@ -119,7 +119,7 @@ export class Shipper {
         `the log was restored, and cannot be compared with the mirror: ${damage.detail}`,
       )
     }
-    await this.compare()
+    await this.compare(damage)
     if (damage !== undefined) await this.endDamagedSegment(damage, written)
     const last = await mirror.read(lsn(mirror.tail - 1))
     this.signal.throwIfAborted()
@@ -161,11 +161,15 @@ export class Shipper {
   }
 
   /** @throws {MirrorDivergedError} */
-  private async compare(): Promise<void> {
+  private async compare(damage: Damage | undefined): Promise<void> {
     const { context, config, mirror } = this
     const comparison = await compareWithLog(mirror, context.log, await this.checkTail())
     if (comparison === 'diverged')
       throw new MirrorDivergedError(`the mirror and the log differ before position ${mirror.tail}`)
+    const isEndUnread = damage !== undefined || (comparison === 'unknown' && !mirror.isEmpty)
+    if (isEndUnread && (await hasDivergedBlock(mirror, context.log, () => this.checkTail()))) {
+      throw new MirrorDivergedError("the mirror's last block has entries that the log lacks")
+    }
     if (config.isRestored !== true) return
     if (comparison === 'unknown' && !mirror.isEmpty)
       throw new MirrorDivergedError(

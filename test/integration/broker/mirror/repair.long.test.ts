@@ -1,5 +1,6 @@
 // Objects of a mirror are deleted, as by a lifecycle rule. The primary reports that, and copies them again.
 
+import { cp, readdir, rm } from 'node:fs/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { type Knob, knobs } from '../../../../loglets/knob.ts'
@@ -202,4 +203,34 @@ it('fences an idle primary whose mirror was promoted, instead of repairing it', 
   await until(() => setup.primary.fatal.length > 0)
   expect(setup.primary.fatal[0]).toMatchObject({ code: 'NODE_FENCED' })
   expect([...setup.s3.objects.keys()]).toEqual(['log/metastore'])
+})
+
+it('a primary that was rolled back keeps the newer blocks of a segment without its trim marker', async () => {
+  const setup = await twoSegments('primary')
+  const { primary, root, s3, setDown, spec, startLocal } = setup
+  const { data } = primary
+  await primary.close()
+  await cp(data, `${root}/backup`, { recursive: true })
+  const original = await startLocal({ data })
+  await send(original, 'g')
+  await untilMirrored(original)
+  await original.close()
+  // The directory keeps its identity, as in a snapshot of a virtual machine.
+  for (const name of await readdir(data)) await rm(`${data}/${name}`, { recursive: true })
+  await cp(`${root}/backup`, data, { recursive: true })
+  const intact = new Map(s3.objects)
+  lose(setup, matching(/\/000001-.*\/m\/2\./))
+  setDown(true)
+  const restored = await startLocal({ data })
+  for (let i = 0; i < 10; i++) await send(restored, 'of another history')
+  setDown(false)
+  const { broker } = restored
+  await until(() => broker.describeMirror()?.state !== 'connecting')
+  expect(broker.describeMirror()?.state).toBe('diverged')
+  await broker.changeMirror({ action: 'remove' })
+  await expect(broker.changeMirror({ action: 'start', spec: spec() })).rejects.toThrow(
+    'cannot be compared',
+  )
+  for (const [key, bytes] of intact) if (key.includes('/m/2.')) s3.objects.set(key, bytes)
+  await expectPromotion(setup, [...values, 'g'])
 })
