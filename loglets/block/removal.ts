@@ -19,7 +19,7 @@ import {
   trimPrefix,
 } from './keys.ts'
 
-const pendingPrefix = 'removed/'
+export const pendingPrefix = 'removed/'
 const listPageSize = 1000
 /** More than the segments of a chain, so that the newest loglets are included. */
 const listedMax = 100_000

@@ -3,9 +3,10 @@
 // It keeps no state, and does not write the prefix's metastore. So it can be repeated after a crash, and each release
 // that could have been the lost primary still understands the fence.
 
-import { findLiveLoglet, purge } from '../../../loglets/block/purge.ts'
+import { purge, scanLoglets } from '../../../loglets/block/purge.ts'
 import { decodeChain } from '../../../loglets/chain.ts'
 import { contentOf } from '../../../loglets/metastore/handover.ts'
+import { isGarbage } from '../../../loglets/virtual-log/chain-notes.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { VerifyResult } from '../verify-log.ts'
 import { isSameLocation, type MirrorContext, withBucket } from './mirror-context.ts'
@@ -30,8 +31,9 @@ export async function retirePrefix(options: RetireOptions, spec: string): Promis
   await checkUnused(options, spec)
   const deleted = await withBucket(options, spec, async store => {
     const { abandoned = [], notes = [] } = log.chain
-    const live = await findLiveLoglet(store, [...abandoned, ...notes.map(({ id }) => id)])
-    if (live === undefined) return purge(store, signal)
+    const garbage = notes.filter(note => isGarbage(log.chain, note)).map(({ id }) => id)
+    const { dead, live } = await scanLoglets(store, [...abandoned, ...garbage])
+    if (live === undefined) return purge(store, dead, signal)
     throw rejection(
       spec,
       `it holds loglet ${live}, which is not this log's`,
@@ -74,7 +76,8 @@ async function checkUnused(options: RetireOptions, spec: string): Promise<void> 
       )
     }
   }
-  const { segments, checkpoints = [], notes = [] } = await options.log.refresh()
+  const chain = await options.log.refresh()
+  const { segments, checkpoints = [], notes = [] } = chain
   const segment = segments.findLast(isThere)
   if (segment !== undefined) {
     const command = segment.end === undefined ? 'switch' : 'move all'
@@ -91,8 +94,12 @@ async function checkUnused(options: RetireOptions, spec: string): Promise<void> 
       'check `logloom health`, and retry',
     )
   }
-  if (notes.some(note => isThere(note) && note.owner !== undefined)) {
-    throw rejection(spec, 'a broker is copying to it', 'wait until that has ended, and retry')
+  if (notes.some(note => isThere(note) && !isGarbage(chain, note))) {
+    throw rejection(
+      spec,
+      'a copy or a switch to it has not ended',
+      'wait and retry; after a failed switch, run `logloom log switch SPEC` first',
+    )
   }
 }
 

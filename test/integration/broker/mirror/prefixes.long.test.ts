@@ -210,3 +210,21 @@ it('a bucket with 750 ms per request holds a mirror, which is notified of a paus
   expect(await readAll(await start({ promote: true }))).toEqual(['a'])
   s3.latencyMs = 0
 })
+
+it('retiring deletes only the loglets that its scan has proved dead', async () => {
+  const { local, s3, spec } = await failBack()
+  await moveAll(local)
+  const unmarked = blockKey('log/000007-abc', 0)
+  s3.objects.set(unmarked, Buffer.of())
+  await expect(retire(local, spec())).rejects.toThrow('it holds loglet 000007-abc')
+  s3.objects.delete(unmarked)
+  const [empty, late] = [`${trimPrefix('log/000000-abc')}0`, blockKey('log/000008-abc', 0)]
+  s3.objects.set(empty, Buffer.of())
+  let listings = 0
+  s3.before = ({ query }) => {
+    if (query.get('prefix') === 'log/' && ++listings === 2) s3.objects.set(late, Buffer.of())
+    return undefined
+  }
+  await retire(local, spec())
+  expect([...s3.objects.keys()].sort()).toEqual([empty, late, 'log/metastore'])
+})
