@@ -70,6 +70,12 @@ export function skipGap(chain: Chain, index: number, gap: SourceGap, plan: Segme
   )
 }
 
+/** The segment may have had acknowledged entries after `end`, so the mirror is no longer synchronous. */
+export function endDamagedSegment(chain: Chain, index: number, end: Lsn, plan: SegmentPlan): Chain {
+  const extended = { ...extend(chain, index, end, plan), version: chain.version }
+  return withSource(extended, { isSynchronous: undefined })
+}
+
 /** Ends the seeding that began at `from`. @throws {ChainConflictError} unless a checkpoint follows that position */
 export function finishSeeding(chain: Chain, from: Lsn): Chain {
   const checkpoints = (chain.checkpoints ?? []).filter(({ applied }) => applied >= from)

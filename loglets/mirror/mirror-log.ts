@@ -40,6 +40,7 @@ import { trimSegments, truncateChain } from '../virtual-log/trim.ts'
 import { WriteWindow } from '../virtual-log/write-window.ts'
 import { type Damage, findDamage } from './find-damage.ts'
 import {
+  endDamagedSegment,
   finishSeeding,
   type MirrorChain,
   replaceSegment,
@@ -223,7 +224,7 @@ export class MirrorLog {
     const plan = await this.createSegment(segment.index + 1)
     await this.options.registry.fence(segment)
     await this.view.change(
-      chain => extend(chain, segment.index, end, plan),
+      chain => endDamagedSegment(chain, segment.index, end, plan),
       () => false,
     )
     this.lifecycle.release(plan.id)

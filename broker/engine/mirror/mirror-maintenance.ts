@@ -136,8 +136,11 @@ export class MirrorMaintenance {
     if (index === enforcedAfter) await log.reconfigure(index, spec, 'acks wait for the mirror')
     progress.need(synchronousFrom(log.chain) ?? 0)
     if (mirror.chain.mirrorOf.isSynchronous || !hasAllAcked(log.chain, progress.report)) return
+    // A shortened mirror may lack acknowledged entries until its repair has caught up.
+    if (isDamaged(config)) return
     await mirror.setSynchronous(true, async () => {
       const latest = await log.refresh()
+      if (latest.mirror === undefined || isDamaged(latest.mirror)) return false
       return maySynchronize(latest, id) && hasAllAcked(latest, progress.report)
     })
   }

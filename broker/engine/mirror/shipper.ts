@@ -130,7 +130,7 @@ export class Shipper {
 
   /**
    * The segment keeps a missing position even if its true end is unknown. A promotion therefore fails until the repair,
-   * instead of taking a shortened mirror for a synchronous one.
+   * instead of taking a shortened mirror for a complete one.
    */
   private async endDamagedSegment(damage: Damage, written: number): Promise<void> {
     const { config, context, mirror } = this

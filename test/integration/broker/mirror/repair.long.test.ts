@@ -4,6 +4,7 @@ import { cp, readdir, rm } from 'node:fs/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { type Knob, knobs } from '../../../../loglets/knob.ts'
+import type { LogloomError } from '../../../../wire/errors.ts'
 import { readAll, send } from '../../../support/broker/cluster/storage-brokers.ts'
 import {
   type Mirrored,
@@ -233,4 +234,26 @@ it('a primary that was rolled back keeps the newer blocks of a segment without i
   )
   for (const [key, bytes] of intact) if (key.includes('/m/2.')) s3.objects.set(key, bytes)
   await expectPromotion(setup, [...values, 'g'])
+})
+
+it('a shortened mirror is promoted with a gap, although a checkpoint covers its missing positions', async () => {
+  const setup = await mirrored('both', {}, broker => send(broker, 'a'))
+  const { primary, s3, spec, startLocal } = setup
+  await send(primary, 'b')
+  await primary.close()
+  lose(setup, matching(/\/000000-/))
+  let isEnded = false
+  s3.before = ({ key, method }) => {
+    if (method !== 'PUT' || !openBlocks.test(key)) return undefined
+    isEnded = true
+    return errorResponse(403, 'AccessDenied')
+  }
+  const restarted = startLocal({ data: primary.data }).catch((error: unknown) => error)
+  await until(() => isEnded)
+  const options = { fromStorage: spec(), promote: true }
+  const { details } = (await startLocal(options).catch(error => error)) as LogloomError
+  const local = await startLocal({ ...options, acceptLoss: String(details['loss']) })
+  expect(local.broker.topicByName('t')?.partitions[0]?.next).toBeGreaterThan(2 ** 32)
+  s3.before = () => undefined
+  await restarted
 })
