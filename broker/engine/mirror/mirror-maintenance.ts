@@ -16,7 +16,12 @@ import type { TaskReporter } from '../../host/background-tasks.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { checkpointAgeMs, isUploadDue, uploadCheckpoint } from '../checkpoints/upload.ts'
 import type { MirrorContext } from './mirror-context.ts'
-import { checkAndRepair, OpenSegmentDamagedError } from './mirror-repair.ts'
+import {
+  checkAndRepair,
+  ensureComplete,
+  type MirrorRepairOptions,
+  OpenSegmentDamagedError,
+} from './mirror-repair.ts'
 import { hasAllAcked, synchronousFrom } from './mirror-status.ts'
 
 export interface MirrorMaintenanceOptions extends MirrorContext {
@@ -64,6 +69,10 @@ export class MirrorMaintenance {
     return machine.applied >= oldest && machine.level >= disasterRecoveryLevel
   }
 
+  private get repairOptions(): MirrorRepairOptions {
+    return { ...this.options, storeCheckpoint: () => this.storeCheckpoint() }
+  }
+
   private async repeat(
     intervalMs: number,
     work: () => Promise<void>,
@@ -89,7 +98,7 @@ export class MirrorMaintenance {
 
   private async repair(): Promise<void> {
     if (!this.canCheckpoint || this.options.mirror.chain.mirrorOf.seedingFrom !== undefined) return
-    await checkAndRepair({ ...this.options, storeCheckpoint: () => this.storeCheckpoint() })
+    await checkAndRepair(this.repairOptions)
   }
 
   private async check(): Promise<void> {
@@ -110,7 +119,9 @@ export class MirrorMaintenance {
   private async finishSeeding(from: Lsn): Promise<void> {
     const { checkTail, logger, mirror, progress, signal } = this.options
     await progress.reach(await checkTail(), signal)
-    await this.storeCheckpoint()
+    if (!mirror.checkpoints.kept.some(({ applied }) => applied >= from))
+      await this.storeCheckpoint()
+    if (mirror.chain.mirrorOf.previous !== undefined) await ensureComplete(this.repairOptions)
     await mirror.finishSeeding(from)
     if (mirror.chain.mirrorOf.seedingFrom === undefined)
       logger?.info({ tail: mirror.tail }, 'the mirror is complete')

@@ -42,16 +42,23 @@ export async function checkAndRepair(options: MirrorRepairOptions): Promise<void
 }
 
 async function repair(options: MirrorRepairOptions): Promise<void> {
-  const { checkTail, config, progress, signal } = options
+  const { checkTail, progress, signal } = options
   await progress.reach(await checkTail(), signal)
-  const found = await checkMirror(options, config, signal)
-  if (found.length > 0) {
-    await replaceDamaged(options, found)
-    const [left] = await checkMirror(options, config, signal)
-    if (left !== undefined)
-      throw new LogletUnavailableError(`the mirror is incomplete after a repair: ${left.detail}`)
-  }
+  await ensureComplete(options)
   await recordRepair(options)
+}
+
+/** Resolves only if the mirror lacks no objects. A new loss is recorded, and left to the next shipper. */
+export async function ensureComplete(options: MirrorRepairOptions): Promise<void> {
+  const { config, signal } = options
+  let found = await checkMirror(options, config, signal)
+  if (found.length > 0 && isDamaged(config)) {
+    await replaceDamaged(options, found)
+    found = await checkMirror(options, config, signal)
+  }
+  if (found[0] !== undefined) {
+    throw new LogletUnavailableError(`the mirror is incomplete: ${found[0].detail}`)
+  }
 }
 
 async function replaceDamaged(

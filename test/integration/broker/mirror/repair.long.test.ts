@@ -257,3 +257,22 @@ it('a shortened mirror is promoted with a gap, although a checkpoint covers its 
   s3.before = () => undefined
   await restarted
 })
+
+it('repairs a block that was lost during the seeding before it drops the previous copy', async () => {
+  const setup = await mirrored('primary')
+  const { primary, s3 } = setup
+  await primary.broker.changeMirror({ action: 'pause' })
+  await trimAll(primary)
+  await send(primary, 'new')
+  s3.before = ({ key, method }) => {
+    if (method !== 'PUT' || !key.includes('/checkpoint-')) return undefined
+    lose(setup, matching(/\/000002-.*\/b\//))
+    s3.before = () => undefined
+    return undefined
+  }
+  await primary.broker.changeMirror({ action: 'resume' })
+  await untilMirrored(primary)
+  expect(codesOf(primary)).toContain('MIRROR_REPAIRED')
+  await primary.close()
+  await expectPromotion(setup, ['new'])
+})
