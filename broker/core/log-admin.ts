@@ -15,7 +15,7 @@ import type { ClockGuard } from '../engine/time/clock-guard.ts'
 import { isKnownLoss, type VerifyResult, verifyLog } from '../engine/verify-log.ts'
 import { packImage, type SnapshotImage } from '../snapshot/image.ts'
 import { copyState } from '../snapshot/state-copy.ts'
-import { disasterRecoveryLevel, longRunLevel } from '../state/feature-level.ts'
+import { disasterRecoveryLevel, longRunLevel, mirrorRepairLevel } from '../state/feature-level.ts'
 import { deletionWaitMs } from '../state/time/clock-wait.ts'
 import type { Engine } from './engine.ts'
 
@@ -55,6 +55,9 @@ export class LogAdmin {
     const { signal } = this.engine.stopping
     return this.ifWritable(async () => {
       levels.require('a mirror', disasterRecoveryLevel)
+      if (change.action === 'start' && options.log.isCopy) {
+        levels.require('a mirror of a copied data directory', mirrorRepairLevel)
+      }
       await changeMirror(
         { ...mirrorContext, checkSpec, describeBrokers, kafkaClusterId, signal },
         change,

@@ -76,6 +76,8 @@ export const importLevel = 28
 export const timelinesLevel = 29
 /** Log time follows a clock that jumps, and only what cannot be undone waits. */
 export const clockJumpsLevel = 30
+/** A mirror is repaired, and a copy of a data directory may have its own. */
+export const mirrorRepairLevel = 30
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

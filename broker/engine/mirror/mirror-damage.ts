@@ -8,9 +8,9 @@ import { isDamaged, type MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { isPermanent } from '../../../loglets/virtual-log/chain-view.ts'
 import { isTransient } from '../unavailable.ts'
 import type { VerifyResult } from '../verify-log.ts'
-import type { MirrorContext } from './mirror-context.ts'
+import { canRepair, type MirrorContext } from './mirror-context.ts'
 import { isForeignMirror } from './mirror-ownership.ts'
-import { explainFailure } from './mirror-status.ts'
+import { explainFailure, repairUpgradeHint } from './mirror-status.ts'
 
 /** The position below which the mirror is known to have had all entries. */
 export function knownMirrorTail({ progress }: MirrorContext, config: MirrorConfig): number {
@@ -29,7 +29,8 @@ export async function checkMirror(
     decodeChain((await metaStore.read()).value as Uint8Array)
   const written = knownMirrorTail(context, config)
   const found = await findDamage({ readChain, registry: log.registry, clock, written, signal })
-  if (found[0] !== undefined) await recordDamage(context, config, found[0])
+  if (found[0] === undefined) context.progress.unrecordedDamage = undefined
+  else await recordDamage(context, config, found[0])
   return found
 }
 
@@ -40,7 +41,7 @@ export async function recordDamage(
   { detail }: Damage,
 ): Promise<void> {
   if (isDamaged(config)) return
-  const { clock, log, logger } = context
+  const { clock, log, logger, progress } = context
   const { id, spec, damage: earlier } = config
   const tail = knownMirrorTail(context, config)
   const damage = {
@@ -48,6 +49,10 @@ export async function recordDamage(
     foundAt: Math.round(clock.wall()),
     count: (earlier?.count ?? 0) + 1,
     tail,
+  }
+  if (!canRepair(context)) {
+    progress.unrecordedDamage ??= damage
+    return
   }
   logger?.warn(
     { spec, detail },
@@ -72,11 +77,14 @@ export async function verifyMirror(
   const [kind, name] = ['mirror', `the mirror ${mirror.spec}`]
   try {
     const found = await checkMirror(context, mirror, signal)
+    const state = canRepair(context) ? 'is being repaired' : `lacks objects (${repairUpgradeHint})`
+    // The shipper has no record to learn it from.
+    if (found.length > 0 && !canRepair(context)) schedule.requestCheck()
     return found.map(({ from, to, detail }) => ({
       from,
       to,
       kind,
-      detail: `${name} is being repaired: ${detail}`,
+      detail: `${name} ${state}: ${detail}`,
     }))
   } catch (error) {
     // An idle shipper would not notice that the metastore is gone until its next check.

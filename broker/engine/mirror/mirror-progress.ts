@@ -3,6 +3,7 @@
 //   0          tail        copied          needed         the primary's tail
 //   |--complete--|--seeding--|---the lag-----|--heartbeats--|
 
+import type { MirrorDamage } from '../../../loglets/mirror-record.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { abortable, sleepUnless } from '../../../wire/async/abortable.ts'
 
@@ -32,6 +33,8 @@ export class MirrorProgress {
   behindSince = 0
   /** The last error of this broker or of the shipper, until the shipper makes progress. */
   problem: string | undefined
+  /** The loss that this broker's last check has found below `mirrorRepairLevel`. */
+  unrecordedDamage: MirrorDamage | undefined
   /** How many callers wait for the mirror, which then ships without its flush interval. */
   urgentWaits = 0
   /** The duration of the last read of the mirror's metastore. Timeouts add it for each serial request. */
@@ -66,6 +69,7 @@ export class MirrorProgress {
   reset(needed: number): void {
     this.report = undefined
     this.problem = undefined
+    this.unrecordedDamage = undefined
     this.seedingSince = undefined
     this.needed = needed
     this.neededAtReset = needed

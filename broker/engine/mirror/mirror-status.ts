@@ -12,8 +12,9 @@ import type { Unbranded } from '../../../wire/responses/responses.ts'
 import { formatMirrorDamage, unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { type Finding, finding } from '../../host/health.ts'
+import { mirrorRepairLevel } from '../../state/feature-level.ts'
 import { notOwner } from '../not-owner.ts'
-import type { MirrorContext } from './mirror-context.ts'
+import { canRepair, type MirrorContext, observedConfig } from './mirror-context.ts'
 import type { ShipperReport } from './mirror-progress.ts'
 
 export type MirrorDescription = Unbranded<MirrorStatus>
@@ -23,6 +24,8 @@ const lagMsMax = 10_000
 export const blockedMs = 3000
 /** How long a repeated loss degrades the log. It spans two runs of a daily lifecycle rule. */
 const repeatedLossMs = 48 * 3_600_000
+
+export const repairUpgradeHint = `upgrade all nodes, because a repair needs feature level ${mirrorRepairLevel}`
 
 export const lostFenceHint =
   'if the mirror was ever promoted, stop this broker, because its writes are lost; ' +
@@ -53,7 +56,7 @@ export function hasAllAcked(chain: Chain, report: ShipperReport | undefined): bo
 
 export function describeMirror(context: MirrorContext): MirrorDescription | undefined {
   const { log, machine, progress } = context
-  const { mirror } = log.chain
+  const mirror = observedConfig(context)
   if (mirror === undefined) return undefined
   const { report, problem, promotionLagMs: lagMs, isBehind } = progress
   const { meter } = machine
@@ -130,13 +133,14 @@ export function mirrorFindings(
 }
 
 /** One repaired loss is a note. Another one suggests a lifecycle rule, which the repairs would otherwise hide. */
-export function damageFindings({ mirror }: Chain, now: number): readonly Finding[] {
+export function damageFindings(context: MirrorContext): readonly Finding[] {
+  const mirror = observedConfig(context)
   if (mirror?.damage === undefined) return []
   const damage = describeDamage(mirror.damage)
-  const remedy = "check the bucket's lifecycle rules"
+  const remedy = canRepair(context) ? "check the bucket's lifecycle rules" : repairUpgradeHint
   const text = `the mirror ${mirror.spec} ${formatMirrorDamage(damage)}`
   if (!damage.isRepaired) return [finding('MIRROR_DAMAGED', `${remedy}: ${text}`)]
-  const isRecurring = damage.count > 1 && now - damage.foundAt < repeatedLossMs
+  const isRecurring = damage.count > 1 && context.clock.wall() - damage.foundAt < repeatedLossMs
   const code = isRecurring ? 'MIRROR_LOSING_OBJECTS' : 'MIRROR_REPAIRED'
   return [finding(code, `${remedy}, then run \`logloom log mirror forget\`: ${text}`)]
 }

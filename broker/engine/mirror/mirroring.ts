@@ -146,7 +146,7 @@ export class Mirroring {
     const { context, gate } = this
     return [
       ...mirrorFindings(describeMirror(context), gate.waitMs),
-      ...damageFindings(context.log.chain, context.clock.wall()),
+      ...damageFindings(context),
       ...noticeFindings(context.log.chain),
     ]
   }

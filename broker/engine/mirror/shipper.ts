@@ -20,6 +20,7 @@ import { tailTimeoutMs } from '../read-barrier.ts'
 import { segmentFlushesMax } from './check-schedule.ts'
 import {
   canLoseEntries,
+  canRepair,
   flushMsOf,
   type MirrorContext,
   mirrorLogOptions,
@@ -27,6 +28,7 @@ import {
 import { knownMirrorTail, recordDamage } from './mirror-damage.ts'
 import { MirrorMaintenance } from './mirror-maintenance.ts'
 import { requireMirrorOwnership } from './mirror-ownership.ts'
+import { repairUpgradeHint } from './mirror-status.ts'
 
 /** The mirror has entries that the log does not have. */
 export class MirrorDivergedError extends Error {
@@ -147,6 +149,8 @@ export class Shipper {
     // A new record has started another shipper.
     this.signal.throwIfAborted()
     if (config.isPaused) return
+    if (!canRepair(context))
+      throw new LogletLostError(`${damage.detail}: ${repairUpgradeHint}`, 'refused')
     await mirror.endDamagedSegment(lsn(Math.max(reached, Math.min(tail, damage.from + 1))))
   }
 
