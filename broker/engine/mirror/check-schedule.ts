@@ -39,6 +39,11 @@ export class CheckSchedule {
     this.last = undefined
   }
 
+  get isRequested(): boolean {
+    return this.since === -Infinity
+  }
+
+  /** A broker that follows the shipper passes the request on. */
   requestCheck(): void {
     this.since = -Infinity
   }

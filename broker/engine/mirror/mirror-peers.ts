@@ -32,6 +32,8 @@ type StatusRequest = {
   readonly needed: number
   /** The shipper delays its response while this is its report. */
   readonly known?: ShipperReport
+  /** The caller has found a problem that the shipper must check now. */
+  readonly needsCheck?: boolean
 }
 
 const verb = 'mirror.status'
@@ -110,11 +112,13 @@ export class MirrorPeers {
     known: ShipperReport | undefined,
     signal: AbortSignal,
   ): Promise<PeerStatus | undefined> {
-    const { log, progress } = this.context
-    const request = { id, version: log.chain.version, needed: progress.needed, known }
+    const { log, progress, schedule } = this.context
+    const needsCheck = known !== undefined && schedule.isRequested
+    const request = { id, version: log.chain.version, needed: progress.needed, known, needsCheck }
     const timeoutMs = responseMs + (known === undefined ? 0 : pollMs)
     try {
       const response = await this.cluster?.net.call(node, verb, request, { timeoutMs, signal })
+      if (needsCheck && response?.isShipping === true) schedule.reset()
       if (Number(response?.version) > log.chain.version) await log.refresh()
       return response?.node === undefined ? undefined : (response as PeerStatus)
     } catch (error) {
@@ -131,10 +135,11 @@ export class MirrorPeers {
   }
 
   private async respond(
-    { id, version, needed, known }: StatusRequest,
+    { id, version, needed, known, needsCheck }: StatusRequest,
     signal: AbortSignal,
   ): Promise<Message> {
-    const { log, progress } = this.context
+    const { log, progress, schedule } = this.context
+    if (needsCheck === true) schedule.requestCheck()
     if (version > log.chain.version) await log.refresh()
     if (log.chain.mirror?.id === id) progress.need(needed)
     const hasNews = (): boolean => {

@@ -1,10 +1,12 @@
 // Which prefixes a mirror may use, and how the prefix that a log has left is retired.
 
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
+import { mirrorRepairLevel } from '../../../../broker/state/feature-level.ts'
 import { blockKey, removedKey, trimPrefix } from '../../../../loglets/block/keys.ts'
+import { type Knob, knobs } from '../../../../loglets/knob.ts'
 import {
   clusterSecret,
   readAll,
@@ -15,6 +17,7 @@ import {
 } from '../../../support/broker/cluster/storage-brokers.ts'
 import { type Mirrored, mirrored, untilMirrored } from '../../../support/broker/start/mirrored.ts'
 import { errorResponse } from '../../../support/loglets/s3/fake-s3.ts'
+import { until } from '../../../support/until.ts'
 
 const value = 'the only record'
 
@@ -228,3 +231,34 @@ it('retiring deletes only the loglets that its scan has proved dead', async () =
   await retire(local, spec())
   expect([...s3.objects.keys()].sort()).toEqual([empty, late, 'log/metastore'])
 })
+
+it.each(['deleted', 'promoted'])(
+  'a verification on a follower tells the shipper that the mirror was %s',
+  async event => {
+    const knob = knobs.get('mirror.checkIntervalMs') as Knob
+    const usual = knob.value
+    knob.value = 1e12
+    onTestFinished(() => void (knob.value = usual))
+    const { s3, secretFile, spec, start } = await storageBrokers()
+    const peers = (await freePorts(3)).map((port, i) => `n${i}=ws://127.0.0.1:${port}`)
+    const common = {
+      storage: '',
+      peers,
+      clusterSecretFile: await secretFile('secret', clusterSecret),
+    }
+    const join = (node: string): Promise<StorageBroker> => start({ ...common, node })
+    const [first, second] = await Promise.all([join('n0'), join('n1'), join('n2')])
+    await until(() =>
+      [first, second].every(({ broker }) => broker.levels.finalized >= mirrorRepairLevel),
+    )
+    await first.broker.changeMirror({ action: 'start', spec: spec() })
+    await Promise.all([first, second].map(untilMirrored))
+    const { broker, fatal } = first.broker.describeMirror()?.node === 'n0' ? second : first
+    if (event === 'deleted') s3.objects.delete('log/metastore')
+    else await start({ promote: true })
+    expect((await broker.verifyLog()).ok).toBe(false)
+    if (event === 'deleted')
+      await until(() => broker.health().problems.join().includes('was ever promoted'))
+    else await until(() => fatal.join().includes('was promoted'))
+  },
+)
