@@ -8,7 +8,7 @@ import { decodeChain } from '../../../loglets/chain.ts'
 import { contentOf } from '../../../loglets/metastore/handover.ts'
 import { isGarbage } from '../../../loglets/virtual-log/chain-notes.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { VerifyResult } from '../verify-log.ts'
+import { isKnownLoss, type VerifyResult } from '../verify-log.ts'
 import { isSameLocation, type MirrorContext, withBucket } from './mirror-context.ts'
 import type { BrokerStorage } from './mirror-peers.ts'
 
@@ -103,8 +103,9 @@ async function checkUnused(options: RetireOptions, spec: string): Promise<void> 
   }
 }
 
-async function checkComplete({ verify }: RetireOptions, spec: string): Promise<void> {
-  const [damage] = (await verify()).damaged
+async function checkComplete({ log, verify }: RetireOptions, spec: string): Promise<void> {
+  const { damaged } = await verify()
+  const damage = damaged.find(({ kind, from }) => kind !== 'lost' || !isKnownLoss(log, from))
   if (damage === undefined) return
   const { from, to, kind, detail } = damage
   throw new LogloomError(

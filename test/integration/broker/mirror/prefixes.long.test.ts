@@ -7,6 +7,7 @@ import type { RunningBroker } from '../../../../broker/index.ts'
 import { mirrorRepairLevel } from '../../../../broker/state/feature-level.ts'
 import { blockKey, removedKey, trimPrefix } from '../../../../loglets/block/keys.ts'
 import { type Knob, knobs } from '../../../../loglets/knob.ts'
+import type { LogloomError } from '../../../../wire/errors.ts'
 import {
   clusterSecret,
   readAll,
@@ -262,3 +263,18 @@ it.each(['deleted', 'promoted'])(
     else await until(() => fatal.join().includes('was promoted'))
   },
 )
+
+it('retires a prefix whose loss was accepted', async () => {
+  const { primary, s3, spec, startLocal } = await mirrored('both', {}, broker =>
+    send(broker, value),
+  )
+  await primary.close()
+  for (const key of s3.objects.keys()) if (/000000-.*\/b\/0+$/.test(key)) s3.objects.delete(key)
+  const options = { fromStorage: spec(), promote: true }
+  const { details } = (await startLocal(options).catch(error => error)) as LogloomError
+  const local = await startLocal({ ...options, acceptLoss: String(details['loss']) })
+  await moveAll(local)
+  expect((await local.broker.verifyLog()).ok).toBe(false)
+  await retire(local, spec())
+  expect([...s3.objects.keys()]).toEqual(['log/metastore'])
+})
