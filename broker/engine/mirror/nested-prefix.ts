@@ -4,6 +4,7 @@
 import { StoreError } from '../../../loglets/block/block-store.ts'
 import { metaStoreKey } from '../../../loglets/block/keys.ts'
 import { isOwnKey, listPages, parseLogletKey } from '../../../loglets/block/own-keys.ts'
+import { contentOf } from '../../../loglets/metastore/handover.ts'
 import { MetaStoreCorruptError } from '../../../loglets/metastore/metastore.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type MirrorContext, withBucket } from './mirror-context.ts'
@@ -29,7 +30,9 @@ export async function rejectNestedPrefix(context: MirrorContext, spec: string): 
     'INVALID_REQUEST',
     `${spec} ${relation}, which holds a log; nothing was changed`,
     { spec },
-    { hint: 'choose a prefix next to that one, or another bucket' },
+    {
+      hint: 'choose a prefix next to that one, or another bucket; if the log has left it, run `logloom log retire`',
+    },
   )
 }
 
@@ -67,9 +70,11 @@ function findInnerLog(
   })
 }
 
+/** The fence that a log has left behind does not count. */
 async function hasMetaStore({ openMetaStore }: MirrorContext, spec: string): Promise<boolean> {
   try {
-    return (await openMetaStore(spec).read()).version > 0
+    const { notice, version } = await contentOf(openMetaStore(spec))
+    return version > 0 && notice?.notice !== 'left'
   } catch (error) {
     // Another program's object may have that name.
     if (error instanceof MetaStoreCorruptError) return false

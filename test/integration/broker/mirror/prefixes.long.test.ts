@@ -278,3 +278,12 @@ it('retires a prefix whose loss was accepted', async () => {
   await retire(local, spec())
   expect([...s3.objects.keys()]).toEqual(['log/metastore'])
 })
+
+it('accepts a new mirror inside a retired prefix', async () => {
+  const { local, spec } = await failBack()
+  await moveAll(local)
+  await retire(local, spec())
+  await local.broker.changeMirror({ action: 'start', spec: spec('log/next') })
+  await untilMirrored(local)
+  expect(await retire(local, spec())).toEqual({ deleted: 0 })
+})
