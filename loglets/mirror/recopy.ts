@@ -27,10 +27,24 @@ export interface RecopyOptions extends RecopySource {
   readonly signal: AbortSignal
 }
 
+/** The primary cannot supply a part of the segment. */
+export class SourceGapError extends LogletLostError {
+  readonly from: Lsn
+
+  constructor({ from, to }: LsnRange) {
+    super(
+      `the mirror cannot be repaired, because the log lacks positions ${from} to ${to}: ` +
+        'run `logloom log mirror remove`, and start another on an unused prefix',
+      'refused',
+    )
+    this.from = from
+  }
+}
+
 /**
  * Fills and seals the target.
  * @returns the LSN of its first entry, or the range's end if the whole range is trimmed
- * @throws {LogletLostError} if the primary has another gap there
+ * @throws {SourceGapError} if the primary has another gap there
  */
 export async function recopy(options: RecopyOptions, range: LsnRange): Promise<Lsn> {
   const { clock, read, signal, target, trimPoint } = options
@@ -67,9 +81,5 @@ export async function recopy(options: RecopyOptions, range: LsnRange): Promise<L
 
 function gapError({ from, to }: LsnRange, trimPoint: Lsn): Error {
   if (to <= trimPoint) return new LogletUnavailableError('the log was trimmed during the copy')
-  return new LogletLostError(
-    `the mirror cannot be repaired, because the log lacks positions ${from} to ${to}: ` +
-      'run `logloom log mirror remove`, and start another on an unused prefix',
-    'refused',
-  )
+  return new SourceGapError({ from, to })
 }

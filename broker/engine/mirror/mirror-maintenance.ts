@@ -3,7 +3,7 @@
 
 import { lastSegment, type Segment, segmentAt } from '../../../loglets/chain.ts'
 import { trimLimitOf } from '../../../loglets/checkpoint-record.ts'
-import { type Lsn, lsn } from '../../../loglets/contract.ts'
+import { LogletUnavailableError, type Lsn, lsn } from '../../../loglets/contract.ts'
 import { leafSpecOf } from '../../../loglets/durability.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import type { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
@@ -41,9 +41,15 @@ const enforceLagMsMax = 3000
 
 export class MirrorMaintenance {
   private readonly options: MirrorMaintenanceOptions
+  private readonly repairOptions: MirrorRepairOptions
 
   constructor(options: MirrorMaintenanceOptions) {
     this.options = options
+    this.repairOptions = {
+      ...options,
+      sourceGaps: new Map(),
+      storeCheckpoint: () => this.storeCheckpoint(),
+    }
   }
 
   /** Errors do not stop the shipping, unless the mirror is no longer this log's, or needs a new open segment. */
@@ -67,10 +73,6 @@ export class MirrorMaintenance {
     const { machine, mirror } = this.options
     const oldest = Math.max(mirror.chain.mirrorOf.seedingFrom ?? 0, mirror.checkpointed)
     return machine.applied >= oldest && machine.level >= disasterRecoveryLevel
-  }
-
-  private get repairOptions(): MirrorRepairOptions {
-    return { ...this.options, storeCheckpoint: () => this.storeCheckpoint() }
   }
 
   private async repeat(
@@ -169,6 +171,7 @@ export class MirrorMaintenance {
       // The entries that deleted or relocated the batches precede the command that announced the trim.
       await progress.reach(applied, signal)
       await mirror.trim(before)
+      if (mirror.trimPoint < before) this.failTrim()
     } else if (index !== undefined && end <= limit) {
       // No command announces this, and this broker may not have applied those entries yet.
       await progress.reach(await checkTail(), signal)
@@ -179,6 +182,15 @@ export class MirrorMaintenance {
     ) {
       await this.storeCheckpoint()
     }
+  }
+
+  /** A trim stops at a missing block. The error delays the next attempt. */
+  private failTrim(): never {
+    const { mirror, progress, schedule } = this.options
+    if (progress.unrecordedDamage === undefined) schedule.requestCheck()
+    throw new LogletUnavailableError(
+      `the mirror cannot be trimmed past position ${mirror.trimPoint} until it is repaired`,
+    )
   }
 
   /** The mirror's first segment whose positions tiering has deleted from the log. */

@@ -7,10 +7,10 @@
 
 import { lastSegment, type Segment } from '../../../loglets/chain.ts'
 import { keptCheckpoints, ownLogletOf, trimLimitOf } from '../../../loglets/checkpoint-record.ts'
-import { LogletUnavailableError, type Lsn } from '../../../loglets/contract.ts'
+import { LogletUnavailableError, type Lsn, lsn } from '../../../loglets/contract.ts'
 import type { Damage } from '../../../loglets/mirror/find-damage.ts'
 import type { MirrorLog } from '../../../loglets/mirror/mirror-log.ts'
-import type { RecopySource } from '../../../loglets/mirror/recopy.ts'
+import { type RecopySource, SourceGapError } from '../../../loglets/mirror/recopy.ts'
 import { isDamaged, type MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { readWithRefresh } from '../read/read-with-refresh.ts'
 import { canRepair, type MirrorContext } from './mirror-context.ts'
@@ -20,6 +20,8 @@ export interface MirrorRepairOptions extends MirrorContext {
   readonly mirror: MirrorLog
   readonly config: MirrorConfig
   readonly signal: AbortSignal
+  /** The gaps in the log at which copies have failed, by the id of the damaged loglet. */
+  readonly sourceGaps: Map<string, SourceGapError>
   /** Stores a checkpoint that shares no objects with earlier ones. */
   readonly storeCheckpoint: () => Promise<void>
 }
@@ -66,7 +68,7 @@ async function replaceDamaged(
   options: MirrorRepairOptions,
   found: readonly Damage[],
 ): Promise<void> {
-  const { mirror, storeCheckpoint } = options
+  const { mirror, sourceGaps, storeCheckpoint } = options
   await mirror.refresh()
   const inOpen = found.find(({ id }) => id === lastSegment(mirror.chain).id)
   if (inOpen !== undefined) throw new OpenSegmentDamagedError(inOpen.detail)
@@ -77,15 +79,29 @@ async function replaceDamaged(
       for (let i = 0; i < keptCheckpoints; i++) await storeCheckpoint()
     }
   }
+  const [gapError] = found.flatMap(({ id }) => sourceGaps.get(id) ?? [])
+  if (gapError !== undefined) throw gapError
 }
 
-function replaceSegment(options: MirrorRepairOptions, segment: Segment): Promise<void> {
-  const { log, mirror, signal } = options
+/** It uploads nothing while the log has the gap at which the last attempt failed. */
+async function replaceSegment(options: MirrorRepairOptions, segment: Segment): Promise<void> {
+  const { log, mirror, signal, sourceGaps } = options
   const source: RecopySource = {
     read: (from, to) => readWithRefresh(log, () => log.readNext(from, to, readBytes, signal)),
     trimPoint: () => log.trimPoint,
   }
-  return mirror.replaceSegment(segment, source, before => prepareTrim(options, before))
+  const { from } = sourceGaps.get(segment.id) ?? {}
+  if (from !== undefined && from >= log.trimPoint) {
+    const [item] = await source.read(from, lsn(from + 1))
+    if (item?.kind === 'gap' && item.gap !== 'filler') return
+  }
+  sourceGaps.delete(segment.id)
+  try {
+    await mirror.replaceSegment(segment, source, before => prepareTrim(options, before))
+  } catch (error) {
+    if (!(error instanceof SourceGapError)) throw error
+    sourceGaps.set(segment.id, error)
+  }
 }
 
 /** The mirror needs the entries that deleted or relocated the trimmed batches, and checkpoints after the batches. */

@@ -3,7 +3,7 @@
 
 import { LogletSealedError } from '../../../loglets/contract.ts'
 import { MirrorPromotedError, restrictToMirror } from '../../../loglets/mirror/mirror-metastore.ts'
-import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
+import { isDamaged, type MirrorConfig } from '../../../loglets/mirror-record.ts'
 import { abortable, sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import { hasCode } from '../../../wire/errors.ts'
@@ -12,7 +12,7 @@ import type { Finding } from '../../host/health.ts'
 import { LogThrottle } from '../../host/log-throttle.ts'
 import type { ParsedEntry } from '../../state/commands.ts'
 import type { MirrorOptions } from '../broker-options.ts'
-import type { MirrorContext } from './mirror-context.ts'
+import { type MirrorContext, observedConfig } from './mirror-context.ts'
 import { MirrorGate } from './mirror-gate.ts'
 import { MirrorNotifier, warnIfUnnotified } from './mirror-notifier.ts'
 import { type BrokerStorage, MirrorPeers, type PeerStatus } from './mirror-peers.ts'
@@ -35,6 +35,8 @@ export interface MirroringOptions {
 }
 
 const retryBackoff = { baseMs: 50, maxMs: 2000 }
+/** Each attempt on a damaged mirror lists its open segment. */
+const damagedRetryBackoff = { baseMs: 50, maxMs: 15_000 }
 const electionMs = 50
 /** How long a start, a trim or a shutdown waits for the mirror. */
 const waitMsMax = 3000
@@ -294,7 +296,10 @@ export class Mirroring {
     // A seal may be a promotion, which the next attempt finds.
     const attempt = error instanceof LogletSealedError ? 0 : this.failures
     this.failures++
-    await sleepUnless(clock, backoffMs(retryBackoff, attempt), signal)
+    const backoff = isDamaged(observedConfig(this.context) ?? config)
+      ? damagedRetryBackoff
+      : retryBackoff
+    await sleepUnless(clock, backoffMs(backoff, attempt), signal)
     // The operator may have paused or removed the mirror through another broker.
     if (this.options.cluster !== undefined && !signal.aborted)
       await this.ignoreOutage(log.refresh())
