@@ -57,7 +57,7 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
   })
   const quotaStores = new Map<string, ProbeableStore>()
   const ownLocations = new Set<string>()
-  const metastores: S3MetaStore[] = []
+  const metastores = new Set<S3MetaStore>()
   return {
     ...objectStoreBackend({
       kind: 's3',
@@ -99,8 +99,12 @@ export function s3Backend(options: S3BackendOptions): S3Backend {
       validate: parseS3Address,
       open: address => {
         const metastore = new S3MetaStore(s3OptionsOf(address))
-        metastores.push(metastore)
-        return metastore
+        metastores.add(metastore)
+        const dispose = (): Promise<void> => {
+          metastores.delete(metastore)
+          return metastore.close()
+        }
+        return Object.assign(metastore, { dispose })
       },
     },
     close: async () => {

@@ -30,6 +30,7 @@ export function openMirrorMetaStore(spec: string, backends: OpenBackends): MetaS
   return {
     read: () => call(() => metaStore.read()),
     write: (value, version) => call(() => metaStore.write(value, version)),
+    dispose: () => metaStore.dispose(),
   }
 }
 

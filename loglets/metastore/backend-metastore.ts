@@ -204,6 +204,10 @@ export class BackendMetaStore implements ClusterMetaStore {
 
   close(): void {}
 
+  async dispose(): Promise<void> {
+    await this.options.store.dispose?.()
+  }
+
   /** Writes the result of `step` on the latest content; retries until it is written or `step` returns undefined. */
   private async change(
     step: (readLatest: Snapshot) => Partial<Header & Snapshot> | undefined,

@@ -21,6 +21,8 @@ export interface MetaStore {
    * @throws {MetaStoreUnavailableError}
    */
   prepareWrite?(): Promise<void>
+  /** Frees a client that its backend would otherwise keep until it is closed. No call may follow. */
+  dispose?(): Promise<void>
   /**
    * Records the loglets that this node has created but not yet added to the chain. Without it, a crash may leave
    * orphaned stores.

@@ -3,6 +3,7 @@
 import { type BlockStore, StoreError } from '../../../loglets/block/block-store.ts'
 import { RetryingStore } from '../../../loglets/block/retrying-store.ts'
 import { LogletUnavailableError } from '../../../loglets/contract.ts'
+import { type Content, contentOf } from '../../../loglets/metastore/handover.ts'
 import type { MetaStore } from '../../../loglets/metastore/metastore.ts'
 import type { MirrorLogOptions } from '../../../loglets/mirror/mirror-log.ts'
 import type { MirrorConfig } from '../../../loglets/mirror-record.ts'
@@ -32,6 +33,8 @@ export interface MirrorContext
   /** Reconfigures the log if it is unavailable. */
   readonly checkTail: () => Promise<number>
   readonly openMetaStore: (spec: string) => MetaStore
+  /** Reads the metastore of any prefix, and keeps no client for it. */
+  readonly readMetaStore: (spec: string) => Promise<Content>
   /** The same metastore for the same mirror. */
   readonly metaStoreOf: (mirror: Pick<MirrorConfig, 'id' | 'spec'>) => MetaStore
 }
@@ -50,6 +53,11 @@ export function createMirrorContext(
       write: (value, version) => metaStore.write(value, version),
     }
   }
+  const readMetaStore = async (spec: string): Promise<Content> => {
+    if (options.mirror === undefined) throw noAccess()
+    const metaStore = options.mirror.openMetaStore(spec)
+    return contentOf(metaStore).finally(() => metaStore.dispose?.())
+  }
   const metaStoreOf: MirrorContext['metaStoreOf'] = ({ id, spec }) => {
     const key = `${id} ${spec}`
     if (last?.key !== key) last = { key, metaStore: openMetaStore(spec) }
@@ -65,6 +73,7 @@ export function createMirrorContext(
     buckets,
     directoryIds,
     openMetaStore,
+    readMetaStore,
     metaStoreOf,
   }
 }

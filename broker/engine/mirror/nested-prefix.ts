@@ -4,7 +4,6 @@
 import { StoreError } from '../../../loglets/block/block-store.ts'
 import { metaStoreKey } from '../../../loglets/block/keys.ts'
 import { isOwnKey, listPages, parseLogletKey } from '../../../loglets/block/own-keys.ts'
-import { contentOf } from '../../../loglets/metastore/handover.ts'
 import { MetaStoreCorruptError } from '../../../loglets/metastore/metastore.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type MirrorContext, withBucket } from './mirror-context.ts'
@@ -71,9 +70,9 @@ function findInnerLog(
 }
 
 /** The fence that a log has left behind does not count. */
-async function hasMetaStore({ openMetaStore }: MirrorContext, spec: string): Promise<boolean> {
+async function hasMetaStore({ readMetaStore }: MirrorContext, spec: string): Promise<boolean> {
   try {
-    const { notice, version } = await contentOf(openMetaStore(spec))
+    const { notice, version } = await readMetaStore(spec)
     return version > 0 && notice?.notice !== 'left'
   } catch (error) {
     // Another program's object may have that name.

@@ -5,7 +5,6 @@
 
 import { purge, scanLoglets } from '../../../loglets/block/purge.ts'
 import { decodeChain } from '../../../loglets/chain.ts'
-import { contentOf } from '../../../loglets/metastore/handover.ts'
 import { isGarbage } from '../../../loglets/virtual-log/chain-notes.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isKnownLoss, type VerifyResult } from '../verify-log.ts'
@@ -46,10 +45,10 @@ export async function retirePrefix(options: RetireOptions, spec: string): Promis
 
 /** The metastore names the data directory that its log has moved to. */
 async function checkSuccessor(
-  { directoryIds, openMetaStore }: RetireOptions,
+  { directoryIds, readMetaStore }: RetireOptions,
   spec: string,
 ): Promise<void> {
-  const { chain, notice } = await contentOf(openMetaStore(spec))
+  const { chain, notice } = await readMetaStore(spec)
   if (notice?.notice === 'left') {
     if (directoryIds().includes(notice.birth)) return
     const problem = `its log has moved to the metastore ${notice.to}, which is not part of this log`
