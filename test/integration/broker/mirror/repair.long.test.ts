@@ -2,10 +2,19 @@
 
 import { cp, readdir, rm } from 'node:fs/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { freePorts } from '../../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
+import { headerBytes } from '../../../../loglets/block/format.ts'
 import { type Knob, knobs } from '../../../../loglets/knob.ts'
 import type { LogloomError } from '../../../../wire/errors.ts'
-import { readAll, send } from '../../../support/broker/cluster/storage-brokers.ts'
+import { importFrom } from '../../../compatibility/upgrade/release.ts'
+import { buildRelease } from '../../../compatibility/upgrade/releases.ts'
+import {
+  clusterSecret,
+  readAll,
+  send,
+  storageBrokers,
+} from '../../../support/broker/cluster/storage-brokers.ts'
 import {
   type Mirrored,
   mirrored,
@@ -57,7 +66,7 @@ async function twoSegments(acks: 'primary' | 'both'): Promise<Mirrored> {
   return setup
 }
 
-function lose({ s3 }: Mirrored, select: Selection): void {
+function lose({ s3 }: Pick<Mirrored, 's3'>, select: Selection): void {
   const keys = select([...s3.objects.keys()].sort())
   expect(keys).not.toEqual([])
   for (const key of keys) s3.objects.delete(key)
@@ -217,8 +226,11 @@ it('a primary that was rolled back keeps the newer blocks of a segment without i
   await untilMirrored(original)
   await original.close()
   // The directory keeps its identity, as in a snapshot of a virtual machine.
-  for (const name of await readdir(data)) await rm(`${data}/${name}`, { recursive: true })
-  await cp(`${root}/backup`, data, { recursive: true })
+  const filter = (path: string): boolean => !path.endsWith('ORIGIN')
+  for (const name of (await readdir(data)).filter(filter)) {
+    await rm(`${data}/${name}`, { recursive: true })
+  }
+  await cp(`${root}/backup`, data, { recursive: true, filter })
   const intact = new Map(s3.objects)
   lose(setup, matching(/\/000001-.*\/m\/2\./))
   setDown(true)
@@ -243,8 +255,9 @@ it('a shortened mirror is promoted with a gap, although a checkpoint covers its 
   await primary.close()
   lose(setup, matching(/\/000000-/))
   let isEnded = false
-  s3.before = ({ key, method }) => {
-    if (method !== 'PUT' || !openBlocks.test(key)) return undefined
+  s3.before = ({ body, key }) => {
+    // The promotion's seal is shorter than a block with entries.
+    if (!openBlocks.test(key) || body.length <= headerBytes) return undefined
     isEnded = true
     return errorResponse(403, 'AccessDenied')
   }
@@ -275,4 +288,38 @@ it('repairs a block that was lost during the seeding before it drops the previou
   expect(codesOf(primary)).toContain('MIRROR_REPAIRED')
   await primary.close()
   await expectPromotion(setup, ['new'])
+})
+
+it('a cluster with a node of release 0.16.0 reports a loss, and repairs it after the upgrade', async () => {
+  const release = (await importFrom(
+    buildRelease('0.16.0'),
+    'broker/index.js',
+  )) as typeof import('../../../../broker/index.ts')
+  const setup = await storageBrokers()
+  const { root, secretFile, spec, start } = setup
+  const peers = (await freePorts(3)).map((port, i) => `n${i}=ws://127.0.0.1:${port}`)
+  const common = {
+    storage: '',
+    port: 0,
+    peers,
+    clusterSecretFile: await secretFile('secret', clusterSecret),
+  }
+  const last = { ...common, node: 'n2', data: `${root}/n2` }
+  const [old, first] = await Promise.all([
+    release.startBroker(last),
+    start({ ...common, node: 'n0' }),
+    start({ ...common, node: 'n1' }),
+  ])
+  onTestFinished(() => old.close())
+  const { broker } = first
+  await until(() => broker.levels.finalized === 29)
+  await broker.changeMirror({ action: 'start', spec: spec() })
+  await untilMirrored(first)
+  lose(setup, matching(/checkpoint-.*\/b\//))
+  expect((await broker.verifyLog()).damaged[0]?.detail).toContain('needs feature level 30')
+  expect(broker.health().problems.join()).toContain('needs feature level 30')
+  expect(broker['engine'].options.log.chain.mirror).not.toHaveProperty('damage')
+  await old.close()
+  await start(last)
+  await until(() => codesOf(first).includes('MIRROR_REPAIRED'))
 })
