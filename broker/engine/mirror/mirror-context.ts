@@ -51,12 +51,16 @@ export function createMirrorContext(
     return {
       read: () => progress.timeRequest(metaStore.read()),
       write: (value, version) => metaStore.write(value, version),
+      dispose: async () => metaStore.dispose?.(),
     }
   }
   const readMetaStore = async (spec: string): Promise<Content> => {
-    if (options.mirror === undefined) throw noAccess()
-    const metaStore = options.mirror.openMetaStore(spec)
-    return contentOf(metaStore).finally(() => metaStore.dispose?.())
+    const metaStore = openMetaStore(spec)
+    try {
+      return await contentOf(metaStore)
+    } finally {
+      await metaStore.dispose?.()
+    }
   }
   const metaStoreOf: MirrorContext['metaStoreOf'] = ({ id, spec }) => {
     const key = `${id} ${spec}`

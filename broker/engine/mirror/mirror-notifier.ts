@@ -108,6 +108,7 @@ export class MirrorNotifier {
       return await abortable(mirror.setSynchronous(undefined, isPending), signal)
     } finally {
       await mirror.close()
+      await metaStore.dispose?.()
     }
   }
 }
