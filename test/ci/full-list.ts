@@ -128,16 +128,21 @@ const fixedParts: TestList = {
       'unit/loglets': 'file/sync-interval paxos',
     }),
   },
+  disaster: {
+    files: longFiles({
+      'integration/broker/health': 'findings',
+      'integration/broker/mirror': 'check-cost disaster guide prefixes repair',
+    }),
+  },
   broker: {
     files: longFiles({
       'chaos/reliability': 'authentication',
       'integration/broker/engine': 's3-cost',
       'integration/broker/gateway': 'cloud-events http-clients idempotency-upgrade',
-      'integration/broker/health': 'findings',
       'integration/broker/kafka': 'acl-lists client-quotas kafkajs-groups scram-users',
       'integration/broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',
-      'integration/broker/mirror': 'check-cost guide long-run prefixes repair',
+      'integration/broker/mirror': 'long-run',
       'integration/broker/schemas': 'decoding',
       'integration/broker/security':
         'replace-ca sdk-revocation secrets subject-commands three-nodes',

@@ -24,7 +24,6 @@ export const runList: TestList = {
       'integration/broker/gateway': 'bad-input',
       'integration/broker/kafka': 'groups-failover share/share-consumers',
       'integration/broker/maintenance': 'cleaner/cleaning',
-      'integration/broker/mirror': 'disaster',
       'integration/broker/schemas': 'decoder-process',
       'integration/broker/security': 'authentication tls',
       'integration/broker/snapshot': 'round-trip',
