@@ -328,8 +328,9 @@ export const findingCodes = {
   CLOCK_JUMP_WAIT: {
     level: 'note',
     runbook:
-      'The [clock](operations.md#clocks) has jumped, or the machine was off. If the clock is wrong, correct it ' +
-      'within a day. Otherwise the wait ends by itself, or with `logloom log confirm-time`.',
+      'The [clock](operations.md#clocks) has jumped, or the machine was off. What has expired is hidden, and deleted ' +
+      'after a day. Older schedules that are now due run after 3 minutes. If the clock is wrong, correct it. ' +
+      'Otherwise the wait ends by itself, or `logloom log confirm-time` deletes the expired data now.',
   },
   CLOCK_BEHIND_LOG: {
     level: 'degraded',

@@ -180,7 +180,11 @@ function confirmTime(o: GlobalOptions): Promise<void> {
   return withBroker(o.url, async client => {
     const result = await client.admin().confirmTime(Date.now())
     const [time, previous] = [result.time, result.previous].map(ms => new Date(ms).toISOString())
-    return writeResult(o.format, result, `log time is ${time}, and was ${previous}\n`)
+    return writeResult(
+      o.format,
+      result,
+      `log time is ${time}, and was ${previous}\nthe wait has ended: expired data is deleted now\n`,
+    )
   })
 }
 

@@ -32,7 +32,7 @@ export function clockFindings(
   }
   const wait = describeWait(guard)
   if (wait === undefined) return []
-  const text = `check that the clock is right, at ${system}: ${wait}; to end the wait now, ${confirm}`
+  const text = `check that the clock is right, at ${system}: ${wait}; to delete the expired data now, ${confirm}`
   return [finding('CLOCK_JUMP_WAIT', text)]
 }
 
@@ -43,7 +43,7 @@ function describeWait(guard: ClockGuard): string | undefined {
   const schedules =
     scheduleWait.kind === 'none'
       ? ''
-      : `, and older schedules until ${formatIsoSeconds(scheduleWait.since + scheduleWaitMs)}`
+      : `, and older schedules wait until ${formatIsoSeconds(scheduleWait.since + scheduleWaitMs)}`
   if (wait.kind === 'behind') {
     const [from, until] = [now + wait.ms, wait.since + deletionWaitMs].map(each =>
       formatIsoSeconds(each),

@@ -130,8 +130,12 @@ function explainRemoveMirror(start: PlannedStart): Effect {
     )
   }
   const { mirror } = plan.chain
+  const risk = 'if it was promoted, this lifts the fence, so keep clients away'
   return mirror?.id === settings.removeMirror
-    ? ['applies', `removes the mirror ${mirror.spec}`]
+    ? [
+        'applies',
+        `removes the mirror ${mirror.spec} from this log, but not from its bucket; ${risk}`,
+      ]
     : none(describeOtherMirror(mirror))
 }
 

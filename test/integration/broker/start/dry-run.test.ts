@@ -60,7 +60,7 @@ it('names the id of the mirror to remove, and the loss to accept', async () => {
   const explain = async (removeMirror: string): Promise<string | undefined> =>
     (await dryRun({ data: primary.data, removeMirror }, 'broker', silent)).flags[0]?.description
   const [, id = ''] = /has no effect, .* is (\S+)$/.exec(`${await explain('mistyped')}`) ?? []
-  expect(await explain(id)).toBe(`--remove-mirror removes the mirror ${spec()}`)
+  expect(await explain(id)).toContain(`--remove-mirror removes the mirror ${spec()} from this log`)
   await primary.close()
   s3.objects.delete(`${[...s3.objects.keys()].find(key => /^log\/000000-.*\/b\//.test(key))}`)
   const options = { data: join(root, 'new'), storage: spec(), promote: true }
