@@ -77,6 +77,7 @@ export class Lifecycle {
           machine: engine.machine,
           clock: options.clock,
           now: time,
+          session: engine.proposer.sessionId,
           sessionTimeoutMs: engine.settings.sessionTimeoutMs,
           hasFailed: () => engine.failure !== undefined,
         })

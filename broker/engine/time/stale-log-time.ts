@@ -10,6 +10,8 @@ export interface LogTimeOptions {
   readonly clock: Clock
   /** This broker's time, ms since the epoch. */
   readonly now: number
+  /** This broker's session. Its stamps are old until log time has followed a jump of the clock. */
+  readonly session: number | undefined
   readonly sessionTimeoutMs: number
   readonly hasFailed: () => boolean
 }
@@ -21,10 +23,12 @@ const pollMs = 50
  * remains is clock skew. Heartbeats must be running.
  */
 export async function waitForLogTime(options: LogTimeOptions): Promise<void> {
-  const { machine, clock, now, sessionTimeoutMs, hasFailed } = options
+  const { machine, clock, now, session, sessionTimeoutMs, hasFailed } = options
   const { live } = machine.sessions
   const oldBefore = now - sessionTimeoutMs
-  const old = [...live.values()].filter(({ stamp }) => stamp < oldBefore).map(s => ({ ...s }))
+  const old = [...live.values()]
+    .filter(({ id, stamp }) => id !== session && stamp < oldBefore)
+    .map(s => ({ ...s }))
   const isStale = (): boolean =>
     machine.logTime < oldBefore && old.some(({ id, stamp }) => live.get(id)?.stamp === stamp)
   const deadline = clock.now() + 2 * sessionTimeoutMs

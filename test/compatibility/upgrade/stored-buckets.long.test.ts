@@ -24,6 +24,8 @@ it.each(readdirSync(fixtures))('the bucket in %s opens intact and accepts writes
   expect(trim).toBeGreaterThan(0)
   expect(checkpoints).toHaveLength(2)
   expect(await first.broker.verifyLog()).toMatchObject({ ok: true })
+  // Log time follows the clock once the feature level is raised, which would move an earlier write.
+  await expect.poll(() => first.broker.clockGuard.wait.kind).toBe('ahead')
   await send(first, 'new')
   const written = await contentsOf(first.url)
   await first.close()
