@@ -72,7 +72,11 @@ export class SimDeadlines {
   async checkKept(errorMs = 0): Promise<void> {
     for (const item of this.items) {
       const isHidden = item.kind !== 'record' && item.kind !== 'job'
-      if (isHidden && item.keptUntil <= this.now() + errorMs) continue
+      if (isHidden && item.keptUntil <= this.now() + errorMs) {
+        // The next check shows whether this read has deleted it.
+        if (!(await this.exists(item))) this.deployment.count(`a read skipped a ${item.kind}`)
+        continue
+      }
       const leftMs = item.keptUntil - this.now()
       check(leftMs <= 0 || (await this.exists(item)), `${item.name} ended ${leftMs} ms early`)
     }
