@@ -9,6 +9,7 @@ import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { ThreeNodes } from '../../support/broker/cluster/three-nodes.ts'
 import { commandTypes, withAppliedCommands } from '../applied-commands.ts'
+import { withLoweredLimits } from '../lowered-limits.ts'
 import { boundedOwners } from './census/bounded.ts'
 import { type Counts, findLeaks, type Leak } from './census/counts.ts'
 import { countHeap } from './census/heap.ts'
@@ -37,7 +38,10 @@ const agingSamples = { nodes: [] as Counts[][], heap: [] as Counts[][] }
 installProcessClock()
 const nodes = await ThreeNodes.prepare()
 process.on('exit', () => rmSync(nodes.root, { recursive: true, force: true, maxRetries: 5 }))
-const { states } = await withAppliedCommands(age)
+// Each restart adds a timeline, and the test has too few to reach the default limit.
+const { states } = await withLoweredLimits({ 'history.timelines': 12 }, () =>
+  withAppliedCommands(age),
+)
 const leaks = growing()
 const unused = commandTypes.filter(type => !states.has(`applied ${type}`))
 for (const leak of leaks) console.log(`LEAK ${describe(leak)}`)
