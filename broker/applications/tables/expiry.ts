@@ -17,7 +17,7 @@ import {
 import type { BrokerCore } from '../../core/api.ts'
 import { replaceRows, tableBatch } from './build-batch.ts'
 import { postponeExpiry } from './corrected-expiry.ts'
-import { isHeld } from './held-rows.ts'
+import { withoutHeld } from './held-rows.ts'
 import type { RowHead } from './state/row-format.ts'
 import { type ExpiryCursor, tableState } from './state/table-machine.ts'
 
@@ -75,10 +75,7 @@ async function sweep(broker: BrokerCore, cursors: Map<string, ExpiryCursor>): Pr
     const name = `${id}/${wait.since}`
     const start = cursors.get(name) ?? { expiresAt: wait.resumedAt }
     const recent = machine.expired(id, start, now, expiryRowsMax)
-    await deleteOverdue(broker, id, [
-      ...rows,
-      ...recent.filter(row => !isHeld(broker, id, row, { now, wait })),
-    ])
+    await deleteOverdue(broker, id, [...rows, ...withoutHeld(broker, id, recent, { now, wait })])
     const last = recent[expiryRowsMax - 1]
     if (last !== undefined) {
       cursors.set(name, { expiresAt: last.expiresAt ?? now, key: keyAfter(last.key) })

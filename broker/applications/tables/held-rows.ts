@@ -22,6 +22,24 @@ export function isHeld(
   return writtenAt === entry.timestamp && (row.expiresAt ?? 0) < wait.resumedAt
 }
 
+/** Returns the overdue rows that are not held. Append times are in order, so one lookup often decides for all. */
+export function withoutHeld<R extends Row | RowHead>(
+  broker: ApplicationBroker,
+  topicId: number,
+  rows: readonly R[],
+  time: { readonly now: number; readonly wait: ClockWait },
+): readonly R[] {
+  const { now, wait } = time
+  if (wait.kind !== 'ahead' || rows.length === 0) return rows
+  const newest = findEntry(broker, topicId, Math.max(...rows.map(({ revision }) => revision)))
+  const writtenAt =
+    newest && broker.clockGuard.corrections.correct(newest.timestamp, newest.effectLsn)
+  const machine = broker.machineOf(tableState)
+  return (writtenAt ?? Infinity) <= wait.after
+    ? rows.filter(row => machine.isOverdue(row, now - wait.ms))
+    : rows.filter(row => !isHeld(broker, topicId, row, time))
+}
+
 /** Whether a client that has seen the table up to `offset` may have rows that are held, or lack rows that are back. */
 export function hasMissedJump(broker: ApplicationBroker, topicId: number, offset: number): boolean {
   const { corrections, wait } = broker.clockGuard

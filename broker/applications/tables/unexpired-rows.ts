@@ -8,7 +8,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { type KeyRange, keyAfter, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
 import type { ApplicationBroker, ClockWait, Rejection } from '../../application-api.ts'
 import { deleteOverdue } from './expiry.ts'
-import { isHeld } from './held-rows.ts'
+import { withoutHeld } from './held-rows.ts'
 import {
   type Check,
   type Conditions,
@@ -145,7 +145,7 @@ export class UnexpiredRows {
   private deletable<R extends Row | RowHead>(topicId: number, rows: readonly R[]): readonly R[] {
     const { broker, now, wait } = this
     if (broker.isReadOnly) return []
-    return rows.filter(row => this.isOverdue(row) && !isHeld(broker, topicId, row, { now, wait }))
+    return withoutHeld(broker, topicId, rows.filter(this.isOverdue), { now, wait })
   }
 
   private async delete(topicId: number, rows: readonly RowHead[]): Promise<void> {

@@ -41,8 +41,8 @@ export const operatorBugs: readonly PlantedBug[] = [
   {
     name: 'clocks: a read deletes the rows that a jump has expired',
     file: 'broker/applications/tables/held-rows.ts',
-    find: `isOverdue(row, now - wait.ms)`,
-    replace: `isOverdue(row, now)`,
+    find: `machine.isOverdue(row, now - wait.ms)`,
+    replace: `machine.isOverdue(row, now)`,
     scenario: 'clocks',
   },
   {
