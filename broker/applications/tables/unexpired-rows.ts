@@ -14,6 +14,7 @@ import {
   type Conditions,
   checkedRows,
   holds,
+  rowsOfCheck,
   type TableChecks,
 } from './state/conditions.ts'
 import type { RowHead } from './state/row-format.ts'
@@ -62,30 +63,37 @@ export class UnexpiredRows {
     return reverse ? { from: range.from, to: key } : { from: keyAfter(key), to: range.to }
   }
 
-  /** Returns the equivalent conditions for apply, which sees the held rows. @throws THROTTLED, LIMIT_EXCEEDED */
+  /** Returns the equivalent conditions for apply, which sees the held rows. @throws THROTTLED */
   async prepare(conditions: Conditions): Promise<Conditions> {
     await this.deleteCovered(conditions.tables)
     if (this.wait.kind !== 'ahead') return conditions
     let hasHeld = false
-    const tables = conditions.tables.map(({ topicId, checks }) => ({
-      topicId,
-      checks: checks.map(check => {
-        if (!this.machine.covered(topicId, check).some(this.isOverdue)) return check
+    let spareRows = commitCheckedRowsMax - checkedRows(conditions)
+    const tables: TableChecks[] = []
+    for (const { topicId, checks } of conditions.tables) {
+      const stored = [...checks]
+      for (const [i, check] of checks.entries()) {
+        if (!this.machine.covered(topicId, check).some(this.isOverdue)) continue
         hasHeld = true
-        return this.checkStored(topicId, check)
-      }),
-    }))
-    if (!hasHeld) return conditions
-    const stored: Conditions = { ...conditions, tables, ignoresExpiry: true }
-    if (checkedRows(stored) > commitCheckedRowsMax) throw tooManyHeld()
-    return stored
+        const translated = await this.checkStored(topicId, check, spareRows)
+        spareRows -= rowsOfCheck(translated) - rowsOfCheck(check)
+        stored[i] = translated
+      }
+      tables.push({ topicId, checks: stored })
+    }
+    return hasHeld ? { ...conditions, tables, ignoresExpiry: true } : conditions
   }
 
-  /** Translates a check of the visible rows to one of the stored rows. */
-  private checkStored(topicId: number, check: Check): Check {
+  /** Translates a check of the visible rows to one of the stored rows, which covers up to `spareRows` more. */
+  private async checkStored(topicId: number, check: Check, spareRows: number): Promise<Check> {
     const range = 'key' in check ? rangeOfKey(check.key) : check
-    const rows = this.machine.heads(topicId, range, commitCheckedRowsMax + 1)
-    if (rows.length > commitCheckedRowsMax) throw tooManyHeld()
+    const rowsMax = rowsOfCheck(check) + spareRows
+    const rows = this.machine.heads(topicId, range, rowsMax + 1)
+    if (rows.length > rowsMax && !('key' in check)) {
+      const end = this.broker.topicById(topicId)?.partitions[0]?.next ?? noRevision
+      const live = await this.firstLive(topicId, check, check.count + 1)
+      return { ...check, tableEnd: holds(check, live) ? end : noRevision }
+    }
     const isTrue = holds(
       check,
       rows.filter(row => !this.isOverdue(row)),
@@ -158,14 +166,4 @@ export class UnexpiredRows {
     if (leftMs <= 0) throttle()
     await withTimeout(clock, leftMs, deleteOverdue(this.broker, topicId, rows), throttle)
   }
-}
-
-function tooManyHeld(): LogloomError {
-  return new LogloomError(
-    'LIMIT_EXCEEDED',
-    `with the expired rows that are kept after a jump of the clock, the commit checks more than ` +
-      `${commitCheckedRowsMax} rows (commitCheckedRowsMax)`,
-    { limit: commitCheckedRowsMax },
-    { hint: 'check a smaller range or, if the clock is right, run `logloom log confirm-time`' },
-  )
 }

@@ -11,7 +11,12 @@ import type { RowHead } from './row-format.ts'
 /** Null means that there is no row. */
 export type Check =
   | { readonly key: Uint8Array; readonly revision: number | null }
-  | (KeyRange & { readonly count: number; readonly newest: number | null })
+  | (KeyRange & {
+      readonly count: number
+      readonly newest: number | null
+      /** For a range with too many held rows: the proposer has tested it, and the table must still end here. */
+      readonly tableEnd?: number
+    })
 
 export interface TableChecks {
   readonly topicId: number
@@ -56,9 +61,12 @@ export function checkConditionLimits(conditions: Conditions): Rejection | undefi
 /** A check counts the rows that it expects, and at least one. */
 export function checkedRows({ tables }: Conditions): number {
   let rows = 0
-  for (const { checks } of tables)
-    for (const check of checks) rows += 'key' in check ? 1 : Math.max(1, check.count)
+  for (const { checks } of tables) for (const check of checks) rows += rowsOfCheck(check)
   return rows
+}
+
+export function rowsOfCheck(check: Check): number {
+  return 'key' in check ? 1 : Math.max(1, check.count)
 }
 
 /** The length of the longer bound, as a key. A bound may be one byte longer, to be the successor of any key. */

@@ -225,6 +225,7 @@ export class TableMachine implements ApplicationMachine {
       const topic = this.view.byId.get(topicId)
       if (topic === undefined) return unknownTopic(topicId)
       const failed = checks.findIndex(check => {
+        if ('tableEnd' in check) return check.tableEnd !== topic.partitions[0]?.next
         const rows = covered?.get(check) ?? this.covered(topicId, check)
         return (
           !holds(check, rows) ||

@@ -205,6 +205,30 @@ it('writes treat an expired row as absent during the wait, which a confirmation 
   })
 })
 
+it('a transaction checks a range with more expired rows than its limit', async () => {
+  const machine = new Machine()
+  await machine.run(-1, async client => {
+    await client.admin().createTable('rows')
+    const rows = client.table('rows')
+    await Promise.all(
+      Array.from({ length: 1500 }, (_, i) => rows.put(`${i}`, 'x', { ttlMs: dayMs / 2 })),
+    )
+  })
+  machine.reboot()
+  await machine.run(0, async client => {
+    const rows = client.table('rows')
+    let attempts = 0
+    await client.transaction(async tx => {
+      const keys: string[] = []
+      for await (const { key } of tx.list(rows)) keys.push(key)
+      if (attempts++ === 0) await rows.put('phantom', 'x')
+      tx.put(rows, 'keys', keys.join())
+    })
+    expect([attempts, (await rows.get('keys'))?.value]).toEqual([2, 'phantom'])
+    expect(await count(client, 'rows')).toBe(1502)
+  })
+})
+
 it('a quick reboot after idle hours needs no wait', async () => {
   const machine = new Machine()
   await machine.run(0, async client => {
