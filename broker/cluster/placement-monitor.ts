@@ -8,7 +8,7 @@
 // It never acts on a loss that the loglet tolerates while no better placement is available.
 
 import type { Segment } from '../../loglets/chain.ts'
-import { preferConnected } from '../../loglets/native/native-provider.ts'
+import { preferHealthy } from '../../loglets/native/native-provider.ts'
 import { decodePlacement, nativePlacements } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -102,7 +102,7 @@ export async function monitorPlacement(
 
 /** Whether this node is the one that changes placements. */
 export function isPlacementLeader(members: readonly NodeDescription[], self: string): boolean {
-  const brokers = preferConnected(members.filter(({ url }) => url !== undefined))
+  const brokers = preferHealthy(members.filter(({ url }) => url !== undefined))
   return brokers.map(({ node }) => node).sort()[0] === self
 }
 

@@ -56,8 +56,8 @@ export interface NodeDescription extends Connectivity, NodeTopology {
   readonly finalized?: number
   /** How far its clock is ahead of the observer's, ms; absent while they agree. */
   readonly clockAheadMs?: number
-  /** True while the observer finds it in a partial partition. */
-  readonly isPartitioned?: boolean
+  /** See `ClusterMember`. The observer sets it. */
+  readonly penalty?: number
   /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
   readonly logDirs?: readonly LogDirStatus[]
   /** The nodes that it knows, with the URLs of their listeners. */
@@ -121,7 +121,7 @@ export class Roster implements PeerClockSource {
       ({ node, incarnation }) => connected.get(node) === incarnation,
     )
     return [this.options.self(), ...others].map(member =>
-      this.partition.affects(member.node) ? { ...member, isPartitioned: true } : member,
+      this.partition.affects(member.node) ? { ...member, penalty: 1 } : member,
     )
   }
 

@@ -48,8 +48,8 @@ export interface ClusterMember extends NodeTopology {
   readonly incarnation: string
   /** The id of its log server's data directory; undefined if it runs no log server. */
   readonly store?: string
-  /** True if it cannot reach a node that others can. */
-  readonly isPartitioned?: boolean
+  /** Placement prefers the nodes with the lowest penalty. It is absent if the node and its links are healthy. */
+  readonly penalty?: number
 }
 
 export interface NativeProviderOptions {
@@ -109,7 +109,7 @@ export class NativeLogletProvider implements LogletProvider {
   }
 
   width(params: LogletParams): number {
-    return preferConnected(this.eligibleMembers(params).filter(isServer)).length
+    return preferHealthy(this.eligibleMembers(params).filter(isServer)).length
   }
 
   /**
@@ -138,7 +138,7 @@ export class NativeLogletProvider implements LogletProvider {
     const problem = this.options.sealProblem?.()
     if (problem !== undefined) throw new LogletUnavailableError(problem)
     if (servers === 'rotating') {
-      const preferred = preferConnected(hosts)
+      const preferred = preferHealthy(hosts)
       const first = preferred[leaf % preferred.length] as ClusterMember
       const ordered = new Set([...rotateTo(preferred, first.node), ...hosts])
       return placementOf(first, chooseAcrossRacks([...ordered], replicas))
@@ -150,7 +150,7 @@ export class NativeLogletProvider implements LogletProvider {
         `${leaves} stripes on disjoint servers need ${leaves} ${logServers}, ${hosts.length} are up`,
       )
     const chosen = chooseAcrossRacks(group, replicas)
-    const sequencers = preferConnected(groups > 1 ? chosen : live)
+    const sequencers = preferHealthy(groups > 1 ? chosen : live)
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
     return placementOf(sequencer, chosen)
   }
@@ -301,10 +301,10 @@ function rotateTo<T extends ClusterMember>(members: readonly T[], first: NodeId)
   return [...members.slice(at), ...members.slice(0, at)]
 }
 
-/** The members that are in no partial partition; all of them if there is no such member. */
-export function preferConnected<T extends ClusterMember>(members: readonly T[]): readonly T[] {
-  const connected = members.filter(member => member.isPartitioned !== true)
-  return connected.length > 0 ? connected : members
+/** The members with the lowest penalty. */
+export function preferHealthy<T extends ClusterMember>(members: readonly T[]): readonly T[] {
+  const lowest = Math.min(...members.map(({ penalty = 0 }) => penalty))
+  return members.filter(({ penalty = 0 }) => penalty === lowest)
 }
 
 function isServer(member: ClusterMember): member is ClusterMember & LogServerId {

@@ -93,6 +93,10 @@ export interface PeerStatus {
   readonly url: string
   /** Whether there is an authenticated connection, in either direction. */
   readonly connected: boolean
+  /** Whether this node can send requests to it: the connection that this node dialed is open. */
+  readonly hasOutgoing: boolean
+  /** Whether it can send requests to this node. */
+  readonly hasIncoming: boolean
   /** Incarnation on the current connection, or on the last one. */
   readonly incarnation: string | undefined
   readonly version: string | undefined
@@ -294,10 +298,12 @@ export class PeerNet implements Net {
   }
 
   peers(): readonly PeerStatus[] {
-    return [...this.entries].map(([node, { link, up, last }]) => ({
+    return [...this.entries].map(([node, { link, session, up, last }]) => ({
       node,
       url: link.url,
       connected: up,
+      hasOutgoing: link.connection?.isOpen === true,
+      hasIncoming: session?.connection.isOpen === true,
       incarnation: last?.incarnation,
       version: last?.version,
     }))

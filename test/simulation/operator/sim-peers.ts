@@ -87,7 +87,9 @@ export class SimPeers {
       peers: () =>
         [...urls].map(([node, url]) => {
           const { incarnation } = host.links.get(node) ?? {}
-          return { node, url, connected: incarnation !== undefined, incarnation, version: '0.0.0' }
+          const connected = incarnation !== undefined
+          const directions = { hasOutgoing: connected, hasIncoming: connected }
+          return { node, url, connected, ...directions, incarnation, version: '0.0.0' }
         }),
       rejections: () => new Map(),
       onPeer: listener => {

@@ -67,7 +67,15 @@ class Cluster {
         peers: () =>
           [...peers].map(name => {
             const connected = reachable.has(node) && reachable.has(name)
-            return { node: name, url: '', connected, incarnation: '', version: '' }
+            return {
+              node: name,
+              url: '',
+              connected,
+              hasOutgoing: true,
+              hasIncoming: true,
+              incarnation: '',
+              version: '',
+            }
           }),
         rejections: () => new Map(),
         onPeer: () => () => {},

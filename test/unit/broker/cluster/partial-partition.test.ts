@@ -22,7 +22,7 @@ function layoutOf(size: number, self: string, down: readonly Link[], ms = 5000):
     node,
     incarnation: 'aa',
     store: 'bb',
-    isPartitioned: partition.affects(node),
+    penalty: Number(partition.affects(node)),
   }))
   const options = { net: { self }, members: () => hosts, serversTotal: () => size }
   const provider = new NativeLogletProvider(options as unknown as NativeProviderOptions)

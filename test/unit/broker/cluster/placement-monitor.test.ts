@@ -95,7 +95,7 @@ async function actionsOf(
   }
   const members = up
     .split('')
-    .map(node => ({ node, store: 'd', url: 'ws://x', isPartitioned: partitioned.includes(node) }))
+    .map(node => ({ node, store: 'd', url: 'ws://x', penalty: Number(partitioned.includes(node)) }))
   await monitorPlacement(
     {
       log: log as unknown as VirtualLog,
