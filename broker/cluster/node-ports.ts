@@ -9,7 +9,18 @@ import { PeerNet, type PeerNetOptions } from './rpc/peer-net.ts'
 
 /** A `Net` with a peer list and connection states. */
 export type PeerNetwork = Net &
-  Pick<PeerNet, 'port' | 'addPeer' | 'removePeer' | 'peers' | 'rejections' | 'onPeer' | 'close'>
+  Pick<
+    PeerNet,
+    | 'port'
+    | 'addPeer'
+    | 'removePeer'
+    | 'peers'
+    | 'rejections'
+    | 'onPeer'
+    | 'onConnectionChange'
+    | 'eventLoopDelayMs'
+    | 'close'
+  >
 
 export interface NodePorts {
   readonly clock: Clock

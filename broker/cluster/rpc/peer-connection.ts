@@ -18,6 +18,7 @@ const closeGraceMs = 100
 
 export class PeerConnection {
   readonly peer: Peer
+  receivedBytes = 0
   onFrame: (frame: Frame, bytes: number) => void = () => {}
   onStreamMessage: (stream: number, payload: readonly Buffer[]) => void = () => {}
   /** Called once, when the connection can no longer be used. */
@@ -26,6 +27,7 @@ export class PeerConnection {
   private readonly socket: ServerSocket
   private readonly peerTimeoutMs: number
   private corkedBytes: number | undefined
+  private acceptedBytes = 0
   private ended = false
   private paused = false
   private hasReceived = true
@@ -38,7 +40,8 @@ export class PeerConnection {
     this.peerTimeoutMs = peerTimeoutMs
     this.receivedAt = now()
     this.pingedAt = this.receivedAt
-    socket.watchBytes(() => {
+    socket.watchBytes(bytes => {
+      this.receivedBytes += bytes
       this.hasReceived = true
     })
     socket.onClose = (code, reason) =>
@@ -65,6 +68,11 @@ export class PeerConnection {
     return this.socket.bufferedAmount
   }
 
+  /** Bytes of messages that the kernel has taken. */
+  get sentBytes(): number {
+    return Math.max(0, this.acceptedBytes - this.outputBytes)
+  }
+
   send(bytes: Uint8Array): void {
     if (this.ended) return
     if (this.corkedBytes === undefined) {
@@ -73,6 +81,7 @@ export class PeerConnection {
       setImmediate(() => this.flush())
     }
     this.corkedBytes += bytes.length
+    this.acceptedBytes += bytes.length
     this.socket.send(bytes)
     if (this.corkedBytes >= corkedBytesMax) {
       // The kernel can start sending while more is produced; the socket stays corked for this iteration.
@@ -85,6 +94,7 @@ export class PeerConnection {
   /** Sends the chunks as one message without waiting for further ones, since the users of streams batch them. */
   sendNow(chunks: readonly Uint8Array[]): void {
     if (this.ended) return
+    for (const chunk of chunks) this.acceptedBytes += chunk.length
     this.socket.cork()
     this.socket.sendChunks(chunks)
     this.socket.uncork()

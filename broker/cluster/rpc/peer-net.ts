@@ -41,6 +41,7 @@ import { PeerLink } from './peer-link.ts'
 import { PeerListener } from './peer-listener.ts'
 import { PeerSession } from './peer-session.ts'
 import { isSocketUrl } from './socket-url.ts'
+import { TickDelay } from './tick-delay.ts'
 
 export interface PeerNetOptions {
   readonly self: NodeId
@@ -97,6 +98,13 @@ export interface PeerStatus {
   readonly hasOutgoing: boolean
   /** Whether it can send requests to this node. */
   readonly hasIncoming: boolean
+  /** Bytes that the kernel has taken, over all connections that this process has had with the node. */
+  readonly sentBytes: number
+  readonly receivedBytes: number
+  /** Bytes for the node that the kernel has not taken yet. */
+  readonly queuedBytes: number
+  /** Why the last outgoing connection failed or broke. */
+  readonly lastError?: string
   /** Incarnation on the current connection, or on the last one. */
   readonly incarnation: string | undefined
   readonly version: string | undefined
@@ -115,6 +123,10 @@ interface PeerEntry {
   session: PeerSession | undefined
   last: Peer | undefined
   up: boolean
+  /** The connections that were open at the last change, and the traffic of all earlier ones. */
+  open: readonly PeerConnection[]
+  readonly ended: { sentBytes: number; receivedBytes: number }
+  lastError?: string
   lastFailure: string | undefined
   /** When the node became unreachable; undefined while it is reachable, or before the first attempt. */
   failingSince: number | undefined
@@ -130,8 +142,6 @@ interface PeerEntry {
 const quietMs = 2000
 /** Error codes from OpenSSL and Node for an invalid peer certificate. */
 const certificateCodes = /CERT|LEAF_SIGNATURE/
-/** If two ticks are further apart than this, the process itself was stalled. */
-const lateTickMs = 4 * tickMs
 
 export class PeerNet implements Net {
   readonly self: NodeId
@@ -144,10 +154,11 @@ export class PeerNet implements Net {
   private readonly streamHandlers = new Map<string, StreamHandler>()
   private readonly localCalls = new CallTable()
   private readonly listeners = new Set<(event: PeerEvent) => void>()
+  private readonly connectionListeners = new Set<() => void>()
   private readonly ending = new Set<PeerSession>()
   private boundPort = 0
   private ticker: ReturnType<typeof setInterval> | undefined
-  private tickedAt: number
+  private readonly tickDelay: TickDelay
   private lastRejection = ''
   private foreign = false
   private unknown = false
@@ -177,7 +188,7 @@ export class PeerNet implements Net {
       protocols: options.protocols ?? protocolRange,
       birth: options.birth ?? (() => undefined),
     }
-    this.tickedAt = clock.now()
+    this.tickDelay = new TickDelay(clock.now())
     this.listener = new PeerListener({
       me: this.me,
       certificate: options.certificate,
@@ -254,9 +265,13 @@ export class PeerNet implements Net {
         random: () => random.next(),
         admit: peer => this.admit(peer),
         onUp: peer => this.checkUp(node, entry, peer),
-        onDown: reason => this.checkUp(node, entry, undefined, reason),
+        onDown: reason => {
+          entry.lastError = reason
+          this.checkUp(node, entry, undefined, reason)
+        },
         onInternalError: (verb, error) => this.logInternalError(node, verb, error),
         onFailure: error => {
+          entry.lastError = error.message
           entry.foreign =
             error instanceof LogloomError && error.details.reason === otherMetaStoreReason
           if (entry.foreign) this.checkForeign(error as LogloomError)
@@ -279,6 +294,8 @@ export class PeerNet implements Net {
       session: undefined,
       last: undefined,
       up: false,
+      open: [],
+      ended: { sentBytes: 0, receivedBytes: 0 },
       lastFailure: undefined,
       failingSince: undefined,
       foreign: false,
@@ -298,12 +315,16 @@ export class PeerNet implements Net {
   }
 
   peers(): readonly PeerStatus[] {
-    return [...this.entries].map(([node, { link, session, up, last }]) => ({
+    return [...this.entries].map(([node, { link, session, up, last, open, ended, lastError }]) => ({
       node,
       url: link.url,
       connected: up,
       hasOutgoing: link.connection?.isOpen === true,
       hasIncoming: session?.connection.isOpen === true,
+      sentBytes: open.reduce((sum, each) => sum + each.sentBytes, ended.sentBytes),
+      receivedBytes: open.reduce((sum, each) => sum + each.receivedBytes, ended.receivedBytes),
+      queuedBytes: open.reduce((sum, each) => sum + each.outputBytes, 0),
+      ...(lastError === undefined ? {} : { lastError }),
       incarnation: last?.incarnation,
       version: last?.version,
     }))
@@ -322,6 +343,17 @@ export class PeerNet implements Net {
   onPeer(listener: (event: PeerEvent) => void): () => void {
     this.listeners.add(listener)
     return () => this.listeners.delete(listener)
+  }
+
+  /** Calls `listener` when `hasOutgoing` or `hasIncoming` of a peer changes; returns a function that unsubscribes. */
+  onConnectionChange(listener: () => void): () => void {
+    this.connectionListeners.add(listener)
+    return () => this.connectionListeners.delete(listener)
+  }
+
+  /** The longest delay of this process's event loop in the last 2 s, including a stall that has only just ended. */
+  eventLoopDelayMs(): number {
+    return this.tickDelay.longestMs(this.options.clock.now())
   }
 
   /** Ends every connection; calls in flight reject. Waits briefly for running handlers. Idempotent. */
@@ -427,7 +459,17 @@ export class PeerNet implements Net {
       entry.rejection = undefined
       this.checkUnknown()
     }
-    const up = connectionsOf(entry).length > 0
+    for (const { sentBytes, receivedBytes } of entry.open.filter(each => !each.isOpen)) {
+      entry.ended.sentBytes += sentBytes
+      entry.ended.receivedBytes += receivedBytes
+    }
+    entry.open = connectionsOf(entry)
+    this.announce(node, entry, reason)
+    for (const listener of this.connectionListeners) listener()
+  }
+
+  private announce(node: NodeId, entry: PeerEntry, reason: string | undefined): void {
+    const up = entry.open.length > 0
     if (up === entry.up) return
     entry.up = up
     const incarnation = entry.last?.incarnation ?? ''
@@ -495,11 +537,9 @@ export class PeerNet implements Net {
 
   private tick(): void {
     const now = this.options.clock.now()
-    const elapsed = now - this.tickedAt
-    this.tickedAt = now
     // Data that arrived during a stall of this process is read only after this tick, so the stall must not count toward
     // the peer timeout.
-    const stalledMs = elapsed > lateTickMs ? elapsed : 0
+    const stalledMs = this.tickDelay.tick(now)
     this.listener.tick(now)
     this.localCalls.sweep(now)
     for (const entry of this.entries.values()) {

@@ -89,13 +89,19 @@ export class SimPeers {
           const { incarnation } = host.links.get(node) ?? {}
           const connected = incarnation !== undefined
           const directions = { hasOutgoing: connected, hasIncoming: connected }
-          return { node, url, connected, ...directions, incarnation, version: '0.0.0' }
+          const traffic = { sentBytes: 0, receivedBytes: 0, queuedBytes: 0 }
+          return { node, url, connected, ...directions, ...traffic, incarnation, version: '0.0.0' }
         }),
       rejections: () => new Map(),
       onPeer: listener => {
         host.listeners.add(listener)
         return () => host.listeners.delete(listener)
       },
+      onConnectionChange: listener => {
+        host.listeners.add(listener)
+        return () => host.listeners.delete(listener)
+      },
+      eventLoopDelayMs: () => 0,
       close: async () => {
         urls.clear()
         this.update()

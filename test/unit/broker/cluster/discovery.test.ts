@@ -73,6 +73,9 @@ class Cluster {
               connected,
               hasOutgoing: true,
               hasIncoming: true,
+              sentBytes: 0,
+              receivedBytes: 0,
+              queuedBytes: 0,
               incarnation: '',
               version: '',
             }

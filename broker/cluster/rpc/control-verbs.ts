@@ -1,0 +1,22 @@
+// The requests that use the control connection, so that they never wait behind entries (protocol.md 9.2).
+//
+// A control request can overtake any data that was sent before it. Neither it nor its reply may contain entries.
+
+const controlVerbs: ReadonlySet<string> = new Set([
+  'cluster.describe',
+  'cluster.leave',
+  'chain.changed',
+  'log.create',
+  'log.sequence',
+  'log.seal',
+  'log.tail',
+  'log.progress',
+  'register.read',
+  'register.prepare',
+  'register.accept',
+  'register.learn',
+])
+
+export function isControlVerb(verb: string): boolean {
+  return controlVerbs.has(verb)
+}
