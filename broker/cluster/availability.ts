@@ -5,7 +5,9 @@
 //
 // A stalled broker keeps its clients, because an outage of the whole log looks the same from here. It withdraws on
 // evidence: a connected broker has applied new entries. In a minority it has no such evidence, and withdraws unless
-// probes show that the other brokers do not serve either. All of this is only a hint: safety never depends on it.
+// probes show that the other brokers do not serve either. A broker that is cut off from a sequencer withdraws
+// without a stall. A slow one keeps serving, and only asks its clients to move. All of this is only a hint: safety never
+// depends on it.
 
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
@@ -14,6 +16,7 @@ import type { BrokerCore } from '../core/api.ts'
 import type { Handover } from '../gateway/handover.ts'
 import { type Finding, finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import type { OwnLinks } from './links/own-links.ts'
 
 export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 
@@ -24,6 +27,7 @@ export interface AvailabilityOptions {
     Partial<Pick<BrokerCore, 'isBlockedByMirror'>>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
+  readonly links: () => OwnLinks
   readonly hasQuorum: () => boolean
   /** Whether the other nodes say that this one is not a member. */
   readonly isRejected: () => boolean
@@ -33,7 +37,7 @@ export interface AvailabilityOptions {
   readonly probe: (stalledAt: number) => Promise<boolean>
   /** Tells the other nodes that the state has changed. */
   readonly broadcast: () => Promise<void>
-  readonly clients: Pick<Handover, 'suggest' | 'evict' | 'drain' | 'resume'>
+  readonly clients: Pick<Handover, 'suggest' | 'shed' | 'evict' | 'drain' | 'resume'>
 }
 
 const checkIntervalMs = 250
@@ -64,10 +68,12 @@ export class Availability {
   private readonly options: AvailabilityOptions
   private stall: Stall | undefined
   private isStopping = false
+  private linksUsableAt: number
   private removalDeadline = Number.NEGATIVE_INFINITY
 
   constructor(options: AvailabilityOptions) {
     this.options = options
+    this.linksUsableAt = options.clock.now()
   }
 
   /** Whether no broker seems able to write. */
@@ -128,8 +134,15 @@ export class Availability {
 
   private check(): void {
     const { broker, clients, clock, hasQuorum, isInMinority, isRejected } = this.options
+    const links = this.confirmedLinks()
+    const isCutOff = links.state === 'cut-off'
+    clients.shed(links.state === 'slow' ? links.latencyMs : undefined)
     const waitedMs = broker.stalledMs
-    const isStalled = waitedMs >= stallMs || (waitedMs >= noQuorumStallMs && !hasQuorum())
+    // On full links, an append waits in two queues: to the sequencer, and from there to the replicas.
+    const isStalled =
+      isCutOff ||
+      waitedMs >= stallMs + 2 * links.latencyMs ||
+      (waitedMs >= noQuorumStallMs && !hasQuorum())
     if (!isStalled && !isRejected()) {
       this.stall = undefined
       if (!this.isBeingRemoved) this.enter('serving')
@@ -138,10 +151,19 @@ export class Availability {
     const now = clock.now()
     this.stall ??= { since: now, positions: new Map(), othersSince: undefined, isChecking: false }
     if (!this.stall.isChecking) void this.checkOthers(this.stall)
-    const isReplaced = isRejected() || this.isBeingRemoved || isConfirmed(this.stall, now)
+    const isReplaced =
+      isCutOff || isRejected() || this.isBeingRemoved || isConfirmed(this.stall, now)
     this.enter(isReplaced ? 'withdrawn' : 'stalled')
     if (this.state === 'withdrawn') clients.evict('this broker cannot reach the log')
     if (this.state === 'withdrawn' || isInMinority()) clients.suggest()
+  }
+
+  /** A node that starts or returns has incomplete links for a moment. */
+  private confirmedLinks(): OwnLinks {
+    const links = this.options.links()
+    const now = this.options.clock.now()
+    if (links.state === 'usable') this.linksUsableAt = now
+    return now - this.linksUsableAt >= confirmMs.min ? links : { ...links, state: 'usable' }
   }
 
   private async checkOthers(stall: Stall): Promise<void> {

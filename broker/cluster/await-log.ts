@@ -27,9 +27,9 @@ export async function awaitLog(cluster: Membership, clock: Clock): Promise<void>
     const known = await metaStore.known()
     const blocker = outage ?? findBlocker(cluster, known)
     if (blocker === undefined) {
+      const healthy = members().filter(({ penalty }) => penalty === undefined)
       const isComplete =
-        members().length >= Math.max(peers.all.size, known.members.length) ||
-        clock.now() >= deadline
+        healthy.length >= Math.max(peers.all.size, known.members.length) || clock.now() >= deadline
       if ((known.version > 0 && !isJoining) || isComplete) return
     } else if (reminder.isDue) logger.warn({ self: config.self }, blocker)
     if (isJoining && blocker !== undefined) deadline = clock.now() + firstStartWaitMs

@@ -2,15 +2,16 @@
 
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { BrokerAddress } from '../service/context.ts'
+import { shouldAvoid } from './links/own-links.ts'
 import type { NodePorts } from './node-ports.ts'
-import type { NodeDescription } from './roster.ts'
+import type { Roster } from './roster.ts'
 import type { PeerList } from './rpc/peer-list.ts'
 
 /** A machine that was unreachable this long before a stall has not caused it, and is probably switched off. */
 const partitionAgeMsMax = 15_000
 
 export class BrokerDirectory {
-  private readonly members: () => readonly NodeDescription[]
+  private readonly roster: Pick<Roster, 'members' | 'view'>
   private readonly peers: Pick<PeerList, 'all' | 'joining'>
   /** The last client URL of each broker of the cluster, up or not. */
   private readonly urls = new Map<NodeId, string>()
@@ -18,29 +19,29 @@ export class BrokerDirectory {
   private lostAt = new Map<NodeId, number>()
   private readonly ports: NodePorts
 
-  /** `members` returns this node first. */
   constructor(
-    members: () => readonly NodeDescription[],
+    roster: Pick<Roster, 'members' | 'view'>,
     peers: Pick<PeerList, 'all' | 'joining'>,
     ports: NodePorts,
   ) {
     this.ports = ports
-    this.members = members
+    this.roster = roster
     this.peers = peers
   }
 
   /** Call it when the members have changed. */
   update(): void {
-    for (const { node, url } of this.members()) if (url !== undefined) this.urls.set(node, url)
+    for (const { node, url } of this.roster.members())
+      if (url !== undefined) this.urls.set(node, url)
     for (const node of this.urls.keys()) if (!this.peers.all.has(node)) this.urls.delete(node)
-    const connected = new Set(this.members().map(({ node }) => node))
+    const connected = new Set(this.roster.members().map(({ node }) => node))
     const lost = [...this.urls.keys()].filter(node => !connected.has(node))
     this.lostAt = new Map(lost.map(node => [node, this.lostAt.get(node) ?? this.ports.clock.now()]))
   }
 
   /** The brokers that are up and accept clients. If there is none, this one, since an empty list means standalone. */
   live(): readonly BrokerAddress[] {
-    const members = this.members()
+    const members = this.roster.members()
     const live = members.flatMap(({ node, url }) => (url ? [{ nodeId: node, url }] : []))
     return live.length > 0 ? live : this.known().filter(({ nodeId }) => nodeId === members[0]?.node)
   }
@@ -50,11 +51,18 @@ export class BrokerDirectory {
     return this.isInMinority ? this.known() : this.live()
   }
 
-  /** Whether this node is connected to at most half of the cluster, itself included. */
+  /** Whether clients should avoid the node's broker, because its links are slow or incomplete. */
+  shouldAvoid(node = this.roster.view.self): boolean {
+    return shouldAvoid(this.roster, node)
+  }
+
+  /** Whether this node has links to at most half of the cluster, itself included. */
   get isInMinority(): boolean {
     const { all, joining } = this.peers
-    const connected = this.members().filter(({ node }) => !joining.has(node))
-    return 2 * connected.length <= all.size - joining.size
+    const linked = [...all.keys()].filter(
+      node => !joining.has(node) && this.roster.view.isLinked(node),
+    )
+    return 2 * linked.length <= all.size - joining.size
   }
 
   /** Whether a broker that is not connected may be serving clients. */

@@ -11,7 +11,7 @@ import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
 import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
-import type { LogletRegistry } from '../../loglets/registry.ts'
+import { type LogletRegistry, segmentIdOf } from '../../loglets/registry.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { BrokerCore } from '../core/api.ts'
@@ -32,6 +32,8 @@ import { Decommission } from './decommission/decommission.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
+import { judgeOwnLinks } from './links/own-links.ts'
+import { PreVote } from './links/pre-vote.ts'
 import { ChainNotifier } from './node/chain-notifier.ts'
 import { ClusterTopology } from './node/cluster-topology.ts'
 import {
@@ -43,6 +45,7 @@ import {
 } from './node/node-health.ts'
 import { NodeLevels } from './node/node-levels.ts'
 import { type MembershipOptions, NodeMembership } from './node/node-membership.ts'
+import { isServing } from './node-description.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs } from './node-replicas.ts'
 import { Replication } from './repair/replication.ts'
@@ -73,6 +76,7 @@ export class ClusterNode {
   readonly metaStore: ClusterMetaStore
   readonly provider: NativeLogletProvider
   readonly roster: Roster
+  readonly preVote: PreVote
   readonly membership: NodeMembership
   readonly levels: NodeLevels
   readonly chainNotifier: ChainNotifier
@@ -158,15 +162,12 @@ export class ClusterNode {
           .filter(node => !peers.joining.has(node) || members().some(each => each.node === node)),
       notifyChain: changed => this.chainNotifier.notify(changed),
     })
-    this.brokers = new BrokerDirectory(members, peers, options.ports)
     this.roster = new Roster({
       net,
       clock,
-      links: {
-        connected: () =>
-          new Map(net.peers().flatMap(p => (p.connected ? [[p.node, p.incarnation]] : []))),
-        onChange: listener => net.onPeer(listener),
-      },
+      quorum: () => peers.quorum,
+      fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
+      sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
@@ -196,6 +197,13 @@ export class ClusterNode {
         this.topology.update()
       },
     })
+    this.brokers = new BrokerDirectory(this.roster, peers, options.ports)
+    this.preVote = new PreVote({
+      self: config.self,
+      clock,
+      roster: this.roster,
+      stalledMs: () => this.announced?.broker.stalledMs ?? Number.POSITIVE_INFINITY,
+    })
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
     this.pendingImport =
       standaloneLog && new LogImport({ ...importer, standaloneLog, check: checkDirectory })
@@ -212,6 +220,9 @@ export class ClusterNode {
           .length,
       labelLevel: disasterRecoveryLevel,
       sealProblem: () => missingQuorum(membership),
+      isSequencerWorking: (id, node) =>
+        segmentIdOf(id) === membership.openSegment?.id &&
+        this.preVote.sequencerState(id, node) === 'working',
     })
     this.reconcilingMembers = membership.reconcile(clock, this.stopping.signal)
     this.checkpoints = new CheckpointExchange({
@@ -360,8 +371,8 @@ export class ClusterNode {
     const { brokers, membership, ports, roster } = this
     const { config, metaStore, peers, members, logger, log } = membership
     const serving = (): readonly NodeId[] =>
-      this.members().flatMap(({ node, url, availability }) =>
-        node === this.self || url === undefined || availability !== undefined ? [] : [node],
+      this.members().flatMap(member =>
+        member.node !== this.self && isServing(member) ? member.node : [],
       )
     this.announced = { url, broker, gateway }
     this.availability = new Availability({
@@ -369,6 +380,7 @@ export class ClusterNode {
       logger,
       broker,
       isInMinority: () => brokers.isInMinority,
+      links: () => judgeOwnLinks(roster, membership.openSegment),
       isRejected: () => membership.notMemberError !== undefined,
       positions: () => this.appliedPositions(serving()),
       hasQuorum: () => canWrite(membership),
@@ -402,6 +414,7 @@ export class ClusterNode {
 
   /** See {@link Availability.withdrawForShutdown}. */
   async withdraw(): Promise<void> {
+    this.roster.isStopping = true
     await this.availability?.withdrawForShutdown()
   }
 

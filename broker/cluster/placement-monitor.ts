@@ -4,7 +4,7 @@
 // replica is lost, corrupt or missing.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
-// placement would keep taking the log from each other. For the same reason, brokers in a partial partition are skipped.
+// placement would keep taking the log from each other. For the same reason, only the healthiest brokers count.
 // It never acts on a loss that the loglet tolerates while no better placement is available.
 
 import type { Segment } from '../../loglets/chain.ts'
@@ -15,6 +15,7 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { unhealthyNode } from './links/unhealthy-node.ts'
 import { lostLabel, type PlacementView, unevenRacks } from './placement-rules.ts'
 import type { NodeDescription } from './roster.ts'
 import {
@@ -117,6 +118,7 @@ function findProblem(
   const last = segments.at(-1)
   if (last === undefined) return undefined
   const reason =
+    unhealthyNode(options, last) ??
     missingServers(options, last) ??
     lostReplicas(options, last) ??
     changedWidth(options, last) ??

@@ -46,7 +46,7 @@ export function unlabeledNodes({ topologyOf }: PlacementView, segment: Segment):
 }
 
 /** The leaves of a new loglet; undefined if it cannot be placed now, or would have fewer replicas. */
-function findReplacement(
+export function findReplacement(
   { place }: PlacementView,
   segment: Segment,
 ): readonly NativePlacement[] | undefined {

@@ -1,136 +1,101 @@
-// This node's membership view: which nodes are connected, and how they describe themselves (architecture.md 4.3,
-// "members").
+// Exchanges heartbeats with the other nodes: their descriptions, and their reports for the view of the links
+// (architecture.md 4.3, "members").
 //
 // It is only a hint: a node that appears dead may be alive. It is used to place new loglets and to advertise brokers to
 // clients, where a mistake costs a retry.
 
-import { type NodeTopology, pickTopology } from '../../loglets/native/topology.ts'
-import {
-  type Message,
-  type MessageValue,
-  type Net,
-  type NodeId,
-  nodeIdPattern,
-} from '../../loglets/ports/net.ts'
-import type { Clock } from '../../loglets/ports/ports.ts'
-import type { LogDirStatus } from '../../wire/responses/log.ts'
+import { setMaxListeners } from 'node:events'
+import type { Message, MessageValue, NodeId } from '../../loglets/ports/net.ts'
+import { sleepUnless } from '../../wire/async/abortable.ts'
+import { nodeConditions } from '../../wire/responses/links.ts'
 import type { ClockReading, PeerClock, PeerClockSource } from '../engine/time/peer-clock.ts'
-import { parseLogDirs } from '../host/log-dir-status.ts'
-import { isPeerUrl } from './cluster-settings.ts'
-import { type Connectivity, PartialPartition } from './partial-partition.ts'
+import { LinkMonitor, type LinkMonitorOptions, type MonitoredNet } from './links/link-monitor.ts'
+import { type LinkReport, parseLinkReport } from './links/link-report.ts'
+import { LinkView } from './links/link-view.ts'
+import { type NodeDescription, parseDescription } from './node-description.ts'
+import type { PeerNetwork } from './node-ports.ts'
 import { PeerClocks } from './peer-clocks.ts'
+
+export type { NodeDescription }
 
 export const describeVerb = 'cluster.describe'
 
-/** Changes of `reaches` do not count as changes of the membership. */
-export interface NodeDescription extends Connectivity, NodeTopology {
-  readonly incarnation: string
-  /** The id of the data directory, as in the metastore. */
-  readonly directory?: string
-  /** The id of its log server's store; absent if it runs no log server. */
-  readonly store?: string
-  /** True while its log server accepts no entries, because its disk is full. */
-  readonly full?: boolean
-  /** True while its broker rejects producers, because the log's bucket is at its quota. */
-  readonly isBucketFull?: boolean
-  /** The ids of its replicas in log directories that are offline or lost. */
-  readonly lostReplicas?: readonly string[]
-  /** Ids of the loglets whose replica on its log server has a corrupt entry. */
-  readonly corruptReplicas?: readonly string[]
-  /** True while it has a standalone log to import into the cluster. */
-  readonly brings?: boolean
-  /** False when it runs no broker. */
-  readonly broker?: boolean
-  /** Where clients reach its broker; absent when it runs none, not yet, or has withdrawn. */
-  readonly url?: string
-  /** Absent while its broker serves; see availability.ts. */
-  readonly availability?: 'stalled' | 'withdrawn'
-  /** Identifies the admin token without revealing it; absent if each node has its own. */
-  readonly adminToken?: string
-  /** True if the node generated that token at its last start, because it had no token file. */
-  readonly madeToken?: boolean
-  readonly version: string
-  /** The highest feature level that it supports; absent up to release 0.2.0. */
-  readonly level?: number
-  /** The finalized feature level, as its data directory records it. */
-  readonly finalized?: number
-  /** How far its clock is ahead of the observer's, ms; absent while they agree. */
-  readonly clockAheadMs?: number
-  /** See `ClusterMember`. The observer sets it. */
-  readonly penalty?: number
-  /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
-  readonly logDirs?: readonly LogDirStatus[]
-  /** The nodes that it knows, with the URLs of their listeners. */
-  readonly peers?: Readonly<Record<NodeId, string>>
-}
-
-/** The roster's view of the peer connections. */
-export interface Links {
-  /** Connected nodes, with their incarnations. */
-  connected(): ReadonlyMap<NodeId, string | undefined>
-  onChange(listener: () => void): () => void
-}
-
-export interface RosterOptions {
-  readonly net: Net
-  readonly clock: Clock
-  readonly links: Links
+export interface RosterOptions extends LinkMonitorOptions {
+  readonly net: MonitoredNet & Pick<PeerNetwork, 'onConnectionChange'>
   readonly nodes: () => readonly NodeId[]
   readonly self: () => NodeDescription
+  /** See `LinkReport`. */
+  readonly sequencing: () => readonly string[]
   readonly clockReading?: () => ClockReading | undefined
   readonly onChange: () => void
 }
 
 const pollMs = 500
-/** Large clusters poll less often, so that a node sends at most ten requests per second. */
+/** Large clusters poll less often, so that a node sends at most ten heartbeats per second. */
 const pollMsPerNode = 100
-const describeTimeoutMs = 1000
+const broadcastTimeoutMs = 1000
+/** Nothing waits for a periodic heartbeat, so it can measure a slow link. */
+const heartbeatTimeoutMs = 5000
 /** Clocks that differ by less count as equal; larger differences are reported in steps of this size. */
 const clockStepMs = 5000
 
 export class Roster implements PeerClockSource {
+  readonly view: LinkView
+  /** See `LinkReport`. */
+  isStopping = false
   private readonly options: RosterOptions
   private readonly known = new Map<NodeId, NodeDescription>()
+  /** A report ends with its node's last connection, so that a node that returns acts on nothing outdated. */
+  private readonly reports = new Map<NodeId, LinkReport>()
+  private readonly monitor: LinkMonitor
   private readonly clocks: PeerClocks
-  private readonly partition = new PartialPartition()
+  /** The nodes with a heartbeat in flight, and whether another must follow it. */
+  private readonly sending = new Map<NodeId, boolean>()
   private readonly closing = new AbortController()
   private readonly unregisters: readonly (() => void)[]
   private readonly loop: Promise<void>
   private last = ''
 
   constructor(options: RosterOptions) {
+    const { clock, net } = options
+    // One listener per heartbeat.
+    setMaxListeners(0, this.closing.signal)
     this.options = options
-    this.clocks = new PeerClocks(options.clock)
+    this.view = new LinkView(net.self)
+    this.monitor = new LinkMonitor(options)
+    this.clocks = new PeerClocks(clock)
     this.unregisters = [
-      options.net.handle(describeVerb, async (from, request) => {
-        this.onDescription(from, request)
-        return {
-          ...messageOf(this.describeSelf()),
-          ...this.clocks.fields(options.clockReading?.()),
-        }
+      net.handle(describeVerb, async (from, request) => {
+        this.receive(from, request)
+        return { ...this.heartbeat(), ...this.clocks.fields(options.clockReading?.()) }
       }),
-      options.links.onChange(() => this.notifyIfChanged()),
+      net.onConnectionChange(() => this.onConnectionChange()),
+      this.monitor.close,
     ]
+    this.updateView()
     this.loop = this.poll()
   }
 
-  /** Every node that is up now, this one included. */
+  /** This node, and those that it can send requests to. */
   members(): readonly NodeDescription[] {
-    const connected = this.options.links.connected()
+    const reachable = this.reachable()
     const others = [...this.known.values()].filter(
-      ({ node, incarnation }) => connected.get(node) === incarnation,
+      ({ node, incarnation }) => reachable.get(node) === incarnation && this.reports.has(node),
     )
-    return [this.options.self(), ...others].map(member =>
-      this.partition.affects(member.node) ? { ...member, penalty: 1 } : member,
-    )
+    return [this.options.self(), ...others].map(member => {
+      const penalty = nodeConditions.indexOf(this.view.condition(member.node))
+      return penalty > 0 ? { ...member, penalty } : member
+    })
   }
 
   refreshClocks(): Promise<void> {
-    return this.broadcast([...this.options.links.connected().keys()])
+    return this.broadcast(
+      this.options.net.peers().flatMap(({ node, connected }) => (connected ? node : [])),
+    )
   }
 
   peerClocks(): readonly PeerClock[] {
-    return this.clocks.read(this.options.links.connected())
+    return this.clocks.read(this.reachable())
   }
 
   /** The last description of another node, up or not; undefined if it has sent none to this process. */
@@ -166,10 +131,11 @@ export class Roster implements PeerClockSource {
     })
   }
 
-  /** Exchanges descriptions with every other node now, without waiting for the next poll. */
+  /** Exchanges heartbeats with the other nodes now, without waiting for the next round. */
   async broadcast(nodes = this.options.nodes()): Promise<void> {
-    const request = messageOf(this.describeSelf())
-    await Promise.all(nodes.map(node => this.exchangeWith(node, request)))
+    const request = this.heartbeat()
+    this.updateView()
+    await Promise.all(nodes.map(node => this.exchangeWith(node, request, broadcastTimeoutMs)))
   }
 
   async close(): Promise<void> {
@@ -180,111 +146,145 @@ export class Roster implements PeerClockSource {
 
   private async poll(): Promise<void> {
     const { clock, nodes } = this.options
+    // `onChange` needs the parts of the node that are constructed after this one.
+    await Promise.resolve()
     while (!this.closing.signal.aborted) {
-      await this.broadcast()
-      this.partition.observe([this.describeSelf(), ...this.members().slice(1)], clock.now())
-      this.notifyIfChanged()
-      const delayMs = Math.max(pollMs, pollMsPerNode * nodes().length)
-      await clock.sleep(delayMs, this.closing.signal).catch(() => {})
+      this.monitor.runRound(this.reports)
+      this.refresh()
+      this.sendHeartbeats()
+      await sleepUnless(
+        clock,
+        Math.max(pollMs, pollMsPerNode * nodes().length),
+        this.closing.signal,
+      )
     }
   }
 
-  private describeSelf(): NodeDescription {
-    return { ...this.options.self(), reaches: this.members().map(({ node }) => node) }
+  private onConnectionChange(): void {
+    const connected = this.options.net.peers().filter(peer => peer.connected)
+    for (const node of this.reports.keys()) {
+      if (!connected.some(peer => peer.node === node)) this.reports.delete(node)
+    }
+    this.monitor.onConnectionChange()
+    this.refresh()
+    this.sendHeartbeats()
+  }
+
+  /** Each node has one heartbeat in flight, so a slow one neither delays the others nor accumulates a backlog. */
+  private sendHeartbeats(nodes = this.options.nodes()): void {
+    const request = this.heartbeat()
+    for (const node of nodes) {
+      const isBusy = this.sending.has(node)
+      this.sending.set(node, isBusy)
+      if (!isBusy) void this.sendHeartbeat(node, request)
+    }
+  }
+
+  private async sendHeartbeat(node: NodeId, request: Message): Promise<void> {
+    await this.exchangeWith(node, request, heartbeatTimeoutMs)
+    const isOutdated = this.sending.get(node) === true
+    this.sending.delete(node)
+    if (isOutdated && !this.closing.signal.aborted) this.sendHeartbeats([node])
+  }
+
+  private async exchangeWith(node: NodeId, request: Message, timeoutMs: number): Promise<void> {
+    const { net, clock } = this.options
+    if (node === net.self) return
+    const sentAt = clock.now()
+    let response: Message
+    try {
+      response = await net.call(node, describeVerb, request, {
+        timeoutMs,
+        signal: this.closing.signal,
+      })
+    } catch {
+      // The node is unreachable or stopping, which its connection shows.
+      return
+    }
+    const roundTripMs = clock.now() - sentAt
+    this.monitor.onHeartbeat(node, roundTripMs)
+    this.receive(node, response, roundTripMs)
   }
 
   /** A request contains the sender's description, unless the sender runs an older version. */
-  private onDescription(from: NodeId, request: Message): void {
-    const description = parseDescription(request)
+  private receive(from: NodeId, message: Message, roundTripMs = Number.POSITIVE_INFINITY): void {
+    const { clock, nodes } = this.options
+    const description = parseDescription(message)
     if (description?.node !== from) return
     const before = this.known.get(from)
-    const { clockAheadMs } = before ?? {}
-    const after = { ...description, ...(clockAheadMs === undefined ? {} : { clockAheadMs }) }
+    let clockAheadMs = before?.clockAheadMs ?? 0
+    // Only a prompt response tells the time.
+    if (roundTripMs <= broadcastTimeoutMs) {
+      this.clocks.record(description, message)
+      clockAheadMs = stepsAhead(message.time, clock.wall() - roundTripMs / 2)
+    }
+    const after = { ...description, ...(clockAheadMs !== 0 && { clockAheadMs }) }
+    const [lastReport, report] = [this.reports.get(from), parseLinkReport(message, nodes())]
     this.known.set(from, after)
-    if (before === undefined || fingerprint(before) !== fingerprint(after)) this.notifyIfChanged()
+    this.reports.set(from, report)
+    const isSame =
+      before && lastReport && fingerprint(before, lastReport) === fingerprint(after, report)
+    if (!isSame) this.refresh()
   }
 
-  private async exchangeWith(node: NodeId, request: Message): Promise<void> {
-    const { net, clock } = this.options
-    if (node === net.self) return
-    try {
-      const options = { timeoutMs: describeTimeoutMs, signal: this.closing.signal }
-      const sentAt = clock.wall()
-      const response = await net.call(node, describeVerb, request, options)
-      const description = parseDescription(response)
-      if (description?.node !== node) return
-      this.clocks.record(description, response)
-      const clockAheadMs = stepsAhead(response.time, (sentAt + clock.wall()) / 2)
-      this.known.set(node, { ...description, ...(clockAheadMs === 0 ? {} : { clockAheadMs }) })
-    } catch {
-      // The node is unreachable or stopping, which its connection shows.
+  private heartbeat(): Message {
+    const { peers, ...fields } = this.options.self()
+    // Releases before 0.18.0 read only `reaches`.
+    const reaches = [fields.node, ...this.reachable().keys()]
+    return { ...fields, peers: { ...peers }, reaches, network: this.ownReport() }
+  }
+
+  private ownReport(): LinkReport {
+    const { isStopping, monitor, options, view } = this
+    return {
+      links: monitor.links(),
+      bytesPerSecond: monitor.bytesPerSecond,
+      ...view.describeProbations(options.clock.now()),
+      sequencing: options.sequencing(),
+      ...(isStopping && { isStopping }),
     }
   }
 
-  private notifyIfChanged(): void {
-    const now = this.members().map(fingerprint).join()
+  /** The incarnations of the nodes that this one has an outgoing connection to. */
+  private reachable(): ReadonlyMap<NodeId, string | undefined> {
+    const peers = this.options.net.peers().filter(({ hasOutgoing }) => hasOutgoing)
+    return new Map(peers.map(({ node, incarnation }) => [node, incarnation]))
+  }
+
+  private updateView(): void {
+    const { clock, net, nodes, quorum } = this.options
+    const reports = new Map([[net.self, this.ownReport()], ...this.reports])
+    this.view.update({
+      nodes: [...new Set([net.self, ...nodes()])],
+      quorum: quorum(),
+      reports,
+      now: clock.now(),
+    })
+  }
+
+  private refresh(): void {
+    this.updateView()
+    const now = this.members()
+      .map(member => fingerprint(member))
+      .join()
     if (now === this.last) return
     this.last = now
     this.options.onChange()
   }
 }
 
-/** The fields whose changes count as changes of the membership. */
-function fingerprint(member: NodeDescription): string {
-  return JSON.stringify({ ...member, logDirs: undefined, reaches: undefined })
-}
-
-function messageOf({ peers, ...fields }: NodeDescription): Message {
-  return { ...fields, peers: { ...peers } }
+/** The fields whose changes take effect immediately. Measurements wait for the next round. */
+function fingerprint(member: NodeDescription, report?: LinkReport): string {
+  const links = report?.links.map(({ to, state }) => `${to} ${state}`)
+  const suspects = report?.suspects.map(({ node }) => node)
+  return JSON.stringify([
+    { ...member, logDirs: undefined },
+    report && { ...report, links, suspects, bytesPerSecond: 0 },
+  ])
 }
 
 /** How far a clock is ahead, in whole steps. Nodes that run older versions do not report their time. */
 function stepsAhead(theirs: MessageValue | undefined, ours: number): number {
   if (typeof theirs !== 'number') return 0
   return Math.trunc((theirs - ours) / clockStepMs) * clockStepMs
-}
-
-/** Undefined if the message is invalid. */
-function parseDescription(message: Message): NodeDescription | undefined {
-  const { node, incarnation, directory, store, full, brings, broker, url, version, peers } = message
-  const { adminToken, madeToken, level, finalized, lostReplicas, corruptReplicas } = message
-  if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
-  const rack = typeof message.rack === 'string' ? message.rack : ''
-  const labels = Array.isArray(message.labels) ? message.labels.map(String) : []
-  return {
-    ...pickTopology({ node, rack, labels }),
-    incarnation,
-    ...(typeof directory === 'string' ? { directory } : {}),
-    ...(typeof store === 'string' ? { store } : {}),
-    ...(full === true ? { full } : {}),
-    ...(message.isBucketFull === true ? { isBucketFull: true } : {}),
-    ...(Array.isArray(lostReplicas)
-      ? { lostReplicas: lostReplicas.filter(id => typeof id === 'string') }
-      : {}),
-    ...(Array.isArray(corruptReplicas) ? { corruptReplicas: corruptReplicas.map(String) } : {}),
-    ...(Array.isArray(message.reaches) ? { reaches: message.reaches.map(String) } : {}),
-    ...(brings === true ? { brings } : {}),
-    ...(typeof broker === 'boolean' ? { broker } : {}),
-    ...(typeof url === 'string' ? { url } : {}),
-    ...(message.availability === 'stalled' || message.availability === 'withdrawn'
-      ? { availability: message.availability }
-      : {}),
-    ...(typeof adminToken === 'string' ? { adminToken } : {}),
-    ...(madeToken === true ? { madeToken } : {}),
-    ...(typeof level === 'number' ? { level } : {}),
-    ...(typeof finalized === 'number' ? { finalized } : {}),
-    ...(Array.isArray(message.logDirs) ? { logDirs: parseLogDirs(message.logDirs) } : {}),
-    version: typeof version === 'string' ? version : 'unknown',
-    peers: parsePeers(peers),
-  }
-}
-
-function parsePeers(value: MessageValue | undefined): Readonly<Record<NodeId, string>> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return {}
-  return Object.fromEntries(
-    Object.entries(value).filter(
-      (pair): pair is [NodeId, string] =>
-        nodeIdPattern.test(pair[0]) && typeof pair[1] === 'string' && isPeerUrl(pair[1]),
-    ),
-  )
 }

@@ -17,6 +17,7 @@ import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
 import type { StateStore } from '../state/store/store.ts'
 import type { Progress } from './checkpoints/replay-cost.ts'
+import type { HealerOptions } from './healer.ts'
 import type { ReadOnlyMode } from './read-only.ts'
 import type { PeerClockSource } from './time/peer-clock.ts'
 
@@ -143,6 +144,8 @@ export interface BrokerOptions {
   readonly replayStart?: number
   /** Whether all connections to the node are closed. Shared logs only. */
   readonly isGone?: (node: string) => boolean
+  /** Asks the other nodes whether a segment that has failed a request should be replaced. */
+  readonly preVote?: HealerOptions['preVote']
   /** Present if another process can replace this one. */
   readonly fence?: {
     /** Aborted once this process is known to be fenced; the broker then fails with the reason. */

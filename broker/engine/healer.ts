@@ -1,10 +1,11 @@
 // Failover: when the last log segment is unavailable, the broker reconfigures the log onto live loglets
-// (architecture.md 4.2). As in Delos, any node that detects the failure may do this.
+// (architecture.md 4.2). As in Delos, any node that detects the failure may do this, but it asks its peers first.
 //
 // A broker makes one attempt at a time. Jitter staggers nodes that detect the failure together, so all but the first
 // find that the chain has already changed. Repeated attempts back off, so that two nodes with different views of the
 // network do not keep taking the log from each other.
 
+import { lastSegment, type Segment } from '../../loglets/chain.ts'
 import { LogletLostError, LogletUnavailableError } from '../../loglets/contract.ts'
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import { LogletStalledError } from '../../loglets/striped/striped-loglet.ts'
@@ -12,7 +13,17 @@ import { AppendError, type VirtualLog } from '../../loglets/virtual-log/virtual-
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 
+/**
+ * - `replace`: the segment has failed
+ * - `retry`: it works, and this node can reach it
+ * - `undecided`: this node cannot reach it, and the others may not have noticed the failure yet
+ * - `isolated`: this node's own links are at fault, so a failover is up to the others
+ */
+export type FailoverVerdict = 'replace' | 'retry' | 'undecided' | 'isolated'
+
 export interface HealerOptions {
+  /** Without it, a segment is replaced at its first failure. */
+  readonly preVote?: ((segment: Segment) => Promise<FailoverVerdict>) | undefined
   readonly log: VirtualLog
   readonly clock: Clock
   readonly random: Random
@@ -21,6 +32,9 @@ export interface HealerOptions {
 
 /** Maximum jitter before the first attempt, so that usually only one node reconfigures. */
 const jitterMs = 20
+/** The delay before the peers are asked again, or the failed request is retried. */
+const preVoteRetryMs = 100
+const preVotesMax = 15
 const backoff = { baseMs: 50, maxMs: 5000 }
 /** The backoff resets after this long without an attempt: the next failure is new, not a conflict between nodes. */
 const backoffResetMs = 2000
@@ -78,7 +92,7 @@ export class Healer {
       const waitMs = this.attempts === 0 ? 0 : backoffMs(backoff, this.attempts - 1)
       await clock.sleep((waitMs + jitterMs) * random.next(), this.stopping.signal)
       await log.refresh()
-      if (this.hasMoved(index)) return
+      if (!(await this.mayReplace(index, reason))) return
       this.lastAttemptAt = clock.now()
       this.attempts++
       const spec = log.chain.segments.at(-1)?.spec as string
@@ -92,6 +106,20 @@ export class Healer {
       onError(error as Error, index)
       await sleepUnless(clock, backoff.baseMs, this.stopping.signal)
     }
+  }
+
+  private async mayReplace(index: number, reason: string): Promise<boolean> {
+    const { clock, log, preVote } = this.options
+    for (let round = 0; round < preVotesMax && !this.hasMoved(index); round++) {
+      const verdict = (await preVote?.(lastSegment(log.chain))) ?? 'replace'
+      if (verdict === 'replace') return !this.hasMoved(index)
+      if (verdict === 'isolated') {
+        this.lastProblem = `repair this node's links to the others: it cannot use segment ${index} (${reason})`
+      }
+      await clock.sleep(preVoteRetryMs, this.stopping.signal)
+      if (verdict === 'retry') break
+    }
+    return false
   }
 
   private hasMoved(index: number): boolean {

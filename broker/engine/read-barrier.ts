@@ -18,7 +18,7 @@ export const tailTimeoutMs = 3000
 const unavailableRetryMs = 50
 
 interface BarrierHost {
-  readonly options: Pick<BrokerOptions, 'log' | 'clock' | 'random' | 'logger'>
+  readonly options: Pick<BrokerOptions, 'log' | 'clock' | 'random' | 'logger' | 'preVote'>
   readonly applier: Applier
   readonly machine: Pick<StateMachine, 'applied' | 'history'>
   readonly stopping: AbortController
@@ -39,12 +39,12 @@ export class ReadBarrier {
   private queuedSync: Promise<void> | undefined
 
   constructor(host: BarrierHost) {
-    const { log, clock, random } = host.options
+    const { log, clock, random, preVote } = host.options
     const onError = (error: Error, index: number): void => this.logUnavailable(index, error)
     this.host = host
     this.unavailableThrottle = new LogThrottle(clock)
     this.refreshThrottle = new LogThrottle(clock)
-    this.healer = new Healer({ log, clock, random, onError })
+    this.healer = new Healer({ log, clock, random, preVote, onError })
     this.tailTimeout = new TailTimeout({
       clock,
       timeoutMs: tailTimeoutMs,

@@ -4,6 +4,7 @@
 // are refused until `resume`. /health and /metrics keep working.
 
 import type { Clock } from '../../loglets/ports/ports.ts'
+import { backoffMs } from '../../wire/async/backoff.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { closeCode } from './connection.ts'
 import type { InFlightRequests } from './http/in-flight-requests.ts'
@@ -13,6 +14,7 @@ const pollMs = 10
 export const handoverMsMax = 3000
 /** Long polls and event streams end within this time. */
 const httpGraceMs = 250
+const reminderBackoff = { baseMs: 2000, maxMs: 300_000 }
 
 export class Handover {
   /** Why clients are refused; undefined while they are accepted. */
@@ -20,6 +22,10 @@ export class Handover {
   private readonly connections: ReadonlySet<ClientConnection>
   private readonly requests: InFlightRequests
   private readonly clock: Clock
+  /** While the broker is slow: when each client is asked to move next. */
+  private reminders:
+    | WeakMap<ClientConnection, { readonly count: number; readonly dueAt: number }>
+    | undefined
 
   /** `connections` is a live collection. */
   constructor(
@@ -49,12 +55,51 @@ export class Handover {
     }
   }
 
+  /**
+   * Asks the clients of a slow broker to move, and keeps serving those that stay. Call it repeatedly, with the latency
+   * to the other nodes, or without one while the broker is not slow.
+   */
+  shed(latencyMs: number | undefined): void {
+    if (latencyMs === undefined) {
+      this.reminders = undefined
+      return
+    }
+    const now = this.clock.now()
+    const open = [...this.connections].filter(({ isAuthenticated }) => isAuthenticated)
+    if (this.reminders === undefined) {
+      this.reminders = new WeakMap()
+      // After a disconnect, a Kafka client requests the metadata, in which this broker leads no partition.
+      const kafka = open.filter(connection => connection.describe().protocol === 'kafka')
+      void this.closeWhenIdle(kafka, 'this broker is slow')
+    }
+    for (const connection of open.filter(({ failsOver }) => failsOver)) {
+      const { count = 0, dueAt = now } = this.reminders.get(connection) ?? {}
+      if (now < dueAt) continue
+      // The first delay lets a command finish on the broker that it was sent to. A client that is as far from the
+      // other brokers as this one would gain nothing, so they must respond to it in half the time.
+      if (count > 0) connection.push({ op: 'unavailable', timeoutMs: Math.ceil(latencyMs / 2) })
+      this.reminders.set(connection, {
+        count: count + 1,
+        dueAt: now + backoffMs(reminderBackoff, count),
+      })
+    }
+  }
+
   /** Closes each connection once its requests have completed. */
   async drain(reason: string): Promise<void> {
+    const httpDrained = this.refuse(reason, handoverMsMax)
+    await this.closeWhenIdle([...this.connections], reason)
+    await httpDrained
+  }
+
+  resume(): void {
+    this.reason = undefined
+    this.requests.resume()
+  }
+
+  private async closeWhenIdle(open: readonly ClientConnection[], reason: string): Promise<void> {
     const { clock } = this
     const deadline = clock.now() + handoverMsMax
-    const httpDrained = this.refuse(reason, handoverMsMax)
-    const open = [...this.connections]
     for (const connection of open) connection.goAway()
     while (open.some(({ closed }) => !closed)) {
       await clock.sleep(pollMs)
@@ -64,12 +109,6 @@ export class Handover {
       }
       if (isLate) break
     }
-    await httpDrained
-  }
-
-  resume(): void {
-    this.reason = undefined
-    this.requests.resume()
   }
 
   private refuse(reason: string, graceMs: number): Promise<void> {

@@ -72,9 +72,15 @@ export class ClusterMetadata {
     return this.leaders(up, name)(0)
   }
 
-  /** The leader of each partition of a topic. */
-  leaders(up: readonly BrokerNode[], topic: string): (partition: number) => BrokerNode {
-    const all = [...this.nodeIds().values()].sort((a, b) => a - b)
+  /** The leader of each partition of a topic. A broker with bad links leads none, unless there is no other. */
+  leaders(live: readonly BrokerNode[], topic: string): (partition: number) => BrokerNode {
+    const nodeIds = this.nodeIds()
+    const impaired = [...nodeIds].flatMap(([node, id]) =>
+      this.context.cluster?.brokers.shouldAvoid(node) ? id : [],
+    )
+    const usable = live.filter(({ nodeId }) => !impaired.includes(nodeId))
+    const up = usable.length > 0 ? usable : live
+    const all = [...nodeIds.values()].sort((a, b) => a - b)
     const byNodeId = new Map(up.map(node => [node.nodeId, node]))
     const first = createHash('sha1').update(topic).digest().readUInt32BE()
     return partition => {

@@ -187,6 +187,13 @@ export class GatewayStats {
     this.meter.fetchRecords += records
   }
 
+  /** The bytes that were sent to the readers of the current topics. */
+  get fetchedBytes(): number {
+    let bytes = 0
+    for (const { fetchBytes } of this.traffic.values()) bytes += fetchBytes
+    return bytes
+  }
+
   /** A topic's traffic counters. Topics beyond the cap share `_other`, and all managed topics share `/`. */
   topic(topic: string): TopicTraffic {
     const name = isManagedTopicName(topic) ? allManaged : topic

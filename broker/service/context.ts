@@ -71,7 +71,11 @@ export interface ClusterChanges {
   }
   /** The log position that each other broker has applied, by node; undefined if it does not respond. */
   appliedPositions(): Promise<ReadonlyMap<string, number | undefined>>
-  readonly brokers: { forFailover(): readonly BrokerAddress[] }
+  readonly brokers: {
+    forFailover(): readonly BrokerAddress[]
+    /** Whether clients should avoid the node's broker, by default this one, because of its links. */
+    shouldAvoid(node?: string): boolean
+  }
   /** False only while this broker is stalled, and has found that the others are too. */
   readonly mayOthersWrite: boolean
   /** RPC between the nodes. */

@@ -307,7 +307,7 @@ export function clusterOptionsOf(
   cluster: ClusterNode,
 ): Pick<
   BrokerOptions,
-  'checkpoints' | 'replayStart' | 'members' | 'clockSource' | 'isGone' | 'fence'
+  'checkpoints' | 'replayStart' | 'members' | 'clockSource' | 'isGone' | 'preVote' | 'fence'
 > {
   const { checkpoints, fence, replayStart } = cluster
   return {
@@ -316,6 +316,7 @@ export function clusterOptionsOf(
     members: () => cluster.levels.others(),
     clockSource: cluster.roster,
     isGone: node => cluster.membership.isGone(node),
+    preVote: segment => cluster.preVote.decide(segment),
     ...(fence && { fence }),
   }
 }
@@ -340,13 +341,15 @@ function sequencingIn(cluster: ClusterNode): Sequencing {
     net: cluster.net,
     self: cluster.self,
     incarnation: self?.incarnation ?? '',
-    // A stalled broker may have lost its access to the backend.
+    // A stalled broker may have lost its access to the backend, and an impaired one would delay the others.
     members: () =>
       cluster
         .members()
         .filter(
           ({ node, broker, availability }) =>
-            broker && (availability === undefined || node === cluster.self),
+            broker &&
+            ((availability === undefined && !cluster.brokers.shouldAvoid(node)) ||
+              node === cluster.self),
         ),
   }
 }

@@ -295,7 +295,7 @@ export class Connection {
       link = await this.#openLink(url, {
         timeoutMs,
         previous: this.#lastChannel,
-        onUnavailable: unavailable => void this.#failOver(unavailable),
+        onUnavailable: (unavailable, withinMs) => void this.#failOver(unavailable, withinMs),
         onGoaway: draining => this.#scheduleClose(draining),
         onThrottle: (throttleMs, isPaused) => this.#throttled(url, throttleMs, isPaused),
         onBrokers: brokers => {
@@ -380,9 +380,9 @@ export class Connection {
     return link
   }
 
-  /** Leaves a broker that cannot write, if another one can. */
-  async #failOver(link: Link): Promise<void> {
-    const url = await this.#search.find()
+  /** Leaves a broker that cannot write or is slow, if there is a better one. */
+  async #failOver(link: Link, withinMs?: number): Promise<void> {
+    const url = await this.#search.find(withinMs)
     if (url === undefined || this.#link !== link) return
     this.#preferredUrl = url
     link.channel.abandon('the broker cannot reach the log')

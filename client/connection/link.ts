@@ -48,8 +48,8 @@ export interface LinkOptions {
   readonly previous?: RequestChannel | undefined
   /** Called once when the broker announces that it is shutting down. */
   readonly onGoaway?: (link: Link) => void
-  /** Called repeatedly while the broker cannot write, and another one may. */
-  readonly onUnavailable?: (link: Link) => void
+  /** Called repeatedly while the broker cannot write or is slow. A slow one says how fast another must respond. */
+  readonly onUnavailable?: (link: Link, timeoutMs?: number) => void
   /** Called when a quota is exceeded; see {@link RequestChannelOptions}. */
   readonly onThrottle?: (throttleMs: number, isPaused: boolean) => void
   /** Called when the broker advertises a new list of brokers. */
@@ -255,7 +255,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       link.brokers = urls
       o.onBrokers?.(urls)
     }
-    pushes.onUnavailable = () => o.onUnavailable?.(link)
+    pushes.onUnavailable = timeoutMs => o.onUnavailable?.(link, timeoutMs)
     pushes.onGoaway = () => {
       if (link.draining) return
       link.draining = true
@@ -271,7 +271,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
 /** Routes pushes to the sinks of their subscriptions. */
 class PushRouter {
   onGoaway: () => void = () => {}
-  onUnavailable: () => void = () => {}
+  onUnavailable: (timeoutMs?: number) => void = () => {}
   onBrokers: (urls: readonly string[]) => void = () => {}
   /** Number of pending `subscribe` requests. A push without a sink may belong to one of them. */
   #expecting = 0
@@ -292,7 +292,7 @@ class PushRouter {
       return
     }
     if (frame['op'] === 'unavailable') {
-      this.onUnavailable()
+      this.onUnavailable(frame['timeoutMs'] as number | undefined)
       return
     }
     if (frame['op'] === 'brokers') {

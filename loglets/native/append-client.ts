@@ -17,7 +17,7 @@ import {
 import { NetError, RemoteError, type Stream } from '../ports/net.ts'
 import { type CancelTimer, runAfter } from '../ports/timers.ts'
 import { countField, NativeError, verbs } from './messages.ts'
-import type { LogletContext } from './quorum.ts'
+import { type LogletContext, stallTimeoutMs } from './quorum.ts'
 import { type SentEntries, SentEntryTracker } from './sent-entries.ts'
 import type { Sequencer } from './sequencer.ts'
 import { decodeAppendError } from './sequencers.ts'
@@ -181,9 +181,11 @@ export class AppendClient {
   }
 
   private get timeoutMs(): number {
-    const { placement, timeouts } = this.options.context
-    const quorumMs = timeouts.forQuorum(placement.servers, appendTimeoutMs)
-    return timeouts.forNode(placement.sequencer.node, quorumMs)
+    const { context } = this.options
+    return context.timeouts.forNode(
+      context.placement.sequencer.node,
+      stallTimeoutMs(context, appendTimeoutMs),
+    )
   }
 
   /**

@@ -15,7 +15,7 @@ import { backoffMs } from '../../wire/async/backoff.ts'
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { majority } from '../majority.ts'
 import { parseState, type ReplicaState, verbs } from './messages.ts'
-import { callQuorum, type LogletContext, type ServerResponse } from './quorum.ts'
+import { callQuorum, type LogletContext, type ServerResponse, stallTimeoutMs } from './quorum.ts'
 import { seal } from './seal.ts'
 import { sealedEnd } from './sealed-end.ts'
 
@@ -52,10 +52,7 @@ export async function findTail(
     target ??= Math.max(...responses.map(response => response.value.tail))
     if (isCommitted(context, responses, target)) return { tail: position(target), sealed: false }
     if (hasMoved(seen, responses)) movedAt = clock.now()
-    else if (
-      clock.now() - movedAt >
-      context.timeouts.forQuorum(context.placement.servers, stalledMs)
-    )
+    else if (clock.now() - movedAt > stallTimeoutMs(context, stalledMs))
       throw new LogletUnavailableError(
         `the log servers of loglet ${context.id} end at different positions up to ${target} and make no progress: ` +
           `its sequencer appears to be down`,

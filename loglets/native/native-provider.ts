@@ -66,6 +66,8 @@ export interface NativeProviderOptions {
   readonly serversTotal: (label: string | undefined) => number
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
+  /** See `LogletContext`. */
+  readonly isSequencerWorking?: (id: string, node: NodeId) => boolean
   /** The feature level from which all nodes accept `on=LABEL`. */
   readonly labelLevel?: number
 }
@@ -215,6 +217,8 @@ export class NativeLogletProvider implements LogletProvider {
       timeouts: sequencers.timeouts,
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       localServer: sequencers.localServer,
+      isSequencerWorking: () =>
+        this.options.isSequencerWorking?.(id, placement.sequencer.node) === true,
       client: `${net.self}.${random.hex(6)}`,
       acksEarly: syncIntervalOf(params) !== undefined,
     })

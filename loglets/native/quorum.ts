@@ -23,6 +23,8 @@ export interface LogletContext {
   readonly knownTail: () => number
   /** The replica in this process, if there is one and it is open. */
   readonly localReplica?: () => Replica | undefined
+  /** Whether the sequencer is reachable, and reports that it can commit. A delay is then a queue, and not a failure. */
+  readonly isSequencerWorking?: () => boolean
   /** Aborted when the loglet is closed. */
   readonly closing: AbortSignal
   /** When this client first found that the end of the loglet cannot be determined; see sealed-end.ts. */
@@ -41,6 +43,16 @@ export interface QuorumOptions {
   readonly minResponses?: number
   /** How long to wait for the remaining servers once enough have responded, ms. */
   readonly graceMs?: number
+}
+
+const workingStallMs = 20_000
+
+/** How long the loglet may commit nothing before a client gives up. A retry would only lengthen a queue. */
+export function stallTimeoutMs(
+  { isSequencerWorking, placement, timeouts }: LogletContext,
+  baseMs: number,
+): number {
+  return timeouts.forQuorum(placement.servers, isSequencerWorking?.() ? workingStallMs : baseMs)
 }
 
 /** A request to one server that no other can serve instead, so its timeout grows while the server is slow. */

@@ -84,6 +84,14 @@ export class Sequencer implements StreamSource {
     return this.committed
   }
 
+  /** False once it has ended, and while too many servers have failed their last attempt. */
+  get isWorking(): boolean {
+    return (
+      this.ended === undefined &&
+      this.streams.filter(stream => !stream.isFailing).length >= this.quorum
+    )
+  }
+
   /**
    * See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends.
    */

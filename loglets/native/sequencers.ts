@@ -133,6 +133,13 @@ export class Sequencers {
     return this.running.get(id)?.sequencer
   }
 
+  /** The loglets whose sequencers can commit, from the segment `firstIndex` on. */
+  working(firstIndex: number): readonly string[] {
+    return [...this.running].flatMap(([id, { sequencer }]) =>
+      sequencer.isWorking && segmentIndexOf(id) >= firstIndex ? id : [],
+    )
+  }
+
   /** Stops a sequencer permanently. */
   stop(id: string): void {
     this.running.get(id)?.sequencer.close()

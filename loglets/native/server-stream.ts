@@ -147,6 +147,11 @@ export class ServerStream implements LinkListener {
     else void this.retry(code === nativeErrors.unknownLoglet)
   }
 
+  /** Whether the server has acked nothing since its last failure. */
+  get isFailing(): boolean {
+    return this.isPaused || this.retries > 0
+  }
+
   /** Whether `pump` would send a message. */
   get canSend(): boolean {
     const { source, inFlight, sentKnownTail } = this

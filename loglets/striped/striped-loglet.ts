@@ -330,8 +330,14 @@ export class StripedLoglet implements Loglet {
   private onAppendFailed(stripe: number, error: unknown, caller: Caller | undefined): void {
     this.tails.onFailed(stripe, error instanceof LogletError && error.outcome === 'refused')
     caller?.reject(asError(error))
+    // Nobody waits for a filler, so the appends behind its hole report that the stripe is unavailable.
+    const isUnfillable = caller === undefined && error instanceof LogletUnavailableError
     if (error instanceof LogletSealedError) this.sealInBackground()
-    else if (error instanceof LogletFailedError || error instanceof LogletClosedError)
+    else if (
+      isUnfillable ||
+      error instanceof LogletFailedError ||
+      error instanceof LogletClosedError
+    )
       this.pending.rejectAll(blockedError(error))
   }
 

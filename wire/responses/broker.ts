@@ -113,6 +113,8 @@ export interface BrokerHealth {
   readonly readOnly?: true
   /** Set if the status is `unavailable` only because the log is full: the broker still serves consumers. */
   readonly ready?: true
+  /** Set if the broker's links to the other nodes are slow or incomplete, so that clients should not move to it. */
+  readonly impaired?: true
   /** Set if the broker runs SQL. */
   readonly sql?: true
   /** This client's principal, and its permissions on the cluster. Absent without authentication, and before 0.7.0. */

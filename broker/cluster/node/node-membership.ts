@@ -1,6 +1,7 @@
 // A node's view of its cluster's membership, and the operator's changes to it. The members are fixed peers, or brokers
 // that discover each other in a bucket. A running node switches to discovery when its cluster moves to a bucket.
 
+import type { Segment } from '../../../loglets/chain.ts'
 import { backendOf, leafSpecOf } from '../../../loglets/durability.ts'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
 import type { ClusterMetaStore } from '../../../loglets/metastore/cluster-metastore.ts'
@@ -141,6 +142,10 @@ export class NodeMembership implements Membership {
     }
     const signal = AbortSignal.any([stopping, this.leavingFixedPeers.signal])
     return reconcileMembers(this, clock, onMembership, signal)
+  }
+
+  get openSegment(): Segment | undefined {
+    return this.log?.chain.segments.at(-1)
   }
 
   /** The bucket that the cluster has moved to since this node was started with fixed peers. */

@@ -189,6 +189,7 @@ export const health: OpHandler<'health'> = (context, _, { access, principal }) =
   return {
     ...found,
     ...(found.status === 'unavailable' && context.broker.isReady && { ready: true }),
+    ...(context.cluster?.brokers.shouldAvoid() && { impaired: true }),
     authentication: context.authenticator.required ? 'required' : 'none',
     ...(context.broker.isReadOnly && { readOnly: true }),
     ...context.applications.capabilities,

@@ -1,8 +1,12 @@
 // A node's membership view, as learned from the other nodes.
 
 import { expect, it } from 'vitest'
-import { type NodeDescription, Roster } from '../../../../broker/cluster/roster.ts'
-import type { Handler, Net } from '../../../../loglets/ports/net.ts'
+import {
+  type NodeDescription,
+  Roster,
+  type RosterOptions,
+} from '../../../../broker/cluster/roster.ts'
+import type { Handler } from '../../../../loglets/ports/net.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 
 it('a node that announces its client URL is known by it immediately', async () => {
@@ -20,11 +24,15 @@ it('a node that announces its client URL is known by it immediately', async () =
       return () => {}
     },
     call: () => Promise.reject(new Error('no response')),
-  } as unknown as Net
+    peers: () => [{ node: 'n2', incarnation: 'n2-1', hasOutgoing: true, hasIncoming: true }],
+    onConnectionChange: () => () => {},
+  } as unknown as RosterOptions['net']
   const roster = new Roster({
     net,
     clock: nodeClock,
-    links: { connected: () => new Map([['n2', 'n2-1']]), onChange: () => () => {} },
+    quorum: () => 2,
+    fetchedBytes: () => 0,
+    sequencing: () => [],
     nodes: () => ['n1', 'n2'],
     self: () => describe('n1'),
     onChange: () => {},

@@ -1,0 +1,195 @@
+// Measures this node's links, and decides which of them are slow (docs/design/network.md).
+//
+// Latency alone cannot decide that. The busiest node has the longest queues, and moving its work only moves them. So:
+//
+//   1 A ping waits behind data, and the delays of both event loops are subtracted. A busy CPU is not a slow link.
+//   2 A link is delayed if it is much slower than the reference: the slowest link that this node needs for a quorum.
+//     If all links are slow, none is delayed.
+//   3 A delayed link is slow if the reference link could carry the other node's traffic in much less time. A probe
+//     measures that. A full link that is as good as the others is not slow.
+
+import { type Message, NetError, type NodeId, RemoteError } from '../../../loglets/ports/net.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
+import type { LinkStatus } from '../../../wire/responses/links.ts'
+import type { PeerNetwork } from '../node-ports.ts'
+import type { PeerStatus } from '../rpc/peer-net.ts'
+import { LinkMeter, type Ping, samplesMax } from './link-meter.ts'
+import type { LinkReport } from './link-report.ts'
+
+export type MonitoredNet = Pick<
+  PeerNetwork,
+  'self' | 'call' | 'handle' | 'peers' | 'eventLoopDelayMs'
+>
+
+export interface LinkMonitorOptions {
+  readonly net: MonitoredNet
+  readonly clock: Clock
+  /** The size of a majority of the cluster. */
+  readonly quorum: () => number
+  /** The total of the bytes that this node has sent to consumers. They share its link with the peers. */
+  readonly fetchedBytes: () => number
+}
+
+interface MeasuredLink {
+  readonly node: NodeId
+  readonly meter: LinkMeter
+  /** The higher of the two nodes' measurements, since each direction has its own queue. */
+  readonly latencyMs: number
+  /** The other node's traffic. */
+  readonly bytesPerSecond: number
+}
+
+export const pingVerb = 'cluster.ping'
+const pingTimeoutMs = 5000
+/** A link is much slower than another if it takes this many times as long, plus the margin. */
+const slowFactor = 3
+const slowMarginMs = 80
+/** A request can wait for two iterations of each event loop: one to be read, and one to be written. */
+const iterationsPerNode = 2
+/** A probe has the size of the other node's traffic in this period. */
+const burstMs = 500
+/** A node with more traffic than a probe can have is only slow if the reference node has much more. */
+const probeBytesMax = 8 << 20
+/** A larger probe follows a small one, so that a full link is spared most of it. */
+const smallProbeBytesMax = 128 << 10
+/** Traffic is remembered for longer than the pings that it has delayed. */
+const ratesMax = samplesMax + 4
+
+export class LinkMonitor {
+  readonly close: () => void
+  private readonly options: LinkMonitorOptions
+  private readonly meters = new Map<NodeId, LinkMeter>()
+  private totals:
+    | { readonly at: number; readonly sent: number; readonly received: number }
+    | undefined
+  private rates: readonly number[] = []
+  private isChecking = false
+
+  constructor(options: LinkMonitorOptions) {
+    const { net } = options
+    this.options = options
+    this.close = net.handle(pingVerb, async () => ({ delayMs: Math.round(net.eventLoopDelayMs()) }))
+  }
+
+  /** See `LinkReport`. */
+  get bytesPerSecond(): number {
+    return Math.round(Math.max(0, ...this.rates))
+  }
+
+  links(): readonly LinkStatus[] {
+    const { clock, net } = this.options
+    return net.peers().map(peer => this.meterOf(peer.node).describe(peer, clock.now()))
+  }
+
+  onConnectionChange(): void {
+    const peers = this.options.net.peers()
+    for (const peer of peers) this.meterOf(peer.node).onConnections(peer)
+    for (const node of this.meters.keys()) {
+      if (!peers.some(peer => peer.node === node)) this.meters.delete(node)
+    }
+  }
+
+  onHeartbeat(node: NodeId, roundTripMs: number): void {
+    this.meters.get(node)?.onHeartbeat(roundTripMs)
+  }
+
+  /** Compares the links, and sends the next pings. Call it with each round of heartbeats. */
+  runRound(reports: ReadonlyMap<NodeId, LinkReport>): void {
+    const { clock, net, quorum } = this.options
+    const peers = net.peers()
+    this.measureTraffic(peers)
+    const links = peers
+      .flatMap(({ node }) => this.measureLink(node, reports.get(node)) ?? [])
+      .sort((a, b) => a.latencyMs - b.latencyMs)
+    const reference = links[quorum() - 2]
+    const limitMs = slowFactor * (reference?.latencyMs ?? Number.POSITIVE_INFINITY) + slowMarginMs
+    for (const { node, hasOutgoing } of peers) {
+      const link = links.find(each => each.node === node)
+      const isDue = this.meterOf(node).onRound(
+        link !== undefined && link.latencyMs > limitMs,
+        clock.now(),
+      )
+      if (isDue && link && reference && !this.isChecking) void this.check(link, reference)
+      if (hasOutgoing && reports.get(node)?.isLegacy === false) void this.ping(node)
+    }
+  }
+
+  private meterOf(node: NodeId): LinkMeter {
+    return getOrInsert(this.meters, node, () => new LinkMeter())
+  }
+
+  private measureTraffic(peers: readonly PeerStatus[]): void {
+    const at = this.options.clock.now()
+    const sent = peers.reduce((sum, { sentBytes }) => sum + sentBytes, this.options.fetchedBytes())
+    const received = peers.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
+    const last = this.totals
+    this.totals = { at, sent, received }
+    if (last === undefined) return
+    const bytes = Math.max(sent - last.sent, received - last.received)
+    this.rates = [...this.rates, (1000 * bytes) / Math.max(1, at - last.at)].slice(-ratesMax)
+  }
+
+  private measureLink(node: NodeId, report: LinkReport | undefined): MeasuredLink | undefined {
+    const { clock, net } = this.options
+    const meter = this.meterOf(node)
+    const ownMs = meter.latencyMs(clock.now())
+    if (ownMs === undefined || report === undefined) return undefined
+    const { latencyMs = 0 } = report.links.find(({ to }) => to === net.self) ?? {}
+    return {
+      node,
+      meter,
+      latencyMs: Math.max(ownMs, latencyMs),
+      bytesPerSecond: report.bytesPerSecond,
+    }
+  }
+
+  private async ping(node: NodeId): Promise<void> {
+    const { clock, net } = this.options
+    const ping: Ping = { sentAt: clock.now() }
+    this.meterOf(node).onPing(ping)
+    const { delayMs } = (await this.send(node, {})) ?? {}
+    if (typeof delayMs !== 'number') return
+    const busyMs = iterationsPerNode * (delayMs + net.eventLoopDelayMs())
+    ping.latencyMs = Math.max(0, clock.now() - ping.sentAt - busyMs)
+  }
+
+  private async check(link: MeasuredLink, reference: MeasuredLink): Promise<void> {
+    const bytes = (link.bytesPerSecond * burstMs) / 1000
+    const withinMs = Math.min(link.latencyMs, burstMs) / slowFactor
+    this.isChecking = true
+    const isSlow = await this.canCarry(reference, bytes, withinMs)
+    this.isChecking = false
+    link.meter.onChecked(isSlow, this.options.clock.now())
+  }
+
+  /** Whether the link transfers the bytes in this time, not counting its round trip. */
+  private async canCarry(link: MeasuredLink, bytes: number, withinMs: number): Promise<boolean> {
+    if (link.latencyMs > withinMs + (link.meter.roundTripMs ?? 0)) return false
+    if (bytes > probeBytesMax) return (link.bytesPerSecond * withinMs) / 1000 >= bytes
+    if (bytes > smallProbeBytesMax && !(await this.probe(link, bytes / 8, withinMs / 4)))
+      return false
+    return this.probe(link, bytes, withinMs)
+  }
+
+  private async probe(
+    { node, meter }: MeasuredLink,
+    bytes: number,
+    withinMs: number,
+  ): Promise<boolean> {
+    const { clock } = this.options
+    const deadline = clock.now() + withinMs + (meter.roundTripMs ?? 0)
+    const response = await this.send(node, { padding: new Uint8Array(Math.ceil(bytes)) })
+    return response !== undefined && clock.now() <= deadline
+  }
+
+  /** Undefined if the node does not respond, or is stopping. */
+  private async send(node: NodeId, request: Message): Promise<Message | undefined> {
+    try {
+      return await this.options.net.call(node, pingVerb, request, { timeoutMs: pingTimeoutMs })
+    } catch (error) {
+      if (error instanceof NetError || error instanceof RemoteError) return undefined
+      throw error
+    }
+  }
+}

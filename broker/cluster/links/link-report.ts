@@ -1,0 +1,85 @@
+// What a node tells the others about its links in each heartbeat: its row of the cluster's link matrix.
+
+import type { Message, MessageValue, NodeId } from '../../../loglets/ports/net.ts'
+import { type LinkState, type LinkStatus, linkStates } from '../../../wire/responses/links.ts'
+
+export type Suspicion = {
+  readonly node: NodeId
+  /** Its recent failures. */
+  readonly failures: number
+  /** How much longer it must stay healthy. */
+  readonly remainingMs: number
+}
+
+export type LinkReport = {
+  readonly links: readonly LinkStatus[]
+  /** The node's recent peak of traffic, in its busier direction. */
+  readonly bytesPerSecond: number
+  /** See probation.ts for these two. */
+  readonly suspects: readonly Suspicion[]
+  readonly returning: readonly NodeId[]
+  /** The loglets whose sequencers run on the node and can commit. */
+  readonly sequencing: readonly string[]
+  /** Set if the node is shutting down, which is not a failure. */
+  readonly isStopping?: boolean
+  /** Set for a release before 0.18.0, which reports only the nodes that it has a connection with. */
+  readonly isLegacy?: boolean
+}
+
+export function isTwoWay(state: LinkState | undefined): boolean {
+  return state === 'up' || state === 'slow'
+}
+
+/** Reads the report in a heartbeat. Releases up to 0.4.0 send none, and are assumed to reach all `nodes`. */
+export function parseLinkReport(heartbeat: Message, nodes: readonly NodeId[]): LinkReport {
+  const { network, reaches = nodes } = heartbeat
+  const { links, bytesPerSecond, suspects, returning, sequencing, isStopping } = asMap(network)
+  const isLegacy = network === undefined
+  return {
+    links: isLegacy
+      ? strings(reaches).map(to => ({ to, state: 'up' }))
+      : asList(links).flatMap(parseLink),
+    bytesPerSecond: typeof bytesPerSecond === 'number' ? bytesPerSecond : 0,
+    suspects: asList(suspects).flatMap(parseSuspicion),
+    returning: strings(returning),
+    sequencing: strings(sequencing),
+    isStopping: isStopping === true,
+    isLegacy,
+  }
+}
+
+function parseLink(value: MessageValue): readonly LinkStatus[] {
+  const { to, state: name, roundTripMs, bestRoundTripMs, latencyMs, failures, error } = asMap(value)
+  const state = linkStates.find(each => each === name)
+  if (typeof to !== 'string' || state === undefined) return []
+  return [
+    {
+      to,
+      state,
+      ...(typeof roundTripMs === 'number' && { roundTripMs }),
+      ...(typeof bestRoundTripMs === 'number' && { bestRoundTripMs }),
+      ...(typeof latencyMs === 'number' && { latencyMs }),
+      ...(typeof failures === 'number' && { failures }),
+      ...(typeof error === 'string' && { error }),
+    },
+  ]
+}
+
+function parseSuspicion(value: MessageValue): readonly Suspicion[] {
+  const { node, failures, remainingMs } = asMap(value)
+  const isValid =
+    typeof node === 'string' && typeof failures === 'number' && typeof remainingMs === 'number'
+  return isValid ? [{ node, failures, remainingMs }] : []
+}
+
+function asMap(value: MessageValue | undefined): Message {
+  return typeof value === 'object' && value !== null ? (value as Message) : {}
+}
+
+function asList(value: MessageValue | undefined): readonly MessageValue[] {
+  return Array.isArray(value) ? (value as readonly MessageValue[]) : []
+}
+
+function strings(value: MessageValue | undefined): readonly string[] {
+  return asList(value).filter(each => typeof each === 'string')
+}

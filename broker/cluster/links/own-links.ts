@@ -1,0 +1,35 @@
+// What the link view means for the clients of this node's broker.
+
+import type { Segment } from '../../../loglets/chain.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
+import { isServing, type NodeDescription } from '../node-description.ts'
+import { nativeLeaves } from '../repair/leaves.ts'
+import type { Roster } from '../roster.ts'
+import { isImpaired } from './link-view.ts'
+
+export interface OwnLinks {
+  /** `cut-off`: it lacks a link to a sequencer, so its readers would miss new records even if it can still append. */
+  readonly state: 'usable' | 'slow' | 'cut-off'
+  /** How long its requests to other nodes take. */
+  readonly latencyMs: number
+}
+
+export function judgeOwnLinks(
+  roster: Pick<Roster, 'view' | 'members'>,
+  open: Segment | undefined,
+): OwnLinks {
+  const { view } = roster
+  const latencyMs = view.latencyMs()
+  if (!shouldAvoid(roster, view.self)) return { state: 'usable', latencyMs }
+  if (view.condition(view.self) === 'slow') return { state: 'slow', latencyMs }
+  const isCutOff =
+    open && nativeLeaves(open).some(({ sequencer }) => !view.isLinked(sequencer.node))
+  return { state: isCutOff ? 'cut-off' : 'usable', latencyMs }
+}
+
+/** Whether the node's links are slow or incomplete, and a broker with good ones can take its clients. */
+export function shouldAvoid(roster: Pick<Roster, 'view' | 'members'>, node: NodeId): boolean {
+  const isAlternative = (member: NodeDescription): boolean =>
+    isServing(member) && !isImpaired(roster.view.condition(member.node))
+  return isImpaired(roster.view.condition(node)) && roster.members().some(isAlternative)
+}

@@ -1,0 +1,91 @@
+// Asks the other nodes before this one replaces the open segment, like the pre-vote of Raft. A failed request proves
+// little: it may be from before this node was reconnected, or it may have waited behind data. Each node reports which of
+// its sequencers can commit, and the link view tells whose fault it is if a sequencer is unreachable.
+
+import type { Segment } from '../../../loglets/chain.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { withTimeout } from '../../../wire/async/abortable.ts'
+import type { FailoverVerdict } from '../../engine/healer.ts'
+import { isServing } from '../node-description.ts'
+import { nativeLeaves } from '../repair/leaves.ts'
+import type { Roster } from '../roster.ts'
+import { isImpaired } from './link-view.ts'
+
+export interface PreVoteOptions {
+  readonly self: NodeId
+  readonly clock: Clock
+  readonly roster: Pick<Roster, 'view' | 'members' | 'broadcast'>
+  /** How long this broker has made no progress. */
+  readonly stalledMs: () => number
+}
+
+/** `unknown`: the sequencer runs an older release, which does not report it. */
+type SequencerState = 'working' | 'failed' | 'unreachable' | 'unknown'
+
+/** A node that takes longer to respond counts with its last heartbeat. */
+const responseWaitMs = 250
+/** A segment that is said to work, but has failed this broker for this long, has a fault that no report shows. */
+const overruleMs = 20_000
+/** Failures that are further apart are unrelated. */
+const failureGapMs = 60_000
+
+export class PreVote {
+  private readonly options: PreVoteOptions
+  private lastFailure: { readonly index: number; readonly at: number } | undefined
+
+  constructor(options: PreVoteOptions) {
+    this.options = options
+  }
+
+  async decide(segment: Segment): Promise<FailoverVerdict> {
+    const { clock, roster, self } = this.options
+    const leaves = nativeLeaves(segment)
+    // The view has a node as down only if the other nodes have said so too.
+    if (!leaves.some(({ sequencer }) => roster.view.condition(sequencer.node) === 'down')) {
+      const asked = roster
+        .members()
+        .flatMap(({ node }) => (isImpaired(roster.view.condition(node)) ? [] : node))
+      await withTimeout(clock, responseWaitMs, roster.broadcast(asked), () => {})
+    }
+    const states = leaves.map(({ id, sequencer }) => this.sequencerState(id, sequencer.node))
+    if (states.length > 0 && states.every(state => state === 'working'))
+      return this.isStuck ? 'replace' : 'retry'
+    if (!this.isAnotherBrokerServing) return 'replace'
+    if (!states.includes('failed') && !states.includes('unreachable'))
+      return this.retryOnce(segment.index)
+    if (isImpaired(roster.view.condition(self))) return 'isolated'
+    return states.includes('failed') ? 'replace' : 'undecided'
+  }
+
+  sequencerState(id: string, node: NodeId): SequencerState {
+    const { view } = this.options.roster
+    const condition = view.condition(node)
+    if (condition === 'isolated' || condition === 'down') return 'failed'
+    const report = view.reports.get(node)
+    if (report === undefined || !view.isLinked(node)) {
+      return condition === 'healthy' || condition === 'suspect' ? 'unreachable' : 'failed'
+    }
+    if (report.isLegacy) return 'unknown'
+    return report.sequencing.includes(id) ? 'working' : 'failed'
+  }
+
+  /** If none is, this broker cannot leave the failover to others. */
+  private get isAnotherBrokerServing(): boolean {
+    const { roster, self } = this.options
+    return roster.members().some(member => member.node !== self && isServing(member))
+  }
+
+  private get isStuck(): boolean {
+    const { clock, roster, stalledMs } = this.options
+    return Math.min(stalledMs(), roster.view.healthyMs(clock.now())) >= overruleMs
+  }
+
+  /** Without a report, one retry shows whether the error was outdated. */
+  private retryOnce(index: number): FailoverVerdict {
+    const { lastFailure } = this
+    const at = this.options.clock.now()
+    this.lastFailure = { index, at }
+    return lastFailure?.index === index && at - lastFailure.at < failureGapMs ? 'replace' : 'retry'
+  }
+}

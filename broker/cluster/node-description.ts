@@ -1,0 +1,102 @@
+// How a node describes itself in its heartbeats.
+
+import { type NodeTopology, pickTopology } from '../../loglets/native/topology.ts'
+import {
+  type Message,
+  type MessageValue,
+  type NodeId,
+  nodeIdPattern,
+} from '../../loglets/ports/net.ts'
+import type { LogDirStatus } from '../../wire/responses/log.ts'
+import { parseLogDirs } from '../host/log-dir-status.ts'
+import { isPeerUrl } from './cluster-settings.ts'
+
+export interface NodeDescription extends NodeTopology {
+  readonly incarnation: string
+  /** The id of the data directory, as in the metastore. */
+  readonly directory?: string
+  /** The id of its log server's store; absent if it runs no log server. */
+  readonly store?: string
+  /** True while its log server accepts no entries, because its disk is full. */
+  readonly full?: boolean
+  /** True while its broker rejects producers, because the log's bucket is at its quota. */
+  readonly isBucketFull?: boolean
+  /** The ids of its replicas in log directories that are offline or lost. */
+  readonly lostReplicas?: readonly string[]
+  /** Ids of the loglets whose replica on its log server has a corrupt entry. */
+  readonly corruptReplicas?: readonly string[]
+  /** True while it has a standalone log to import into the cluster. */
+  readonly brings?: boolean
+  /** False when it runs no broker. */
+  readonly broker?: boolean
+  /** Where clients reach its broker; absent when it runs none, not yet, or has withdrawn. */
+  readonly url?: string
+  /** Absent while its broker serves; see availability.ts. */
+  readonly availability?: 'stalled' | 'withdrawn'
+  /** Identifies the admin token without revealing it; absent if each node has its own. */
+  readonly adminToken?: string
+  /** True if the node generated that token at its last start, because it had no token file. */
+  readonly madeToken?: boolean
+  readonly version: string
+  /** The highest feature level that it supports; absent up to release 0.2.0. */
+  readonly level?: number
+  /** The finalized feature level, as its data directory records it. */
+  readonly finalized?: number
+  /** How far its clock is ahead of the observer's, ms; absent while they agree. */
+  readonly clockAheadMs?: number
+  /** The index of its condition in `nodeConditions`, as the observer sees it; absent while it is healthy. */
+  readonly penalty?: number
+  /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
+  readonly logDirs?: readonly LogDirStatus[]
+  /** The nodes that it knows, with the URLs of their listeners. */
+  readonly peers?: Readonly<Record<NodeId, string>>
+}
+
+/** Whether the node runs a broker that accepts clients and makes progress. */
+export function isServing({ url, availability }: NodeDescription): boolean {
+  return url !== undefined && availability === undefined
+}
+
+/** Undefined if the message is invalid. */
+export function parseDescription(message: Message): NodeDescription | undefined {
+  const { node, incarnation, directory, store, full, brings, broker, url, version, peers } = message
+  const { adminToken, madeToken, level, finalized, lostReplicas, corruptReplicas } = message
+  if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
+  const rack = typeof message.rack === 'string' ? message.rack : ''
+  const labels = Array.isArray(message.labels) ? message.labels.map(String) : []
+  return {
+    ...pickTopology({ node, rack, labels }),
+    incarnation,
+    ...(typeof directory === 'string' ? { directory } : {}),
+    ...(typeof store === 'string' ? { store } : {}),
+    ...(full === true ? { full } : {}),
+    ...(message.isBucketFull === true ? { isBucketFull: true } : {}),
+    ...(Array.isArray(lostReplicas)
+      ? { lostReplicas: lostReplicas.filter(id => typeof id === 'string') }
+      : {}),
+    ...(Array.isArray(corruptReplicas) ? { corruptReplicas: corruptReplicas.map(String) } : {}),
+    ...(brings === true ? { brings } : {}),
+    ...(typeof broker === 'boolean' ? { broker } : {}),
+    ...(typeof url === 'string' ? { url } : {}),
+    ...(message.availability === 'stalled' || message.availability === 'withdrawn'
+      ? { availability: message.availability }
+      : {}),
+    ...(typeof adminToken === 'string' ? { adminToken } : {}),
+    ...(madeToken === true ? { madeToken } : {}),
+    ...(typeof level === 'number' ? { level } : {}),
+    ...(typeof finalized === 'number' ? { finalized } : {}),
+    ...(Array.isArray(message.logDirs) ? { logDirs: parseLogDirs(message.logDirs) } : {}),
+    version: typeof version === 'string' ? version : 'unknown',
+    peers: parsePeers(peers),
+  }
+}
+
+function parsePeers(value: MessageValue | undefined): Readonly<Record<NodeId, string>> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return {}
+  return Object.fromEntries(
+    Object.entries(value).filter(
+      (pair): pair is [NodeId, string] =>
+        nodeIdPattern.test(pair[0]) && typeof pair[1] === 'string' && isPeerUrl(pair[1]),
+    ),
+  )
+}
