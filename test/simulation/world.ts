@@ -193,6 +193,7 @@ export class Process implements Clock {
   private readonly world: World
   private readonly wallMs: () => number
   private parked: (() => void)[] | undefined
+  private pausedAt = 0
 
   /** `wallMs` returns the current skew of the wall clock. */
   constructor(world: World, wallMs: () => number = () => 0) {
@@ -215,7 +216,13 @@ export class Process implements Clock {
 
   /** Like SIGSTOP: nothing runs until `resume`, and then all overdue events do. */
   pause(): void {
+    if (this.parked === undefined) this.pausedAt = this.world.now
     this.parked ??= []
+  }
+
+  /** How long the current pause has lasted, or 0. */
+  get pausedMs(): number {
+    return this.parked === undefined ? 0 : this.world.now - this.pausedAt
   }
 
   resume(): void {

@@ -24,6 +24,8 @@ import { type MachineOptions, peerUrlOf, SimMachine } from './sim-machine.ts'
 import { SimPeers } from './sim-peers.ts'
 
 const replicatedSpecs = ['native', 'native,replicas=3', 'striped:auto:native', 'striped:2:native']
+/** Without a tail cache, reads go to the replicas. */
+const defaultFlags = { retentionCheckIntervalMs: 2000, tailCacheBytes: 0 }
 const requestTimeoutMs = 30_000
 /** For a client that, unlike the SDK, waits until the broker disconnects it. */
 const failoverMsMax = 10_000
@@ -68,8 +70,8 @@ export async function clocksScenario(
   return { digest: world.digest(), events: world.events, states: deployment.states }
 }
 
-/** For a cluster with racks or labels. */
-export interface Layout {
+/** For a cluster with its own racks, labels or settings. */
+export interface Layout extends Partial<Pick<MachineOptions, 'flags' | 'diskBytes'>> {
   readonly specs: readonly string[]
   readonly topologyOf: (name: string) => ReturnType<NonNullable<MachineOptions['topology']>>
 }
@@ -82,10 +84,10 @@ export class SimDeployment implements Deployment {
   readonly commands: Commands
   readonly specs: readonly string[]
   readonly operator: Operator
+  readonly peers: SimPeers
   readonly load = new SimLoad(this)
   readonly states = new Map<string, number>()
   private readonly clocks = new SimClocks(this)
-  private readonly peers: SimPeers
   private readonly machines = new Map<string, SimMachine>()
   private readonly founders: readonly string[]
   private readonly initialSpec: string
@@ -138,6 +140,11 @@ export class SimDeployment implements Deployment {
     if (process.env.SIMULATION_LOG === '1') console.log(Math.round(this.world.now), line)
   }
 
+  /** The machine MUST have been started. */
+  machine(name: string): SimMachine {
+    return this.machines.get(name) as SimMachine
+  }
+
   /** @throws CONNECTION_CLOSED */
   async connect(name: string): Promise<SimConnection> {
     await this.clock.latency(1)
@@ -184,13 +191,12 @@ export class SimDeployment implements Deployment {
         logger: this.loggerOf(name),
         wallMs: () => this.clocks.offsetMs(name),
         uptimeMs: () => this.clocks.uptimeMs,
+        diskBytes: this.layout?.diskBytes,
         flags: {
-          retentionCheckIntervalMs: 2000,
+          ...(this.layout?.flags ?? defaultFlags),
           peers: nodes.map(node => `${node}=${peerUrlOf(node)}`),
           join: !this.founders.includes(name),
           loglet: this.initialSpec,
-          // Reads go to the replicas.
-          tailCacheBytes: 0,
         },
         topology: () => this.layout?.topologyOf(name) ?? {},
         isServing: url => this.machines.get(new URL(url).hostname)?.node?.broker.isReady === true,
@@ -240,7 +246,7 @@ export class SimDeployment implements Deployment {
   }
 
   async fillDisk(name: string): Promise<() => Promise<void>> {
-    const { disk } = this.machines.get(name) as SimMachine
+    const { disk } = this.machine(name)
     const file = await disk.open('other-program', { create: true })
     await file.write([new Uint8Array(disk.freeBytes)], 0)
     this.print(`filled ${name}`)

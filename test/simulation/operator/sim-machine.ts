@@ -20,6 +20,7 @@ import { stopBroker } from '../../../broker/start/stop-broker.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { dataDirId, LogDir } from '../../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../../loglets/file/log-dirs.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { crashDisk } from '../crash.ts'
 import { ServiceNode } from '../service/service-node.ts'
 import { SimDisk } from '../sim-disk.ts'
@@ -33,6 +34,7 @@ export const peerUrlOf = (node: string): string => `ws://127.0.0.${node.slice(1)
 /** What may end a process: a trim past its state, or a start on a disk that another program has filled. */
 const fatalErrors = ['STATE_BEHIND', 'ENOSPC', 'STORAGE_FULL']
 const restartMs = 500
+const probeTimeoutMs = 700
 
 export interface MachineOptions {
   readonly name: string
@@ -44,6 +46,7 @@ export interface MachineOptions {
   readonly wallMs?: () => number
   /** The same for its uptime. */
   readonly uptimeMs?: () => number
+  readonly diskBytes?: number | undefined
   readonly flags: Partial<Settings>
   /** Read at each start. */
   readonly topology?: () => Partial<Pick<Settings, 'rack' | 'label'>>
@@ -52,9 +55,11 @@ export interface MachineOptions {
 }
 
 export class SimMachine {
-  readonly disk = new SimDisk(diskBytes)
+  readonly disk: SimDisk
   /** Set while it accepts clients. */
   node: ServiceNode | undefined
+  /** The log of its latest process. */
+  log: VirtualLog | undefined
   private readonly options: MachineOptions
   private readonly settings: Settings
   private readonly store = new MemoryStore()
@@ -72,6 +77,7 @@ export class SimMachine {
   constructor(options: MachineOptions) {
     const { flags, name, world } = options
     this.options = options
+    this.disk = new SimDisk(options.diskBytes ?? diskBytes)
     this.storeId = `s-${world.rng.hex(4)}`
     this.diskMs = world.rng.pick([0.5, 2, 10])
     const fixed = { node: name, clusterSecret: 's'.repeat(32), memoryBudgetBytes: 1 << 30 }
@@ -130,17 +136,24 @@ export class SimMachine {
     }
   }
 
+  private async probeBroker(process: Process, url: string): Promise<boolean | undefined> {
+    const { isServing, name, peers } = this.options
+    if (!peers.links.isCut(name, new URL(url).hostname)) return isServing(url)
+    await process.sleep(probeTimeoutMs)
+    return undefined
+  }
+
   private exit(): void {
     this.process?.kill()
     this.onExit()
     this.process = undefined
     this.node = undefined
     this.shutDown = undefined
-    this.options.peers.update()
+    this.options.peers.onExit(this.options.name)
   }
 
   private async run(process: Process, onFatal: (error: unknown) => void): Promise<void> {
-    const { isServing, logger, name, peers, world } = this.options
+    const { logger, name, peers, world } = this.options
     const settings = { ...this.settings, ...this.options.topology?.() }
     const disk = process.disk(this.disk, () => this.diskMs)
     const host = { disk, clock: process, random: world.rng, logger, onFatal }
@@ -156,7 +169,7 @@ export class SimMachine {
         ...host,
         bootId: () => `boot ${this.boot}`,
         listen: async options => peers.listen(process, options),
-        probeBroker: async url => isServing(url),
+        probeBroker: url => this.probeBroker(process, url),
       },
       config: clusterConfigOf(settings) as ClusterConfig,
       metaStoreKind: metaStoreKindOf('paxos', { registers: [] }),
@@ -170,6 +183,7 @@ export class SimMachine {
     const observer = { synced: () => {}, replicated: () => {}, event: () => {} }
     const unused = { directory: undefined, logDirs: undefined, backendLoglets: [], observer }
     const { log, probe } = await openLog({ ...host, ...unused, settings, cluster })
+    this.log = log
     const options = {
       ...host,
       ...clusterOptionsOf(cluster),

@@ -1,0 +1,150 @@
+// The cluster of the `network` scenario, with one client for each broker, and the checks on what those clients see.
+
+import type { Segment } from '../../../loglets/chain.ts'
+import { nativePlacements } from '../../../loglets/native/placement.ts'
+import { SimDeployment } from '../operator/sim-deployment.ts'
+import { check } from '../service/checks.ts'
+import type { World } from '../world.ts'
+import { FailoverClient, type Operation, topic } from './failover-client.ts'
+import type { FaultTarget } from './faults.ts'
+
+const specs = [
+  'native',
+  'native',
+  'native,replicas=3',
+  'striped:auto:native',
+  'striped:auto:native',
+  'striped:2:native',
+]
+const label = 'log'
+const pollMs = 100
+/** A node counts as slow only from 80 ms on, so the others may wait about that long for it. */
+const latencySlackMs = 100
+
+export class NetworkCluster {
+  readonly deployment: SimDeployment
+  readonly nodes: readonly string[]
+  readonly clients: readonly FailoverClient[]
+  /** The newest segment that any node has seen. */
+  private newest: Segment | undefined
+  /** The longest operation before the first fault. */
+  private baselineMs = 0
+
+  constructor(world: World) {
+    const { rng } = world
+    const size = rng.chance(0.05) ? rng.pick([4, 4, 7]) : rng.pick([3, 3, 3, 5])
+    const hasRacks = rng.chance(0.2)
+    const hasLabel = size > 3 && rng.chance(0.2)
+    const base = size >= 5 && rng.chance(0.3) ? 'striped:auto:native,replicas=5' : rng.pick(specs)
+    const spec = hasLabel ? `${rng.pick(specs)},on=${label}` : base
+    this.deployment = new SimDeployment(world, size, {
+      specs: [spec],
+      topologyOf: node => ({
+        ...(hasRacks && { rack: `r${Number(node.slice(1)) % 3}` }),
+        ...(hasLabel && node !== 'n2' && { label: [label] }),
+      }),
+      flags: {},
+      diskBytes: 1 << 30,
+    })
+    this.nodes = this.deployment.operator.nodes
+    this.clients = this.nodes.map((node, i) => new FailoverClient(this.deployment, node, i))
+    this.deployment.print(`${size} nodes${hasRacks ? ' in racks' : ''} on ${spec}`)
+  }
+
+  get segment(): Segment {
+    return this.newest as Segment
+  }
+
+  get sequencers(): readonly string[] {
+    return nativePlacements(this.segment).map(({ sequencer }) => sequencer.node)
+  }
+
+  /** How many nodes may fail at once, so that each replica set of the open segment keeps a majority. */
+  get faultTolerance(): number {
+    const sizes = nativePlacements(this.segment).map(({ servers }) => servers.length)
+    return Math.floor((Math.min(...sizes) - 1) / 2)
+  }
+
+  /** The node with all of its links. */
+  target(node: string): FaultTarget {
+    return { deployment: this.deployment, node, peers: this.nodes.filter(peer => peer !== node) }
+  }
+
+  /** Runs `plan` while the clients work. Then they read all their records, with the faults that `plan` has left. */
+  async run(plan: () => Promise<void>): Promise<void> {
+    const { clients, deployment } = this
+    const { clock, operator, request, strict, world } = deployment
+    await operator.startCluster()
+    await request('n1', 'createTopic', { topic, partitions: clients.length })
+    const working = Promise.all(clients.map(client => client.run()))
+    Promise.all([working, this.poll()]).catch(error => world.fail(error))
+    // The first segment may have been opened before all nodes were up.
+    await clock.sleep(3000)
+    await operator.untilHealthy()
+    this.baselineMs = Math.max(...clients.flatMap(client => this.durations(client, 0)))
+    await plan()
+    for (const client of clients) client.isStopped = true
+    await strict.within('the last writes', 30_000, working)
+    const reading = Promise.all(clients.map(client => client.readBack(0)))
+    await strict.within('reading all records', 30_000, reading)
+  }
+
+  /** Checks that no operation of the client has waited longer than `msMax` after `since`. */
+  checkPause(client: FailoverClient, since: number, msMax: number): void {
+    const ms = Math.round(Math.max(...this.durations(client, since)))
+    check(ms <= msMax, `${describe(client)} waited ${ms} ms, the limit is ${msMax}`)
+  }
+
+  /** Checks that the client's median write and read after `since` took at most about twice as long as without faults. */
+  checkSpeed(client: FailoverClient, since: number): void {
+    const msMax = Math.round(2 * this.baselineMs + latencySlackMs)
+    for (const kind of ['write', 'read'] as const) {
+      const sorted = this.durations(client, since, kind).toSorted((a, b) => a - b)
+      const ms = Math.round(sorted[(sorted.length - 1) >> 1] ?? Infinity)
+      check(
+        ms <= msMax,
+        `the median ${kind} of ${describe(client)} took ${ms} ms, the limit is ${msMax}`,
+      )
+    }
+  }
+
+  checkNoHint(client: FailoverClient, since: number): void {
+    check(client.hintedAt < since, `${describe(client)} was told to leave a healthy broker`)
+  }
+
+  checkNewSegments(after: Segment, countMax: number): void {
+    const count = this.segment.index - after.index
+    check(count <= countMax, `the log has ${count} new segments, the limit is ${countMax}`)
+  }
+
+  /** How long each operation has waited after `since`, including the one that is pending. */
+  private durations(
+    client: FailoverClient,
+    since: number,
+    only?: Operation['kind'],
+  ): readonly number[] {
+    const { now } = this.deployment.world
+    return client.operations.flatMap(({ kind, startedAt, endedAt = now }) =>
+      endedAt < since || kind !== (only ?? kind) ? [] : endedAt - Math.max(since, startedAt),
+    )
+  }
+
+  private async poll(): Promise<void> {
+    const { deployment } = this
+    for (; ; await deployment.clock.sleep(pollMs)) {
+      for (const client of this.clients) client.checkBroker()
+      for (const node of this.nodes) {
+        const last = deployment.machine(node).log?.chain.segments.at(-1)
+        if (last === undefined || last.index <= (this.newest?.index ?? -1)) continue
+        this.newest = last
+        deployment.print(
+          `segment ${last.index}: ${last.placement?.join(' ').replace(/@[\w-]+/g, '')}`,
+        )
+      }
+    }
+  }
+}
+
+function describe({ home, broker }: FailoverClient): string {
+  return home === broker ? `the client of ${home}` : `the client of ${home} (now on ${broker})`
+}
