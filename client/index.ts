@@ -43,6 +43,7 @@ export type {
   ShareGroupDescription,
   SharePartitionDescription,
 } from '../wire/responses/groups.ts'
+export type { LinkState, LinkStatus, NodeCondition } from '../wire/responses/links.ts'
 export type {
   ClusterNodeStatus,
   DrainStatus,

@@ -27,6 +27,8 @@ import { canRemove, isQuorumLost, type Votes, votesOf } from './votes.ts'
 export interface ClusterView {
   readonly self: NodeId
   readonly nodes: readonly ClusterNodeStatus[]
+  /** True if this node is in no healthy majority, so that others may reach the nodes that seem to be down. */
+  readonly isIsolated?: boolean
   readonly members: readonly NodeDescription[]
   readonly segments: readonly Segment[]
   /** For each leaf, the number of log servers that the segment could have now; empty if it has no placement. */
@@ -159,7 +161,16 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     view.segments
       .flatMap(nativeLeaves)
       .some(({ servers }) => servers.some(server => server.node === node))
-  const describeDown = ({ node, peerUrl }: ClusterNodeStatus): string => {
+  const describeDown = ({ node, peerUrl, condition = 'down' }: ClusterNodeStatus): string => {
+    if (condition !== 'down') {
+      return `repair the link from ${view.self} to ${node} (${peerUrl}): that node is running, but unreachable from here`
+    }
+    if (view.isIsolated === true) {
+      return (
+        `start node ${node} (${peerUrl}) with its data directory, or repair the network of ${view.self}: ` +
+        `${node} is down or unreachable, and too few nodes are up to tell which`
+      )
+    }
     const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
     return isRemovable
       ? `start node ${node} (${peerUrl}), or run \`logloom cluster remove ${node}\` ` +

@@ -32,6 +32,7 @@ import { Decommission } from './decommission/decommission.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
+import type { LinkView } from './links/link-view.ts'
 import { judgeOwnLinks } from './links/own-links.ts'
 import { PreVote } from './links/pre-vote.ts'
 import { ChainNotifier } from './node/chain-notifier.ts'
@@ -41,6 +42,7 @@ import {
   changeFindings,
   membershipFindings,
   missingQuorum,
+  networkFindings,
   placementFindings,
 } from './node/node-health.ts'
 import { NodeLevels } from './node/node-levels.ts'
@@ -291,6 +293,10 @@ export class ClusterNode {
     return this.membership.discovery?.fence
   }
 
+  get links(): LinkView {
+    return this.roster.view
+  }
+
   /** Nodes of the cluster that are up, this one first. */
   members(): readonly NodeDescription[] {
     return this.roster.members()
@@ -348,6 +354,7 @@ export class ClusterNode {
   /** The cluster findings for `health`. */
   findings(): readonly Finding[] {
     return [
+      ...networkFindings(this),
       ...membershipFindings(this),
       ...this.replication.findings(),
       ...placementFindings(this),

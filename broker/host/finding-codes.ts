@@ -255,6 +255,30 @@ export const findingCodes = {
       'A node is down, or cannot connect to this one. Start it, repair the connection, or [replace ' +
       'it](cluster.md#add-replace-and-remove-nodes). Stop no other node until then.',
   },
+  LINK_BROKEN: {
+    level: 'degraded',
+    runbook:
+      'Two nodes are running, but one cannot connect to the other. The text has the direction and the error. Check ' +
+      'firewalls, DNS, `peerHost` and the MTU, and remove neither node. The log [avoids the link](network.md).',
+  },
+  LINK_SLOW: {
+    level: 'degraded',
+    runbook:
+      'A link is [much slower](network.md#slow-links) than the others, and its load does not explain that. Check it ' +
+      'for packet loss, delay and a low bandwidth. If all such links end at one node, check its network interface.',
+  },
+  LINK_DISTANT: {
+    level: 'note',
+    runbook:
+      'A link has had a much longer round trip than the others since both nodes started. That is expected for a ' +
+      'node in another region. Otherwise, treat it as `LINK_SLOW`.',
+  },
+  NODE_SUSPECT: {
+    level: 'note',
+    runbook:
+      'A node or its links have failed repeatedly, so it is on [probation](network.md#probation). It stores replicas ' +
+      'and serves clients, and gets sequencers again by itself. Look for the cause in its log.',
+  },
   MEMBERSHIP_CHANGING: {
     level: 'note',
     runbook:

@@ -10,6 +10,7 @@ import { Families, type MetricSources } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { healthMetrics } from './health-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
+import { type LinkSources, linkMetrics } from './link-metrics.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { type LogSources, logMetrics } from './log-metrics.ts'
 import { mirrorMetrics } from './mirror-metrics.ts'
@@ -22,6 +23,7 @@ import { transactionMetrics } from './transaction-metrics.ts'
 export interface MetricsOptions
   extends LogDirSources,
     BackendSources,
+    LinkSources,
     LogSources,
     MetricSources,
     SecuritySources {
@@ -85,6 +87,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   logMetrics(families, options)
   switchMetrics(families, broker, gateway)
   logDirMetrics(families, options)
+  linkMetrics(families, options)
   mirrorMetrics(families, broker)
   connectionMetrics(families, gateway)
   securityMetrics(families, options)

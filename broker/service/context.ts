@@ -76,6 +76,7 @@ export interface ClusterChanges {
     /** Whether clients should avoid the node's broker, by default this one, because of its links. */
     shouldAvoid(node?: string): boolean
   }
+  readonly links: { describe(node: string): Pick<ClusterNodeStatus, 'condition' | 'links'> }
   /** False only while this broker is stalled, and has found that the others are too. */
   readonly mayOthersWrite: boolean
   /** RPC between the nodes. */

@@ -90,6 +90,7 @@ function collectMetricSources(
     perPartition: settings.metricsPerPartition,
     ...(settings.canaryIntervalMs === 0 ? {} : { canary }),
     ...(cluster === undefined ? {} : { replication: cluster.replication }),
+    ...(cluster && { links: { view: cluster.links, peers: () => cluster.net.peers() } }),
     broker,
     gateway: gatewayStats,
     applications: registry => services.metrics(registry),

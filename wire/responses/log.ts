@@ -1,5 +1,6 @@
 // What the broker reports about the shared log and the cluster (protocol.md 7).
 
+import type { LinkStatus, NodeCondition } from './links.ts'
 import type { Lsn } from './positions.ts'
 
 export interface LogSegment {
@@ -135,7 +136,12 @@ export interface LaggingReplicas {
 /** A cluster node, as seen by one broker. */
 export interface ClusterNodeStatus {
   readonly node: string
+  /** Whether the broker that served the request can send requests to it. */
   readonly up: boolean
+  /** What the links of all nodes say about it. Absent before broker 0.18.0. */
+  readonly condition?: NodeCondition
+  /** Its links to the other nodes. Absent if it is not connected to the broker, or runs an older version. */
+  readonly links?: readonly LinkStatus[]
   /** True for the broker that served the request. */
   readonly self: boolean
   /** True if the node was added with `addNode` but has not started since, so it is not a member yet. */

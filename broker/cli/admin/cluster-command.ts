@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
-import type { Admin, DrainStatus } from '../../../client/index.ts'
+import type { Admin, ClusterNodeStatus, DrainStatus } from '../../../client/index.ts'
 import { describeLoss } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { adviseStriping } from '../../../wire/text/striping-advice.ts'
@@ -134,7 +134,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
       const replicas = placement.filter(text => serversOf(text).includes(node.node)).length
       return [
         node.node + (node.self ? ' *' : ''),
-        node.joining ? 'joining' : !node.up ? 'down' : node.draining ? 'draining' : 'up',
+        formatState(node),
         node.url ?? null,
         node.version ?? null,
         sequencers,
@@ -144,7 +144,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     })
     const header = ['NODE', 'STATE', 'CLIENT URL', 'VERSION', 'SEQUENCERS', 'REPLICAS']
     if (hasTopology) header.push('RACK', 'LABELS')
-    await writeText(formatTable(header, rows) + formatLogDirsByNode(nodes))
+    await writeText(formatTable(header, rows) + formatLogDirsByNode(nodes) + formatBadLinks(nodes))
     const behind = lagging.map(segment => [segment.index, segment.nodes.join(', ')])
     if (behind.length > 0)
       await writeText(`\n${formatTable(['SEGMENT', 'NOT IN SYNC ON'], behind)}`)
@@ -156,6 +156,25 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     ])
     await writeText(`\n${formatTable(['SEGMENT', 'REPLICAS', 'LOST ON'], lost)}`)
   })
+}
+
+function formatState({ joining, up, draining, condition = 'down' }: ClusterNodeStatus): string {
+  if (joining) return 'joining'
+  if (!up) return condition === 'down' ? 'down' : 'unreachable'
+  return draining ? 'draining' : 'up'
+}
+
+/** The slow and broken links between running nodes; empty if there are none. */
+function formatBadLinks(nodes: readonly ClusterNodeStatus[]): string {
+  const down = nodes.flatMap(({ node, condition }) => (condition === 'down' ? node : []))
+  const rows = nodes.flatMap(({ node, links = [] }) =>
+    links
+      .filter(({ to, state }) => state !== 'up' && !down.includes(to))
+      .map(({ to, state, latencyMs = null, error = null }) => [node, to, state, latencyMs, error]),
+  )
+  return rows.length === 0
+    ? ''
+    : `\n${formatTable(['FROM', 'TO', 'LINK', 'LATENCY MS', 'ERROR'], rows)}`
 }
 
 /** Extracts the log servers from `sequencer@incarnation;server@store,server@store`. */

@@ -44,7 +44,7 @@ export const pingVerb = 'cluster.ping'
 const pingTimeoutMs = 5000
 /** A link is much slower than another if it takes this many times as long, plus the margin. */
 const slowFactor = 3
-const slowMarginMs = 80
+export const slowMarginMs = 80
 /** A request can wait for two iterations of each event loop: one to be read, and one to be written. */
 const iterationsPerNode = 2
 /** A probe has the size of the other node's traffic in this period. */

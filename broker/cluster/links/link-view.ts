@@ -25,6 +25,8 @@ interface NodeState {
   condition: NodeCondition
   /** Since when a node that still counts as healthy has had a bad link. */
   affectedSince: number | undefined
+  /** Since when it has been running, but not healthy. */
+  unhealthySince: number | undefined
   isStopping: boolean
   readonly probation: Probation
 }
@@ -39,6 +41,7 @@ export class LinkView {
   hasMajority = false
   readonly self: NodeId
   private readonly states = new Map<NodeId, NodeState>()
+  private updatedAt = 0
   private suspects: readonly Suspicion[] = []
 
   constructor(self: NodeId) {
@@ -56,8 +59,22 @@ export class LinkView {
   }
 
   /** How long this node has been a healthy part of a majority. */
-  healthyMs(now: number): number {
-    return this.stateOf(this.self).probation.healthyMs(now)
+  get healthyMs(): number {
+    return this.stateOf(this.self).probation.healthyMs(this.updatedAt)
+  }
+
+  /** How long the node has been running with bad links. */
+  unhealthyMs(node: NodeId): number {
+    return this.updatedAt - (this.states.get(node)?.unhealthySince ?? this.updatedAt)
+  }
+
+  /** The node's condition and links, for `describeCluster`. */
+  describe(node: NodeId): {
+    readonly condition: NodeCondition
+    readonly links?: readonly LinkStatus[]
+  } {
+    const { links, isLegacy } = this.reports.get(node) ?? {}
+    return { condition: this.condition(node), ...(links && !isLegacy && { links }) }
   }
 
   /** The link as `from` reports it. */
@@ -93,6 +110,7 @@ export class LinkView {
 
   update({ nodes, quorum, reports, now }: LinkViewInput): void {
     this.reports = reports
+    this.updatedAt = now
     for (const node of this.states.keys()) if (!nodes.includes(node)) this.states.delete(node)
     // An older release ignores speed and failures, so its placements and those of this one would undo each other.
     const isMixed = [...reports.values()].some(({ isLegacy }) => isLegacy)
@@ -131,6 +149,8 @@ export class LinkView {
     }
     state.condition = condition
     state.affectedSince = undefined
+    state.unhealthySince =
+      condition === 'healthy' || condition === 'down' ? undefined : (state.unhealthySince ?? now)
   }
 
   private updateProbation(node: NodeId, { hasMajority, viable }: Assessment, now: number): void {
@@ -151,6 +171,7 @@ export class LinkView {
     return getOrInsert(this.states, node, () => ({
       condition: 'down',
       affectedSince: undefined,
+      unhealthySince: undefined,
       isStopping: false,
       probation: new Probation(),
     }))

@@ -77,8 +77,8 @@ export class PreVote {
   }
 
   private get isStuck(): boolean {
-    const { clock, roster, stalledMs } = this.options
-    return Math.min(stalledMs(), roster.view.healthyMs(clock.now())) >= overruleMs
+    const { roster, stalledMs } = this.options
+    return Math.min(stalledMs(), roster.view.healthyMs) >= overruleMs
   }
 
   /** Without a report, one retry shows whether the error was outdated. */

@@ -5,6 +5,8 @@ import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../host/health.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
+import { linkFindings } from '../links/link-findings.ts'
+import { isImpaired, type LinkView } from '../links/link-view.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { possibleServers } from '../placement-monitor.ts'
 import type { Replication } from '../repair/replication.ts'
@@ -18,6 +20,7 @@ interface HealthSources {
   readonly membership: NodeMembership
   readonly replication: Replication
   readonly roster: Pick<Roster, 'logServerNodes'>
+  readonly links: LinkView
   readonly net: PeerNetwork
   readonly isReplayable: boolean
 }
@@ -37,9 +40,15 @@ export function missingQuorum({ log, view }: NodeMembership): string | undefined
   return open && describeMissingQuorum(view, open)
 }
 
+/** The findings about the links between the nodes. */
+export function networkFindings({ links, membership }: HealthSources): readonly Finding[] {
+  const { all, joining } = membership.peers
+  return linkFindings(links, new Map([...all].filter(([node]) => !joining.has(node))))
+}
+
 /** The findings about nodes, quorums and replicas. */
 export function membershipFindings(sources: HealthSources): readonly Finding[] {
-  const { membership, replication, net, isReplayable } = sources
+  const { membership, replication, net, links, isReplayable } = sources
   const { place } = replication
   const { config, log, discovery, metaStore, notMemberError } = membership
   const segments = log?.chain.segments ?? []
@@ -49,7 +58,11 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
   return clusterFindings({
     self: config.self,
     // Discovery reports the brokers that are not connected.
-    nodes: membership.nodes().filter(({ up }) => up || discovery === undefined),
+    nodes: membership
+      .nodes()
+      .filter(({ up }) => up || discovery === undefined)
+      .map(node => ({ ...node, condition: links.condition(node.node) })),
+    isIsolated: !links.hasMajority || isImpaired(links.condition(config.self)),
     members: membership.members(),
     segments,
     possible: ({ spec }) => possible.get(spec) ?? [],

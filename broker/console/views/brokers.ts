@@ -1,4 +1,5 @@
-// The Brokers view: the nodes with their state and load, their log directories, and the connected broker's process.
+// The Brokers view: the nodes with their state and load, their links and log directories, and the connected broker's
+// process.
 
 import type { BrokerDescription, ClusterNodeStatus, LogDirStatus } from '../../../client/index.ts'
 import type { NodeLoad } from '../../../wire/load-history.ts'
@@ -7,6 +8,7 @@ import { badge, card, fill, h, heading, note, panel, refill, tiles } from '../do
 import { bytes, count, milliseconds, seconds } from '../format.ts'
 import type { Stats } from '../stats.ts'
 import { clusterDenial, polled, type View } from '../view.ts'
+import { linksCard } from './links.ts'
 
 type Node = Omit<ClusterNodeStatus, 'peerUrl'> & {
   readonly load: Omit<NodeLoad, 'node'> | undefined
@@ -19,6 +21,7 @@ export const brokersView: View = context => {
   if (denial !== undefined) return fill(main, heading(['Brokers']), denial)
   const summary = h('div')
   const list = h('div')
+  const links = linksCard()
   const directories = pagedTable<Directory>(
     'Log directories',
     [
@@ -38,6 +41,7 @@ export const brokersView: View = context => {
       cluster.length === 0 ? [standalone(stats, stats.broker)] : withLoad(stats, cluster)
     refill(summary, summaryOf(nodes, stats.broker))
     refill(list, nodesTable(nodes))
+    links.show(nodes)
     directories.show(nodes.flatMap(({ node, logDirs = [] }) => logDirs.map(d => ({ ...d, node }))))
   }
   stats.watch(render, signal)
@@ -53,6 +57,7 @@ export const brokersView: View = context => {
       },
       summary,
       panel(list, note("Load is for the latest second, and counts each broker's own clients.")),
+      links.element,
       card('Log directories', directories.element),
     ),
   )
@@ -115,9 +120,10 @@ function nodesTable(nodes: readonly Node[]): HTMLElement {
   )
 }
 
-function nodeState({ up, joining }: Node): HTMLElement {
+function nodeState({ up, joining, condition = up ? 'healthy' : 'down' }: Node): HTMLElement {
   if (joining) return badge('joining', 'warn')
-  return up ? badge('up', 'good') : badge('down', 'bad')
+  if (condition === 'healthy') return up ? badge('up', 'good') : badge('unreachable', 'warn')
+  return badge(condition, condition === 'down' || condition === 'isolated' ? 'bad' : 'warn')
 }
 
 function directoryState({ state, problem }: Directory): HTMLElement {

@@ -133,7 +133,9 @@ export const describeCluster: OpHandler<'describeCluster'> = context => {
   const lost = context.cluster?.membership.degradedSegments() ?? []
   const lagging = context.cluster?.replication.laggingSegments() ?? []
   return {
-    nodes: context.nodes().map(node => ({ ...node })),
+    nodes: context
+      .nodes()
+      .map(node => ({ ...node, ...context.cluster?.links.describe(node.node) })),
     lostCopies: lost.slice(0, degradedSegmentsListedMax).map(segment => ({ ...segment })),
     ...(lagging.length > 0 && {
       lagging: lagging.slice(0, degradedSegmentsListedMax).map(segment => ({ ...segment })),

@@ -29,6 +29,7 @@ import {
   rateFromZero,
   reconfigurations,
 } from '../queries.ts'
+import { linksRow } from './links.ts'
 import { directoryTable, directoryUsage, directoryWrites } from './log-dirs.ts'
 import {
   lastGain,
@@ -212,6 +213,8 @@ export const log = baseDashboard(
           .span(8),
       ),
   )
+
+  .withRow(linksRow)
 
   .withRow(
     collapsedRow('Positions and size')

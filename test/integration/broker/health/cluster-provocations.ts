@@ -12,6 +12,26 @@ import { corrupt } from './simulated.ts'
 export const clusterProvocations = {
   NODE_UNREACHABLE: onNodes(nodes => nodes.kill('n3')),
 
+  LINK_BROKEN: onNodes(({ peers }) =>
+    peers.links.impair(['n2'], ['n3'], { filter: 'drop to port' }),
+  ),
+
+  LINK_SLOW: onNodes(({ peers, names }) => peers.links.impairBoth('n3', names, { delayMs: 200 })),
+
+  LINK_DISTANT: onNodes(async nodes => {
+    await nodes.kill(...nodes.names)
+    nodes.peers.links.impairBoth('n3', nodes.names, { delayMs: 120 })
+    for (const name of nodes.names) nodes.machine(name).start()
+  }),
+
+  NODE_SUSPECT: onNodes(async nodes => {
+    for (let i = 0; i < 2; i++) {
+      await nodes.clock.sleep(5000)
+      await nodes.kill('n3')
+      nodes.machine('n3').start(500)
+    }
+  }),
+
   METASTORE_UNAVAILABLE: onNodes(nodes => nodes.kill('n2', 'n3')),
 
   NODE_REMOVED: onNodes(async nodes => {

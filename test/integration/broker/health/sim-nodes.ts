@@ -29,7 +29,7 @@ export class SimNodes implements Simulated {
   readonly clockOffsetsMs = new Map<string, number>()
   private readonly topologies = new Map<string, Topology>()
   private readonly machines = new Map<string, SimMachine>()
-  private readonly peers: SimPeers
+  readonly peers: SimPeers
 
   constructor(world: World, size: number) {
     this.world = world

@@ -1,0 +1,85 @@
+// The links of a cluster node to its peers. Each node reports its own, so a query over all nodes gives the matrix.
+
+import { type LinkStatus, linkStates, nodeConditions } from '../../wire/responses/links.ts'
+import type { LinkView } from '../cluster/links/link-view.ts'
+import type { PeerStatus } from '../cluster/rpc/peer-net.ts'
+import type { Series } from '../load/metric-registry.ts'
+import type { Families } from './families.ts'
+
+export interface LinkSources {
+  readonly nodeId: string
+  /** Absent on a standalone broker. */
+  readonly links?: { readonly view: LinkView; readonly peers: () => readonly PeerStatus[] }
+}
+
+export function linkMetrics(families: Families, { links, nodeId: node }: LinkSources): void {
+  const labels = ['node', 'peer'] as const
+  const own = (): readonly LinkStatus[] => links?.view.reports.get(links.view.self)?.links ?? []
+  const seconds = (field: 'roundTripMs' | 'latencyMs') => (): Series<'node' | 'peer'> =>
+    own().flatMap(({ to: peer, [field]: ms }) =>
+      ms === undefined ? [] : [[{ node, peer }, ms / 1000]],
+    )
+  const bytes =
+    (field: 'sentBytes' | 'receivedBytes' | 'queuedBytes') => (): Series<'node' | 'peer'> =>
+      links?.peers().map(peer => [{ node, peer: peer.node }, peer[field]]) ?? []
+
+  families.gauge(
+    'logloom_peer_link_state',
+    '1 for the state of the link, otherwise 0',
+    [...labels, 'state'],
+    () =>
+      own().flatMap(link =>
+        linkStates.map(
+          state => [{ node, peer: link.to, state }, Number(link.state === state)] as const,
+        ),
+      ),
+  )
+  families.gauge(
+    'logloom_peer_condition',
+    '1 for the condition of the peer, given the links of all nodes, otherwise 0',
+    [...labels, 'condition'],
+    () =>
+      own().flatMap(({ to: peer }) =>
+        nodeConditions.map(
+          condition =>
+            [{ node, peer, condition }, Number(links?.view.condition(peer) === condition)] as const,
+        ),
+      ),
+  )
+  families.gauge(
+    'logloom_peer_round_trip_seconds',
+    'Shortest round trip of the latest heartbeats',
+    labels,
+    seconds('roundTripMs'),
+  )
+  families.gauge(
+    'logloom_peer_latency_seconds',
+    'Round trip of requests that wait behind data',
+    labels,
+    seconds('latencyMs'),
+  )
+  families.counter(
+    'logloom_peer_link_failures_total',
+    'Times that the link has broken',
+    labels,
+    () => own().map(({ to: peer, failures = 0 }) => [{ node, peer }, failures]),
+  )
+  families.counter(
+    'logloom_peer_sent_bytes_total',
+    'Bytes sent to the peer',
+    labels,
+    bytes('sentBytes'),
+  )
+  families.counter(
+    'logloom_peer_received_bytes_total',
+    'Bytes received from the peer',
+    labels,
+    bytes('receivedBytes'),
+  )
+  families.gauge(
+    'logloom_peer_queued_bytes',
+    'Bytes for the peer that the kernel has not accepted yet',
+    labels,
+    bytes('queuedBytes'),
+  )
+}

@@ -1,0 +1,65 @@
+// Panels for the links between the nodes of a cluster. Each node reports its own links.
+
+import { collapsedRow, graph, table } from '../presets.ts'
+import { aggregate, ofCluster, rate } from '../queries.ts'
+
+const by = 'node, peer'
+const legend = '{{node}} → {{peer}}'
+const noValue = 'Requires a cluster'
+const perLink = (metric: string, ...matchers: readonly string[]): string =>
+  aggregate('max', ofCluster(metric, ...matchers), by)
+
+const latency = perLink('logloom_peer_latency_seconds')
+const sent = rate(ofCluster('logloom_peer_sent_bytes_total'), by)
+const currentState = aggregate(
+  'max',
+  `${ofCluster('logloom_peer_link_state')} == 1`,
+  `${by}, state`,
+)
+
+export const linksRow = collapsedRow('Links between nodes')
+  .withPanel(
+    table(
+      'Links',
+      'Each link as its first node sees it. If all bad links end at one node, that node is at fault.',
+      { node: 'From', peer: 'To', state: 'State' },
+      [
+        {
+          header: 'Failures',
+          unit: 'short',
+          expr: withState(perLink('logloom_peer_link_failures_total')),
+        },
+        {
+          header: 'Round trip',
+          unit: 's',
+          expr: withState(perLink('logloom_peer_round_trip_seconds')),
+        },
+        { header: 'Behind data', unit: 's', expr: withState(latency) },
+        { header: 'Queued', unit: 'bytes', expr: withState(perLink('logloom_peer_queued_bytes')) },
+      ],
+    ).noValue('–'),
+  )
+  .withPanel(
+    graph('Bad links', '1 while a link is slow, one-way or down.', 'short', {
+      [legend]: perLink('logloom_peer_link_state', 'state!="up"'),
+    })
+      .noValue(noValue)
+      .span(8),
+  )
+  .withPanel(
+    graph('Link latency', 'Round trip of requests that wait behind data.', 's', {
+      [legend]: latency,
+    })
+      .noValue(noValue)
+      .span(8),
+  )
+  .withPanel(
+    graph('Link traffic', 'Bytes sent to each peer.', 'Bps', { [legend]: sent })
+      .noValue(noValue)
+      .span(8),
+  )
+
+/** The table merges the columns that have the same labels. */
+function withState(expr: string): string {
+  return `${currentState} * on (${by}) group_left () ${expr}`
+}
