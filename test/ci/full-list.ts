@@ -88,6 +88,7 @@ const fixedParts: TestList = {
   },
   'guard-4771a2c0': { guard: 'level 23' },
   'guard-140cb6b7': { guard: '0.15.0' },
+  'guard-ea933f89': { guard: '0.16.0' },
   applications: {
     files: longFiles({
       'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry

@@ -29,11 +29,12 @@ const commits = {
   '0.14.0': 'a711829c6dc8cdde01931830eac1b4af8484ae0d',
   '0.15.0': '140cb6b7e04184be1492b0cab5af9bc67e1f9fe5',
   '0.16.0': 'ea933f895dfc28cade8b86b48f22ba7fa1999f8f',
+  '0.17.0': '1aeeef3618c41b662dda4dc3b7f350bb26e9fac4',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.16.0'
+export const lastRelease = '0.17.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
@@ -61,7 +62,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease(lastRelease, work)
+  return withRelease('0.16.0', work)
 }
 
 function build(commit: string, folder: string): void {

@@ -51,6 +51,7 @@ export async function checkRollingUpgrade(
     | '0.13.0'
     | '0.14.0'
     | '0.15.0'
+    | '0.16.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -65,6 +66,7 @@ export async function checkRollingUpgrade(
       const jobControls = new JobControlsGate(before)
       try {
         const data = join(directory, 'cluster/n1/data')
+        const working = [zookeeperSessions(cluster), confirmedTime, timelinesGate()].map(ungated)
         const gates = {
           '0.2.0': [tables, ...storageGates(directory)],
           '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
@@ -84,11 +86,8 @@ export async function checkRollingUpgrade(
           '0.13.0': [],
           '0.14.0': [placementGate(data), mirrors, imports],
           '0.15.0': [timelinesGate()],
-          [lastRelease]: [
-            ungated(zookeeperSessions(cluster)),
-            ungated(confirmedTime),
-            ungated(timelinesGate()),
-          ],
+          '0.16.0': working,
+          [lastRelease]: working,
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

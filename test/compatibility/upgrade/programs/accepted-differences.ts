@@ -14,4 +14,5 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   'level 23': fromLevel23,
   '0.15.0': [randomProducerIds('test/integration'), ...from0160],
   '0.16.0': from0160,
+  '0.17.0': [],
 }
