@@ -3,6 +3,7 @@
 
 import type { Segment } from '../../loglets/chain.ts'
 import { majority } from '../../loglets/majority.ts'
+import { sealQuorum } from '../../loglets/native/quorum.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ClusterNodeStatus, LaggingReplicas } from '../../wire/responses/log.ts'
@@ -14,11 +15,11 @@ import type { NodeDescription } from './roster.ts'
 import {
   corruptNodes,
   describeMissingQuorum,
+  findShortLeaf,
   hasFewerReplicas,
   lacksQuorum,
   leafReplicas,
   type MembershipView,
-  possibleAt,
   type UnderReplicatedSegment,
   underReplicatedSegments,
 } from './segment-replicas.ts'
@@ -33,6 +34,8 @@ export interface ClusterView {
   readonly segments: readonly Segment[]
   /** For each leaf, the number of log servers that the segment could have now; empty if it has no placement. */
   readonly possible: (segment: Segment) => readonly number[]
+  /** Like `possible`, but only the live servers that are worth a new segment. */
+  readonly possibleLive: (segment: Segment) => readonly number[]
   /** The replicas that are not in sync; undefined before feature level 21. */
   readonly lagging?: readonly LaggingReplicas[] | undefined
   /** False if the state cannot be rebuilt from the log alone. */
@@ -327,7 +330,7 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
     const replaced = gone
       .map(({ node }) => node)
       .filter(node => view.nodes.some(each => each.node === node))
-    if (servers.length - replaced.length >= majority(servers.length)) continue
+    if (servers.length - replaced.length >= sealQuorum(servers.length)) continue
     const lost =
       `${replaced.length} of ${servers.length} replicas of the open segment ${last.index} are lost: ` +
       `nothing can be appended`
@@ -355,15 +358,18 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
           `was on node ${withoutSequencer.sequencer.node} and too few nodes are up to move it`,
       ),
     ]
-  const possible = view.possible(last)
-  const at = leaves.findIndex(({ up }, i) => possibleAt(possible, i) > up.length)
-  if (at < 0)
+  const short =
+    findShortLeaf(leaves, view.possibleLive(last)) ??
+    (hasFewerReplicas(last, view.possible(last))
+      ? findShortLeaf(leaves, view.possible(last))
+      : undefined)
+  if (short === undefined)
     return lostReplicaFindings(view, underReplicatedSegments(membershipView(view), [last]))
   return [
     finding(
       'UNDER_REPLICATED',
       `do not stop another node yet: the open segment ${last.index} has ` +
-        `${pluralize(leaves[at]?.up.length ?? 0, 'replica')} and could have ${possibleAt(possible, at)}; ` +
+        `${pluralize(short.up.length, 'replica')} and could have ${short.possible}; ` +
         `it gets a new placement within seconds`,
     ),
   ]

@@ -8,8 +8,9 @@ import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
 import type { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
 import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
+import type { Candidate } from '../../loglets/native/replica-sets.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
-import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
+import { matchesLabel, type NodeTopology, pickTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { type LogletRegistry, segmentIdOf } from '../../loglets/registry.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -22,6 +23,7 @@ import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
 import { disasterRecoveryLevel, featureLevel } from '../state/feature-level.ts'
+import { identifyServers } from './absent-servers.ts'
 import { Availability } from './availability.ts'
 import { awaitLog } from './await-log.ts'
 import { BrokerDirectory } from './broker-directory.ts'
@@ -41,9 +43,9 @@ import {
   canWrite,
   changeFindings,
   membershipFindings,
-  missingQuorum,
   networkFindings,
   placementFindings,
+  sealProblem,
 } from './node/node-health.ts'
 import { NodeLevels } from './node/node-levels.ts'
 import { type MembershipOptions, NodeMembership } from './node/node-membership.ts'
@@ -215,13 +217,14 @@ export class ClusterNode {
       random,
       sequencers: this.sequencers,
       members: () => membership.placeable(),
+      absentServers: () => this.absentServers(),
       serversTotal: label =>
         this.roster
           .logServerNodes()
           .filter(node => !membership.isDraining(node) && matchesLabel(topologyOf(node), label))
           .length,
       labelLevel: disasterRecoveryLevel,
-      sealProblem: () => missingQuorum(membership),
+      sealProblem: () => sealProblem(membership),
       isSequencerWorking: (id, node) =>
         segmentIdOf(id) === membership.openSegment?.id &&
         this.preVote.sequencerState(id, node) === 'working',
@@ -300,6 +303,19 @@ export class ClusterNode {
   /** Nodes of the cluster that are up, this one first. */
   members(): readonly NodeDescription[] {
     return this.roster.members()
+  }
+
+  /** The log servers that are down, except those that are draining or have not joined. */
+  private absentServers(): readonly Candidate[] {
+    const { membership, metaStore, roster } = this
+    const up = new Set(this.members().map(({ node }) => node))
+    const isAbsent = (node: NodeId): boolean =>
+      !up.has(node) && !membership.isDraining(node) && !membership.peers.joining.has(node)
+    return identifyServers(roster.logServerNodes().filter(isAbsent), {
+      lastSeen: node => roster.lastSeen(node),
+      segments: membership.log?.chain.segments ?? [],
+      voters: metaStore.members,
+    }).map(server => ({ ...pickTopology(this.topology.of(server.node)), ...server }))
   }
 
   /** Resolves when this node may open the cluster's log. Imports its standalone log first, if it has one. */

@@ -16,17 +16,25 @@ import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { unhealthyNode } from './links/unhealthy-node.ts'
-import { lostLabel, type PlacementView, unevenRacks } from './placement-rules.ts'
+import {
+  addsPenalizedServer,
+  lostLabel,
+  overlappingStripes,
+  type PlacementView,
+  possibleLiveServers,
+  unevenRacks,
+} from './placement-rules.ts'
 import type { NodeDescription } from './roster.ts'
 import {
   corruptNodes,
+  findShortLeaf,
   hasFewerReplicas,
   leafReplicas,
   type MembershipView,
   possibleAt,
 } from './segment-replicas.ts'
 
-export interface PlacementMonitorOptions extends MembershipView, PlacementView {
+export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementView, 'members'> {
   readonly log: VirtualLog
   readonly clock: Clock
   readonly self: string
@@ -124,7 +132,7 @@ function findProblem(
     changedWidth(options, last) ??
     drainingNodes(options, last) ??
     lostLabel(options, last) ??
-    unevenRacks(options, last) ??
+    poorSpread(options, last) ??
     (options.isRepaired() ? unusableReplicas(options, last) : corruptReplicas(options, last))
   if (reason !== undefined) return { segment: last, reason }
   if (options.isRepaired()) return undefined
@@ -132,25 +140,27 @@ function findProblem(
     if (isBackingOff(segment)) continue
     const reason =
       lostReplicas(options, segment) ??
-      tooFewReplicas(options, segment) ??
+      tooFewReplicas(segment, possibleLiveServers(options, segment)) ??
       corruptReplicas(options, segment)
     if (reason !== undefined) return { segment, reason }
   }
   return undefined
 }
 
-/** Reports a segment that has fewer live log servers than it could have. */
+/** Reports a segment that has fewer live log servers than it could have, or a smaller replica set. */
 function missingServers(options: PlacementMonitorOptions, segment: Segment): string | undefined {
-  const possible = possibleServers(options.place, segment)
-  for (const [leaf, { servers, up }] of leafReplicas(options, segment).entries()) {
-    const possibleHere = possibleAt(possible, leaf)
-    if (possibleHere > up.length)
-      return (
-        `${up.length} of ${servers.length} log servers of segment ${segment.index} are up, ` +
-        `and it could have ${possibleHere}`
-      )
-  }
-  return undefined
+  const short = findShortLeaf(leafReplicas(options, segment), possibleLiveServers(options, segment))
+  if (short === undefined) return tooFewReplicas(segment, possibleServers(options.place, segment))
+  return (
+    `${short.up.length} of ${short.servers.length} log servers of segment ${segment.index} are up, ` +
+    `and it could have ${short.possible}`
+  )
+}
+
+/** Reports replicas that could be spread better, unless that takes a server that may soon fail again. */
+function poorSpread(options: PlacementMonitorOptions, segment: Segment): string | undefined {
+  const reason = unevenRacks(options, segment) ?? overlappingStripes(options, segment)
+  return reason === undefined || addsPenalizedServer(options, segment) ? undefined : reason
 }
 
 /** Reports a draining sequencer or log server that a new placement would avoid. */
@@ -210,9 +220,9 @@ function corruptReplicas(options: PlacementMonitorOptions, segment: Segment): st
   return `segment ${segment.index} has a corrupt replica on ${nodes.join(', ')}`
 }
 
-/** Reports a segment that was created while log servers were unreachable, and so has fewer replicas than possible. */
-function tooFewReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
-  return hasFewerReplicas(segment, possibleServers(options.place, segment))
+/** Reports a segment that was created on fewer log servers than are `possible` now. */
+function tooFewReplicas(segment: Segment, possible: readonly number[]): string | undefined {
+  return hasFewerReplicas(segment, possible)
     ? `segment ${segment.index} has fewer replicas than it could have`
     : undefined
 }

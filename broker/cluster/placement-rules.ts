@@ -1,11 +1,14 @@
-// Checks segments against the nodes' racks and labels, for the placement monitor and for health. Pure.
+// Compares segments with the placement that they would get now, for the placement monitor and for health. Pure.
 
 import type { Segment } from '../../loglets/chain.ts'
 import { LogletError } from '../../loglets/contract.ts'
-import { type NativePlacement, nativePlacements } from '../../loglets/native/placement.ts'
+import { type ClusterMember, preferHealthy } from '../../loglets/native/native-provider.ts'
+import { isNative, type NativePlacement, nativePlacements } from '../../loglets/native/placement.ts'
 import { rackExcess } from '../../loglets/native/racks.ts'
 import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
+import { serversOf } from '../../loglets/registry.ts'
+import { parseSpec } from '../../loglets/spec.ts'
 import { nativeLeaves } from './repair/leaves.ts'
 
 export interface PlacementView {
@@ -13,6 +16,36 @@ export interface PlacementView {
   readonly place: (spec: string) => readonly string[] | undefined
   /** The rack and the labels of a node, up or not. */
   readonly topologyOf: (node: NodeId) => NodeTopology
+  /** The nodes that are up. */
+  readonly members: () => readonly ClusterMember[]
+}
+
+type LiveView = Pick<PlacementView, 'place' | 'members'>
+
+/**
+ * The number of live servers in each leaf of a new loglet. A server with a penalty counts only if the segment has it
+ * already, so that a flapping node does not cause a new segment each time that it returns.
+ */
+export function possibleLiveServers(view: LiveView, segment: Segment): readonly number[] {
+  const avoided = penalizedOutside(view, segment)
+  const counted = view.members().filter(({ node }) => !avoided.includes(node))
+  return countServers(placeAgain(view, segment), counted)
+}
+
+/** Whether a new placement would add a server that has a penalty. */
+export function addsPenalizedServer(view: LiveView, segment: Segment): boolean {
+  const next = serverNodes(placeAgain(view, segment))
+  return penalizedOutside(view, segment).some(node => next.includes(node))
+}
+
+/** Reports disjoint stripes that have had to share a server, once they no longer have to. */
+export function overlappingStripes(view: PlacementView, segment: Segment): string | undefined {
+  const overlaps = (nodes: readonly NodeId[]): boolean => new Set(nodes).size < nodes.length
+  if (!overlaps(serverNodes(nativeLeaves(segment)))) return undefined
+  if (serversOf(parseSpec(segment.spec)) !== 'disjoint') return undefined
+  const next = findReplacement(view, segment)
+  if (next === undefined || overlaps(serverNodes(next))) return undefined
+  return `the stripes of segment ${segment.index} share a log server`
 }
 
 /** Reports a segment that a new placement would spread over more racks. */
@@ -45,19 +78,53 @@ export function unlabeledNodes({ topologyOf }: PlacementView, segment: Segment):
   return [...new Set(nodes)].sort()
 }
 
-/** The leaves of a new loglet; undefined if it cannot be placed now, or would have fewer replicas. */
-export function findReplacement(
-  { place }: PlacementView,
-  segment: Segment,
-): readonly NativePlacement[] | undefined {
-  const { spec } = segment
-  const fewest = (leaves: readonly NativePlacement[]): number =>
-    Math.min(...leaves.map(({ servers }) => servers.length))
+/** The leaves of a new loglet with the segment's spec; empty if it cannot be placed now. */
+function placeAgain({ place }: LiveView, { spec }: Segment): readonly NativePlacement[] {
+  if (!isNative(spec)) return []
   try {
-    const next = nativePlacements({ spec, placement: place(spec) ?? [] })
-    return next.length > 0 && fewest(next) >= fewest(nativeLeaves(segment)) ? next : undefined
+    return nativePlacements({ spec, placement: place(spec) ?? [] })
   } catch (error) {
-    if (error instanceof LogletError) return undefined
+    if (error instanceof LogletError) return []
     throw error
   }
+}
+
+/**
+ * The leaves of a new loglet; undefined if it cannot be placed now, or would have fewer replicas or fewer live ones.
+ * The monitor of a release before 0.18.0 would undo a move to fewer live replicas.
+ */
+export function findReplacement(
+  view: LiveView,
+  segment: Segment,
+): readonly NativePlacement[] | undefined {
+  const [current, next] = [nativeLeaves(segment), placeAgain(view, segment)]
+  const fewest = (leaves: readonly NativePlacement[]): number =>
+    Math.min(...leaves.map(({ servers }) => servers.length))
+  const fewestLive = (leaves: readonly NativePlacement[]): number =>
+    Math.min(...countServers(leaves, view.members()))
+  const isWorse = fewest(next) < fewest(current) || fewestLive(next) < fewestLive(current)
+  return next.length === 0 || isWorse ? undefined : next
+}
+
+/** The live nodes that have no replica of the segment, and a higher penalty than others. */
+function penalizedOutside(view: LiveView, segment: Segment): readonly NodeId[] {
+  const servers = view.members().filter(({ store }) => store !== undefined)
+  const healthy = preferHealthy(servers)
+  const placed = serverNodes(nativeLeaves(segment))
+  return servers
+    .filter(server => !healthy.includes(server) && !placed.includes(server.node))
+    .map(({ node }) => node)
+}
+
+/** How many of the `members` each leaf has. */
+function countServers(
+  leaves: readonly NativePlacement[],
+  members: readonly ClusterMember[],
+): readonly number[] {
+  const nodes = new Set(members.map(({ node }) => node))
+  return leaves.map(({ servers }) => servers.filter(({ node }) => nodes.has(node)).length)
+}
+
+function serverNodes(leaves: readonly NativePlacement[]): readonly NodeId[] {
+  return leaves.flatMap(({ servers }) => servers.map(({ node }) => node))
 }

@@ -75,22 +75,41 @@ export function possibleAt(possible: readonly number[], leaf: number): number {
   return possible[leaf] ?? possible[0] ?? 0
 }
 
-/** Whether too few servers of the leaf are up to append to it or to seal it. */
+/**
+ * A leaf that has fewer live servers than it could have, given the count for each new leaf. Both lists are compared in
+ * ascending order, because it does not matter which leaf has an absent server.
+ */
+export function findShortLeaf(
+  leaves: readonly LeafReplicas[],
+  possible: readonly number[],
+): (LeafReplicas & { readonly possible: number }) | undefined {
+  const ascending = possible.toSorted((a, b) => a - b)
+  return leaves
+    .toSorted((a, b) => a.up.length - b.up.length)
+    .map((leaf, i) => ({ ...leaf, possible: possibleAt(ascending, i) }))
+    .find(leaf => leaf.up.length < leaf.possible)
+}
+
+/** Whether too few servers of the leaf are up to append to it. */
 export function lacksQuorum({ servers, up }: LeafReplicas): boolean {
   return up.length < majority(servers.length)
 }
 
 /** Describes the first leaf of the open segment that lacks a quorum, if there is one. */
-export function describeMissingQuorum(view: MembershipView, open: Segment): string | undefined {
+export function describeMissingQuorum(
+  view: MembershipView,
+  open: Segment,
+  quorum: (servers: number) => number = majority,
+): string | undefined {
   const leaves = leafReplicas(view, open)
-  const stripe = leaves.findIndex(lacksQuorum)
+  const stripe = leaves.findIndex(({ servers, up }) => up.length < quorum(servers.length))
   if (stripe < 0) return undefined
   const { servers, up } = leaves[stripe] as LeafReplicas
   const nodes = servers.map(({ node }) => node).join(', ')
   return (
     `${up.length} of ${servers.length} log servers ` +
     (leaves.length > 1 ? `of stripe ${stripe} (${nodes}) ` : '') +
-    `of the open segment ${open.index} are up and ${majority(servers.length)} are needed`
+    `of the open segment ${open.index} are up and ${quorum(servers.length)} are needed`
   )
 }
 

@@ -15,7 +15,14 @@ import { backoffMs } from '../../wire/async/backoff.ts'
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { majority } from '../majority.ts'
 import { parseState, type ReplicaState, verbs } from './messages.ts'
-import { callQuorum, type LogletContext, type ServerResponse, stallTimeoutMs } from './quorum.ts'
+import {
+  callQuorum,
+  type LogletContext,
+  noQuorumError,
+  type ServerResponse,
+  sealQuorum,
+  stallTimeoutMs,
+} from './quorum.ts'
 import { seal } from './seal.ts'
 import { sealedEnd } from './sealed-end.ts'
 
@@ -35,11 +42,12 @@ export async function findTail(
   isSequencerSealed = false,
 ): Promise<TailState> {
   const { clock, random } = context
+  const fallbackResponses = sealQuorum(context.placement.servers.length)
   let target: number | undefined
   const seen = new Map<string, number>()
   let movedAt = clock.now()
   for (let attempt = 0; ; attempt++) {
-    const options = { timeoutMs: requestTimeoutMs, signal }
+    const options = { timeoutMs: requestTimeoutMs, signal, fallbackResponses }
     const responses = await callQuorum(context, verbs.tail, {}, parseState, options)
     const sealed = responses.filter(response => response.value.sealed).length
     if (sealed === responses.length) return sealedEnd(context, responses, signal)
@@ -48,6 +56,7 @@ export async function findTail(
     if (sealed > 0 || isSequencerSealed) {
       return sealedEnd(context, await seal(context, signal), signal)
     }
+    requireMajority(context, responses)
     // The first round fixes the target: everything acked before the call is below it.
     target ??= Math.max(...responses.map(response => response.value.tail))
     if (isCommitted(context, responses, target)) return { tail: position(target), sealed: false }
@@ -60,6 +69,20 @@ export async function findTail(
     const delayMs = backoffMs(backoff, attempt) * (0.5 + random.next())
     await clock.sleep(delayMs, signal ?? context.closing)
   }
+}
+
+/** Half of the servers cannot show that the loglet is open, because the other half may be sealed. */
+function requireMajority(
+  context: LogletContext,
+  responses: readonly ServerResponse<ReplicaState>[],
+): void {
+  const { servers } = context.placement
+  if (responses.length >= majority(servers.length)) return
+  const failed = servers.filter(each => responses.every(({ server }) => server !== each))
+  throw noQuorumError(
+    context,
+    failed.map(({ node }) => `${node} has not reported its tail`),
+  )
 }
 
 /** Whether everything below `target` is on a quorum, or is known to have been. */

@@ -30,7 +30,13 @@ import { HeadCache } from './head-cache.ts'
 import type { LocalServer } from './log-server.ts'
 import { listField, parseItems, parseState, type ReplicaState, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
-import { callQuorum, callServer, type LogletContext, type ServerResponse } from './quorum.ts'
+import {
+  callQuorum,
+  callServer,
+  type LogletContext,
+  type ServerResponse,
+  sealQuorum,
+} from './quorum.ts'
 import { type ReadRequest, readItems, readSlices } from './read.ts'
 import type { Replica } from './replica.ts'
 import { seal } from './seal.ts'
@@ -213,7 +219,8 @@ export class NativeLoglet implements Loglet {
     const target = Math.min(before, this.watch.tail)
     if (target > this.trimmed || !this.trimKnown) {
       // A pure query needs only one response: a missing replica must not prevent the log from opening.
-      const minimum = target === 0 ? { minResponses: 1 } : {}
+      const fallbackResponses = sealQuorum(this.context.placement.servers.length)
+      const minimum = target === 0 ? { minResponses: 1 } : { fallbackResponses }
       const options = { timeoutMs: trimTimeoutMs, graceMs: trimGraceMs, ...minimum }
       const fields = { before: target }
       const responses = await this.rethrowClosed(
@@ -302,6 +309,7 @@ export class NativeLoglet implements Loglet {
         }
         // A remote server without news may be cut off from the sequencer, so the next wait goes to another one.
         attempt = (await this.poll(server)) || server.node === net.self ? 0 : attempt + 1
+        if (readOrder.isDown(servers[attempt % servers.length] as LogServerId)) attempt = 0
       } catch (error) {
         if (this.closer.signal.aborted) break
         readOrder.onFailure(server, error)

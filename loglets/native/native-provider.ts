@@ -31,9 +31,10 @@ import {
   type NativePlacement,
   replicasMax,
 } from './placement.ts'
-import { callQuorum, callServer, type LogletContext } from './quorum.ts'
-import { chooseAcrossRacks, disjointGroup, interleaveRacks } from './racks.ts'
+import { callQuorum, callServer, type LogletContext, sealQuorum } from './quorum.ts'
+import { interleaveRacks } from './racks.ts'
 import { ReadOrder, SuspectedNodes } from './read-order.ts'
+import { type Candidate, chooseReplicas, disjointCandidates } from './replica-sets.ts'
 import type { Sequencers } from './sequencers.ts'
 import {
   describeLabel,
@@ -59,6 +60,8 @@ export interface NativeProviderOptions {
   readonly sequencers: Sequencers
   /** The nodes that are up now, including this one. */
   readonly members: () => readonly ClusterMember[]
+  /** The log servers that are down, but are expected to return. `serversTotal` must count them. */
+  readonly absentServers?: () => readonly Candidate[]
   /**
    * Number of log servers in the cluster, up or not; with a label, of those that have it. A new loglet without a label
    * needs a majority of them, so that a minority cannot continue on its own.
@@ -75,8 +78,8 @@ export interface NativeProviderOptions {
 /** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
 const rotatingReplicas = defaultReplicasMin
 const createTimeoutMs = 3000
-const createGraceMs = 500
 const removeTimeoutMs = 2000
+const removeGraceMs = 500
 const openTimeoutMs = 1000
 const optionNames: readonly string[] = ['replicas', 'on', 'segment.bytes', syncOption]
 
@@ -89,8 +92,7 @@ export class NativeLogletProvider implements LogletProvider {
 
   constructor(options: NativeProviderOptions) {
     this.options = options
-    const isUp = (node: NodeId): boolean => options.members().some(member => member.node === node)
-    this.suspected = new SuspectedNodes(options.clock, isUp)
+    this.suspected = new SuspectedNodes(options.clock, options.members)
   }
 
   validate(params: LogletParams): void {
@@ -117,16 +119,15 @@ export class NativeLogletProvider implements LogletProvider {
   /**
    * With shared servers, all leaves use the same servers and sequencers are assigned round-robin. With disjoint
    * servers, each leaf has its own group, which includes its sequencer. With rotating servers, leaf `i` has
-   * its sequencer on server `i` and its replicas on the servers from there on, which balances the load. Nodes in
-   * a partial partition get no sequencer, and rotating replicas only if there are too few other servers.
+   * its sequencer on server `i` and its replicas on the servers from there on, which balances the load.
    *
-   * Each replica set is spread over the racks of the servers that are up, as far as they allow. With `on=LABEL`, the
-   * nodes without that label are ignored.
+   * Only the nodes with the lowest penalty get sequencers. Replicas go to the live servers in the order of their
+   * penalties, and then to absent ones (replica-sets.ts). With `on=LABEL`, the nodes without that label are ignored.
    */
   place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
     const { on: label } = params.options
     const live = this.eligibleMembers(params)
-    const hosts = live.filter(isServer)
+    const hosts = live.filter(isServer).sort((a, b) => (a.penalty ?? 0) - (b.penalty ?? 0))
     const total = this.options.serversTotal(label)
     const replicas =
       parseReplicas(params) ?? (servers === 'rotating' ? rotatingReplicas : defaultReplicas(total))
@@ -139,20 +140,24 @@ export class NativeLogletProvider implements LogletProvider {
       )
     const problem = this.options.sealProblem?.()
     if (problem !== undefined) throw new LogletUnavailableError(problem)
+    const absent = this.options.absentServers?.().filter(each => matchesLabel(each, label)) ?? []
+    // While the cluster can fail over without another server, each leaf must survive that too.
+    const spare = Math.min(1, hosts.length - needed)
     if (servers === 'rotating') {
       const preferred = preferHealthy(hosts)
       const first = preferred[leaf % preferred.length] as ClusterMember
       const ordered = new Set([...rotateTo(preferred, first.node), ...hosts])
-      return placementOf(first, chooseAcrossRacks([...ordered], replicas))
+      return placementOf(first, chooseReplicas({ live: [...ordered], absent }, replicas, spare))
     }
     const groups = servers === 'disjoint' ? leaves : 1
-    const group = disjointGroup(hosts, leaf % groups, groups)
-    if (group.length === 0)
+    if (hosts.length < groups)
       throw new LogletUnavailableError(
         `${leaves} stripes on disjoint servers need ${leaves} ${logServers}, ${hosts.length} are up`,
       )
-    const chosen = chooseAcrossRacks(group, replicas)
-    const sequencers = preferHealthy(groups > 1 ? chosen : live)
+    const group = disjointCandidates({ live: hosts, absent }, leaf % groups, groups, replicas)
+    const chosen = chooseReplicas(group, replicas, spare)
+    const chosenHosts = chosen.flatMap(({ node }) => hosts.find(host => host.node === node) ?? [])
+    const sequencers = preferHealthy(groups > 1 ? chosenHosts : live)
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
     return placementOf(sequencer, chosen)
   }
@@ -174,7 +179,6 @@ export class NativeLogletProvider implements LogletProvider {
     try {
       const responses = await callQuorum(context, verbs.create, fields, parseState, {
         timeoutMs: createTimeoutMs,
-        graceMs: createGraceMs,
       })
       if (responses.some(({ value }) => value.tail > 0 || value.sealed))
         throw new LogletExistsError(`loglet ${id} exists`, 'refused')
@@ -191,15 +195,18 @@ export class NativeLogletProvider implements LogletProvider {
     if (params.placement === undefined)
       throw new LogletLostError(`loglet ${id} is on no log server`, 'unknown')
     const context = this.contextOf(id, params)
-    const exists = await Promise.all(
+    // The first server that may have it decides, so that a slow or absent one adds no wait.
+    const mayExist = await Promise.any(
       context.placement.servers.map(server =>
-        callServer(context, server, verbs.tail, {}, { timeoutMs: openTimeoutMs }).then(
-          () => true,
-          error => !isUnknownLoglet(error),
-        ),
+        callServer(context, server, verbs.tail, {}, { timeoutMs: openTimeoutMs }).catch(error => {
+          if (isUnknownLoglet(error)) throw error
+        }),
       ),
+    ).then(
+      () => true,
+      () => false,
     )
-    if (!exists.includes(true))
+    if (!mayExist)
       throw new LogletLostError(`no log server has loglet ${id} (${params.placement})`, 'unknown')
     return this.handle(id, params)
   }
@@ -207,13 +214,15 @@ export class NativeLogletProvider implements LogletProvider {
   private handle(id: string, params: LogletParams): Loglet {
     const { sequencers, net, clock, random } = this.options
     const placement = decodePlacement(params.placement)
+    const isLocal = ({ node, store }: LogServerId): boolean =>
+      node === net.self && sequencers.localServer?.findReplica(id, store) !== undefined
     return new NativeLoglet({
       id,
       placement,
       net,
       clock,
       random,
-      readOrder: new ReadOrder(placement, net.self, this.suspected),
+      readOrder: new ReadOrder(placement, net.self, this.suspected, isLocal),
       timeouts: sequencers.timeouts,
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       localServer: sequencers.localServer,
@@ -228,10 +237,13 @@ export class NativeLogletProvider implements LogletProvider {
     if (params.placement === undefined) return
     const context = this.contextOf(id, params)
     this.options.sequencers.stop(id)
+    const { servers } = context.placement
+    const isHealthy = servers.every(({ node }) => this.suspected.penalty(node) === 0)
     // An unreachable server keeps its replica until the request is repeated; the id is never reused.
     await callQuorum(context, verbs.remove, {}, () => true, {
       timeoutMs: removeTimeoutMs,
-      graceMs: createGraceMs,
+      fallbackResponses: sealQuorum(servers.length),
+      ...(isHealthy && { graceMs: removeGraceMs }),
     })
   }
 

@@ -1,4 +1,9 @@
 // Sends a request to all log servers of one loglet in parallel, and waits until enough have responded.
+//
+// Of n servers, an append and the tail of an open loglet need a majority m, and a seal needs s = n - m + 1. Because
+// m + s > n, the sealed servers include one of each majority. So they have each acked entry, no later append finds a
+// majority, and no later tail check finds the loglet open. For an odd n, s = m. For an even n, two seals may share no
+// server, and find different tails. Each covers all acked entries, and the chain's compare-and-set accepts only one.
 
 import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import { LogletUnavailableError } from '../contract.ts'
@@ -41,6 +46,8 @@ export interface QuorumOptions {
   readonly signal?: AbortSignal | undefined
   /** Number of responses to wait for. Default: a quorum. */
   readonly minResponses?: number
+  /** This smaller number of responses is enough once all other servers have failed. */
+  readonly fallbackResponses?: number
   /** How long to wait for the remaining servers once enough have responded, ms. */
   readonly graceMs?: number
 }
@@ -53,6 +60,11 @@ export function stallTimeoutMs(
   baseMs: number,
 ): number {
   return timeouts.forQuorum(placement.servers, isSequencerWorking?.() ? workingStallMs : baseMs)
+}
+
+/** The fewest of `count` servers that include a member of each majority. */
+export function sealQuorum(count: number): number {
+  return count - majority(count) + 1
 }
 
 /** A request to one server that no other can serve instead, so its timeout grows while the server is slow. */
@@ -105,7 +117,7 @@ export async function callQuorum<T>(
   const needed = options.minResponses ?? majority(context.placement.servers.length)
   const responses: ServerResponse<T>[] = []
   const failures: string[] = []
-  const { signal = context.closing } = options
+  const { signal = context.closing, fallbackResponses = needed } = options
   await new Promise<void>((resolve, reject) => {
     if (signal.aborted) {
       reject(signal.reason as Error)
@@ -126,8 +138,9 @@ export async function callQuorum<T>(
             () => done(resolve),
             () => {},
           )
-      } else if (responses.length + pending < needed)
-        done(() => reject(noQuorumError(context, failures)))
+      } else if (responses.length + pending < fallbackResponses) {
+        done(() => reject(noQuorumError(context, failures, fallbackResponses)))
+      } else if (pending === 0) done(resolve)
     }
     for (const server of servers)
       callRequired(context, server, verb, fields, options).then(
@@ -152,9 +165,10 @@ export async function callQuorum<T>(
 export function noQuorumError(
   { id, placement }: LogletContext,
   failures: readonly string[],
+  needed = majority(placement.servers.length),
 ): LogletUnavailableError {
   return new LogletUnavailableError(
     `too few log servers of loglet ${id} respond ` +
-      `(${majority(placement.servers.length)} of ${placement.servers.length} are needed): ${failures.join('; ')}`,
+      `(${needed} of ${placement.servers.length} are needed): ${failures.join('; ')}`,
   )
 }

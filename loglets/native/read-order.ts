@@ -1,6 +1,6 @@
 // The order in which a client tries the log servers of a loglet when one of them is enough: for reads and waits.
 //
-//   the local server, the other replicas, the sequencer's node, servers that failed
+//   the local server, the other replicas, the sequencer's node, nodes with a penalty, servers that failed or are down
 //
 // The sequencer's node comes late because it already sends each entry to the other replicas. Each node starts at a
 // different replica, which balances the load, and keeps to it. So an entry that is reread after a slice failed its CRC
@@ -13,39 +13,73 @@ import type { LogServerId, NativePlacement } from './placement.ts'
 
 /** Least time for which a server that did not respond is tried last. */
 const suspectMs = 10_000
+/** Each read needs the penalties, which are too expensive to compute that often. */
+const penaltiesTtlMs = 100
 
-/** The nodes that failed to respond. Shared by all loglets, so that a dead server costs only one timeout. */
+type Members = () => readonly { readonly node: NodeId; readonly penalty?: number }[]
+
+/** The nodes that may not respond promptly. Shared by all loglets, so that a dead server costs at most one timeout. */
 export class SuspectedNodes {
   private readonly clock: Clock
-  private readonly isUp: (node: NodeId) => boolean
+  private readonly members: Members
   private readonly until = new Map<NodeId, number>()
+  private penalties = new Map<NodeId, number>()
+  private penaltiesUntil = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock, isUp: (node: NodeId) => boolean) {
+  constructor(clock: Clock, members: Members) {
     this.clock = clock
-    this.isUp = isUp
+    this.members = members
   }
 
   add(node: NodeId): void {
     this.until.set(node, this.clock.now() + suspectMs)
   }
 
-  /** True until `suspectMs` have passed and the membership view reports the node as up. */
+  /** Whether a request to the node has failed within `suspectMs`. */
   has(node: NodeId): boolean {
     const until = this.until.get(node)
-    if (until === undefined) return false
-    if (this.clock.now() < until) return true
-    if (this.isUp(node)) this.until.delete(node)
-    else this.add(node)
+    if (until !== undefined && until <= this.clock.now()) this.until.delete(node)
     return this.until.has(node)
+  }
+
+  /** The node's penalty in the membership view; undefined if it is not listed there. */
+  penalty(node: NodeId): number | undefined {
+    const now = this.clock.now()
+    if (now >= this.penaltiesUntil) {
+      this.penalties = new Map(this.members().map(each => [each.node, each.penalty ?? 0]))
+      this.penaltiesUntil = now + penaltiesTtlMs
+    }
+    return this.penalties.get(node)
   }
 }
 
-export class ReadOrder {
-  private readonly suspected: SuspectedNodes
-  private preferred: readonly LogServerId[]
+/** Lower ranks are tried first. */
+const ranks = {
+  healthy: 0,
+  penalized: 1,
+  withoutReplica: 2,
+  failed: 3,
+  down: 4,
+  downAndFailed: 5,
+} as const
 
-  constructor({ servers, sequencer }: NativePlacement, self: NodeId, suspected: SuspectedNodes) {
+export class ReadOrder {
+  private readonly self: NodeId
+  private readonly suspected: SuspectedNodes
+  private readonly hasReplica: ((server: LogServerId) => boolean) | undefined
+  private readonly preferred: readonly LogServerId[]
+  private readonly withoutReplica = new Set<LogServerId>()
+
+  /** `hasReplica` overrides what a server has reported before: one that was absent gets its replica later. */
+  constructor(
+    { servers, sequencer }: NativePlacement,
+    self: NodeId,
+    suspected: SuspectedNodes,
+    hasReplica?: (server: LogServerId) => boolean,
+  ) {
+    this.self = self
     this.suspected = suspected
+    this.hasReplica = hasReplica
     const remote = servers.filter(({ node }) => node !== self)
     const others = remote.filter(({ node }) => node !== sequencer.node)
     const start = hashOf(self) % Math.max(1, others.length)
@@ -58,19 +92,30 @@ export class ReadOrder {
   }
 
   get servers(): readonly LogServerId[] {
-    return moveToEnd(this.preferred, ({ node }) => this.suspected.has(node))
+    return this.preferred.toSorted((a, b) => this.rank(a) - this.rank(b))
   }
 
   /** A server that lacks this loglet is still used for others. */
   onFailure(server: LogServerId, error: unknown): void {
-    if (isUnknownLoglet(error)) this.preferred = moveToEnd(this.preferred, each => each === server)
+    if (isUnknownLoglet(error)) this.withoutReplica.add(server)
     else this.suspected.add(server.node)
   }
-}
 
-function moveToEnd<T>(items: readonly T[], isLast: (item: T) => boolean): readonly T[] {
-  const last = items.filter(isLast)
-  return last.length === 0 ? items : [...items.filter(item => !last.includes(item)), ...last]
+  isDown(server: LogServerId): boolean {
+    return this.rank(server) >= ranks.down
+  }
+
+  private rank(server: LogServerId): number {
+    const penalty = server.node === this.self ? 0 : this.suspected.penalty(server.node)
+    const hasFailed = this.suspected.has(server.node)
+    // The view also omits draining nodes, which still serve their replicas.
+    if (penalty === undefined) return hasFailed ? ranks.downAndFailed : ranks.down
+    if (hasFailed) return ranks.failed
+    if (this.withoutReplica.has(server) && this.hasReplica?.(server) !== true) {
+      return ranks.withoutReplica
+    }
+    return penalty === 0 ? ranks.healthy : ranks.penalized
+  }
 }
 
 /** Consecutive names, such as `n1` and `n2`, get consecutive values. */

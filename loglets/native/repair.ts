@@ -1,5 +1,5 @@
 // Repair copies missing entries until a quorum of sealed servers has the same tail. These writes bypass the seal.
-// Several clients may repair concurrently.
+// If only half of the servers are sealed, all of those get the tail. Several clients may repair concurrently.
 
 import { LogletUnavailableError } from '../contract.ts'
 import { majority } from '../majority.ts'

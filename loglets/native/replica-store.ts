@@ -121,7 +121,8 @@ export class ReplicaStore {
 
   /** Whether it was never created here. */
   async isAbsent(id: string): Promise<boolean> {
-    return !this.opening.has(id) && (await this.readMetadata(id)) === undefined
+    // `opening` is no evidence: it also has the lookups of concurrent requests that will find nothing.
+    return this.known.get(id)?.replica === undefined && (await this.readMetadata(id)) === undefined
   }
 
   /** Adds the replicas on the disk to `known`, without opening them. */

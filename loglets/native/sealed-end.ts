@@ -12,17 +12,16 @@
 
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { unsyncedPositionsMax } from '../file/sync-interval.ts'
-import { majority } from '../majority.ts'
 import { isUnknownLoglet, parseState, type ReplicaState, verbs } from './messages.ts'
 import { encodePlacement, type LogServerId } from './placement.ts'
-import { callRequired, type LogletContext, type ServerResponse } from './quorum.ts'
+import { callRequired, type LogletContext, type ServerResponse, sealQuorum } from './quorum.ts'
 import { repair } from './repair.ts'
 
 /** How long to wait for an unreachable server that may be the only one with the last acked entries. */
 const unreachableTimeoutMs = 10_000
 const requestTimeoutMs = 1000
 
-/** `responses` come from a sealed quorum. @throws {LogletUnavailableError} while the end cannot be determined */
+/** `responses` come from a seal quorum. @throws {LogletUnavailableError} while the end cannot be determined */
 export async function sealedEnd(
   context: LogletContext,
   responses: readonly ServerResponse<ReplicaState>[],
@@ -32,8 +31,7 @@ export async function sealedEnd(
   if (decided !== undefined) return decided
   if (!responses.some(({ value }) => value.cut)) return repairIntact(context, responses, signal)
   const { clock, id, placement, undecided } = context
-  const total = placement.servers.length
-  const needed = total - majority(total) + 1
+  const needed = sealQuorum(placement.servers.length)
   const all = await Promise.all(placement.servers.map(server => sealOne(context, server, signal)))
   signal?.throwIfAborted()
   const found = all.filter(response => typeof response !== 'string')

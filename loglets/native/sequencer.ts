@@ -31,6 +31,8 @@ export interface SequencerOptions extends ServerStreamPorts {
   readonly placement: NativePlacement
   /** Creates the loglet on a server that was unreachable when it was created. */
   readonly create: (server: LogServerId) => Promise<void>
+  /** The process's sequencers that have not ended, which share a memory limit. Each adds and removes itself. */
+  readonly active: Set<Sequencer>
   /** Called when a quorum has stored an entry, with the time since it arrived, ms. Runs on the hot path. */
   readonly onReplicated?: ((ms: number) => void) | undefined
 }
@@ -45,6 +47,8 @@ interface RetainedEntry extends PendingAppend {
 const backlogBytesMax = 64 << 20
 /** Bytes of committed entries retained for lagging servers; beyond this limit those servers skip entries. */
 const retainedBytesMax = 32 << 20
+/** The same for all sequencers of a process: a server that is down lags on each stripe. */
+const processRetainedBytesMax = 64 << 20
 const entryOverheadBytes = 256
 
 export class Sequencer implements StreamSource {
@@ -63,11 +67,13 @@ export class Sequencer implements StreamSource {
   private isSendScheduled = false
   private isSendQueued = false
 
+  private readonly active: Set<Sequencer>
   private readonly clock: Clock
   private readonly onReplicated: ((ms: number) => void) | undefined
 
-  constructor({ id, placement, create, onReplicated, ...ports }: SequencerOptions) {
+  constructor({ id, placement, create, active, onReplicated, ...ports }: SequencerOptions) {
     this.id = id
+    this.active = active.add(this)
     this.clock = ports.clock
     this.onReplicated = onReplicated
     this.incarnation = placement.sequencer.incarnation
@@ -168,6 +174,7 @@ export class Sequencer implements StreamSource {
 
   private end(error: LogletSealedError | LogletClosedError): void {
     if (this.ended !== undefined) return
+    this.active.delete(this)
     // Later appends are refused, since they never started.
     this.ended =
       error instanceof LogletSealedError
@@ -219,7 +226,8 @@ export class Sequencer implements StreamSource {
     let count = Math.max(0, low - this.base)
     let bytes = 0
     for (let i = 0; i < count; i++) bytes += (this.retained[i] as RetainedEntry).bytes
-    while (this.retainedBytes - bytes > retainedBytesMax && this.base + count < this.committed)
+    const bytesMax = Math.min(retainedBytesMax, processRetainedBytesMax / this.active.size)
+    while (this.retainedBytes - bytes > bytesMax && this.base + count < this.committed)
       bytes += (this.retained[count++] as RetainedEntry).bytes
     if (count === 0) return
     this.retained.splice(0, count)

@@ -53,6 +53,7 @@ export class Sequencers {
   private readonly net: Net
   private readonly clock: Clock
   private readonly running = new Map<string, Running>()
+  private readonly active = new Set<Sequencer>()
   /** Every id that ran here, from the segment `firstIndex` on: starting one again would assign positions twice. */
   private readonly started = new Set<string>()
   private firstIndex = 0
@@ -122,6 +123,7 @@ export class Sequencers {
       timeouts,
       localServer,
       create,
+      active: this.active,
       onReplicated,
     })
     // Client requests are remembered after the sequencer ends: a duplicate must not be refused when the original may

@@ -68,7 +68,7 @@ const fixedParts: TestList = {
   cluster: {
     files: longFiles({
       'compatibility/upgrade': `block-loglets checkpoints copied-fillers downgrade feature-gates index-migration
-        clock-jump node-removal produce-many security-snapshots subscription-sets`,
+        clock-jump node-removal produce-many security-snapshots stranded-log subscription-sets`,
       'integration/broker/cluster': `add-partitions admin-token decommission first-node foreign handover import-crash
         import-local incremental-checkpoints last-stop log-dir-reports log-dirs majority-start racks
         remote-checkpoints rotating storage-processes storage-secrets two-disks lost-log-dirs unreachable`,

@@ -30,7 +30,8 @@ const otherTests = testFiles({
 const slowTests = testFiles({
   'unit/broker/applications': 'streams/list zookeeper/machine zookeeper/write-request',
   'unit/broker/batches': 'crc32c decompress',
-  'unit/broker/cluster': 'placement-model placement-monitor repair/slow-disks',
+  'unit/broker/cluster':
+    'placement-model placement-monitor repair/absent-servers repair/slow-disks',
   'unit/broker/engine': 'append-window checkpoint persister read-plan tail-cache time-search',
   'unit/broker/kafka':
     'codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients',

@@ -11,6 +11,7 @@ import { PaxosMetaStore } from '../../loglets/metastore/paxos/paxos-metastore.ts
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { type ClusterMember, NativeLogletProvider } from '../../loglets/native/native-provider.ts'
 import { decodePlacement, type LogServerId } from '../../loglets/native/placement.ts'
+import { sealQuorum } from '../../loglets/native/quorum.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
@@ -371,6 +372,10 @@ export class SimCluster {
       random: world.rng,
       sequencers,
       members,
+      absentServers: () =>
+        this.nodes
+          .filter(other => !members().some(member => member.node === other.id))
+          .map(other => ({ node: other.id, store: storeOf(other) })),
       serversTotal: () => this.nodes.length,
     })
     const others = this.options.providers?.(process, net, members) ?? []
@@ -441,14 +446,14 @@ export class SimCluster {
     return logs.sort((a, b) => b.chain.version - a.chain.version)[0]
   }
 
-  /** The last segment had two replicas and one disk is lost, so only an operator can end it. */
+  /** The last segment has lost too many disks to be sealed, so only an operator can end it. */
   isBeyondAssumption(): boolean {
     const log = this.newestLog()
     const stores = new Set(this.nodes.map(storeOf))
     return (log?.chain.segments.at(-1)?.placement ?? []).some(text => {
       const servers = serversOf(text)
       const left = servers.filter(server => stores.has(server.store)).length
-      return servers.length > 0 && left < majority(servers.length)
+      return servers.length > 0 && left < sealQuorum(servers.length)
     })
   }
 }

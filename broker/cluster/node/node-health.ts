@@ -1,6 +1,7 @@
 // Whether a node can write, and its findings for `health`, from its current view of the cluster.
 
 import { nodeOf } from '../../../loglets/metastore/cluster-metastore.ts'
+import { sealQuorum } from '../../../loglets/native/quorum.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../host/health.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
@@ -9,6 +10,7 @@ import { linkFindings } from '../links/link-findings.ts'
 import { isImpaired, type LinkView } from '../links/link-view.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { possibleServers } from '../placement-monitor.ts'
+import { possibleLiveServers } from '../placement-rules.ts'
 import type { Replication } from '../repair/replication.ts'
 import type { Roster } from '../roster.ts'
 import { describeMissingQuorum } from '../segment-replicas.ts'
@@ -27,17 +29,22 @@ interface HealthSources {
 
 /** Whether enough nodes are up to write: a quorum of metastore voters, and of the open segment's log servers. */
 export function canWrite(membership: NodeMembership): boolean {
-  const { discovery, metaStore } = membership
+  const { discovery, log, metaStore, view } = membership
   if (discovery?.fence.signal.aborted === true) return false
   const votes = votesOf(metaStore.members, membership.members())
   if (metaStore.isVoted && votes.up.length < votes.needed) return false
-  return missingQuorum(membership) === undefined
+  const open = log?.chain.segments.at(-1)
+  return open === undefined || describeMissingQuorum(view, open) === undefined
 }
 
-/** Describes the problem if too few of the open segment's log servers are up. */
-export function missingQuorum({ log, view }: NodeMembership): string | undefined {
+/** Describes the problem if too few of the open segment's log servers are up to seal it. */
+export function sealProblem({ log, view }: NodeMembership): string | undefined {
   const open = log?.chain.segments.at(-1)
-  return open && describeMissingQuorum(view, open)
+  const missing = open && describeMissingQuorum(view, open, sealQuorum)
+  return (
+    missing &&
+    `${missing} to seal it: acknowledged records may be only on the others, so start those with their data directories`
+  )
 }
 
 /** The findings about the links between the nodes. */
@@ -66,6 +73,7 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
     members: membership.members(),
     segments,
     possible: ({ spec }) => possible.get(spec) ?? [],
+    possibleLive: segment => possibleLiveServers({ place, members: membership.members }, segment),
     lagging: replication.canRepair ? replication.laggingSegments() : undefined,
     isReplayable,
     voters: metaStore.isVoted ? metaStore.members : undefined,
@@ -83,6 +91,7 @@ export function placementFindings(sources: HealthSources): readonly Finding[] {
   const hasJoined = (node: NodeId): boolean => !peers.joining.has(node)
   return topologyFindings({
     place: replication.place,
+    members: membership.members,
     topologyOf,
     segments: log?.chain.segments ?? [],
     nodes: [...peers.all.keys()].filter(hasJoined),

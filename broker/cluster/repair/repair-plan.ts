@@ -175,7 +175,10 @@ function replicasWanted(survey: LeafSurvey, input: PlanInput): number {
   const staying = input.logServers.filter(node => !input.draining.includes(node))
   const eligible = staying.filter(node => isEligible(survey, node, input)).length
   const least = Math.min(servers.length, staying.length, defaultReplicasMin)
-  const wanted = Math.max(servers.length, input.growTo(segment, leaf))
+  const missing = input.growTo(segment, leaf) - servers.length
+  // A new placement includes absent servers, but only live ones can fetch a copy.
+  const added = missing > 0 ? rankServers(survey, survey.replicas, input).slice(0, missing) : []
+  const wanted = servers.length + added.length
   return Math.max(1, least, Math.min(eligible, wanted))
 }
 

@@ -484,10 +484,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'cluster',
   },
   {
-    name: 'native: the tail is read from one server',
+    name: 'native: the open tail is read from half of the servers',
     file: 'loglets/native/find-tail.ts',
-    find: `const options = { timeoutMs: requestTimeoutMs, signal }`,
-    replace: `const options = { timeoutMs: requestTimeoutMs, signal, minResponses: 1 }`,
+    find: `    requireMajority(context, responses)`,
+    replace: ``,
+    test: 'test/unit/loglets/native/even-replicas.test.ts',
     scenario: 'cluster',
   },
   {

@@ -118,7 +118,11 @@ async function corruptFor(
     for (const [i, stripe] of (segment.placement ?? []).map(decodePlacement).entries()) {
       const holds = (node: string): boolean => stripe.servers.some(server => server.node === node)
       const reader = names.find(node => node !== 'n1' && holds(node) === hasReplica) as string
-      const order = new ReadOrder(stripe, reader, new SuspectedNodes(nodeClock, () => true))
+      const order = new ReadOrder(
+        stripe,
+        reader,
+        new SuspectedNodes(nodeClock, () => stripe.servers),
+      )
       const server = order.servers[0]?.node as string
       if (await overwrite(server, `${segment.id}.${i}`, value)) return { reader, server, segment }
     }

@@ -45,6 +45,7 @@ function view(up: readonly string[], change: Partial<ClusterView> = {}): Cluster
     }),
     segments: [segment(0, ['n1@d-n1', 'n2@d-n2', 'n3@d-n3'])],
     possible: () => [up.length],
+    possibleLive: () => [up.length],
     isReplayable: true,
     voters: all.map(node => `${node}@d-${node}`),
     rejections: new Map(),

@@ -30,6 +30,7 @@ interface Node extends Racked {
   readonly labels: readonly string[]
   readonly isUp: boolean
   readonly isDraining: boolean
+  readonly penalty?: number
 }
 
 const rarely = fc.nat(5).map(n => n === 5)
@@ -56,6 +57,7 @@ const runs = { seed: testSeed, numRuns: 1500 }
 const find = (nodes: readonly Node[], name: string): Node =>
   nodes.find(({ node }) => node === name) as Node
 const namesOf = (nodes: readonly Racked[]): readonly string[] => nodes.map(({ node }) => node)
+const countLive = (nodes: readonly Node[]): number => nodes.filter(({ isUp }) => isUp).length
 const allowedBy = (spec: string, nodes: readonly Node[]): readonly Node[] =>
   nodes.filter(({ labels }) => !spec.includes('on=log') || labels.includes('log'))
 
@@ -68,6 +70,7 @@ function place(
     net: { self },
     members: () =>
       nodes.filter(({ isUp }) => isUp).map(node => ({ ...node, incarnation: 'i', store: 's' })),
+    absentServers: () => nodes.filter(({ isUp }) => !isUp).map(node => ({ ...node, store: 's' })),
     serversTotal: (label?: string) =>
       nodes.filter(({ labels }) => label === undefined || labels.includes(label)).length,
   }
@@ -92,7 +95,7 @@ describe('a new loglet', () => {
   const replicaCounts = fc.constantFrom(1, 3, 3, 5)
   const labels = fc.constantFrom('', ',on=log')
 
-  it('is on live nodes with its label, spread as well as their racks allow, or is rejected', () => {
+  it('has a full replica set with its label and a live quorum, spread as well as possible, or is rejected', () => {
     const stripes = fc.constantFrom('', 'striped:3:', 'striped:auto:')
     fc.assert(
       fc.property(
@@ -111,14 +114,22 @@ describe('a new loglet', () => {
             expect(attempt).toThrow('are up')
             return
           }
-          const size = Math.min(replicas, live.length)
-          const least = leastShortfall(live, size)
+          const size = Math.min(replicas, allowed.length)
+          const canLoseAnother = 2 * (live.length - 1) > quorumOf
+          const liveMin = Math.min(size, Math.floor(size / 2) + (canLoseAnother ? 2 : 1))
+          const least = Math.min(
+            ...subsets(allowed, size)
+              .filter(set => countLive(set) >= liveMin)
+              .map(quorumShortfall),
+          )
           const leaves = attempt()
           expect(leaves).toHaveLength(
             { '': 1, 'striped:3:': 3, 'striped:auto:': live.length }[striped],
           )
           for (const { sequencer, servers } of leaves) {
-            expect([sequencer, ...servers].filter(node => !live.includes(node))).toEqual([])
+            expect(live).toContain(sequencer)
+            expect(servers.filter(node => !allowed.includes(node))).toEqual([])
+            expect(countLive(servers)).toBeGreaterThanOrEqual(liveMin)
             expect([new Set(servers).size, quorumShortfall(servers)]).toEqual([size, least])
           }
         },
@@ -149,6 +160,37 @@ describe('a new loglet', () => {
       runs,
     )
     expect(possible).toBeGreaterThan(100)
+  })
+
+  it('on disjoint servers has the same replica counts while nodes are down, and live quorums', () => {
+    fc.assert(
+      fc.property(clusters, fc.constantFrom(2, 3), replicaCounts, (nodes, stripes, replicas) => {
+        fc.pre(2 * countLive(nodes) > nodes.length && countLive(nodes) >= stripes)
+        const spec = `striped:${stripes},servers=disjoint:native,replicas=${replicas}`
+        const usual = place(
+          nodes.map(node => ({ ...node, isUp: true })),
+          'n1',
+          spec,
+        )
+        for (const [i, { sequencer, servers }] of place(nodes, 'n1', spec).entries()) {
+          expect(servers.length).toBe(usual[i]?.servers.length)
+          expect(2 * countLive(servers)).toBeGreaterThan(servers.length)
+          expect(sequencer.isUp && servers.includes(sequencer)).toBe(true)
+        }
+      }),
+      runs,
+    )
+  })
+
+  it('takes live nodes in the order of their penalties, and then absent ones', () => {
+    const penalties = [0, 2, 0, 1, 0]
+    const nodes = inRacks('-----').map((node, i) => ({
+      ...node,
+      isUp: i > 0,
+      penalty: penalties[i] ?? 0,
+    }))
+    const [{ sequencer, servers = [] } = {}] = place(nodes, 'n2', 'native')
+    expect([sequencer?.node, namesOf(servers).join(' ')]).toEqual(['n3', 'n3 n5 n4 n2 n1'])
   })
 
   it('takes the next nodes by name if none has a rack', () => {

@@ -4,7 +4,7 @@
 import { expect, it } from 'vitest'
 import { monitorPlacement } from '../../../../broker/cluster/placement-monitor.ts'
 import type { NodeDescription } from '../../../../broker/cluster/roster.ts'
-import type { BrokerLogger } from '../../../../broker/host/logger.ts'
+import { type BrokerLogger, silentLogger } from '../../../../broker/host/logger.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 
@@ -83,7 +83,7 @@ async function actionsOf(
   const actions: string[] = []
   const act = (verb: string) => async (index: number) => {
     actions.push(`${verb} ${index}`)
-    Object.assign(segments[index] ?? {}, { placement: place() })
+    segments[index] = { ...(segments[index] as (typeof segments)[number]), placement: place() }
     return { installed: true }
   }
   const log = { chain: { segments }, reconfigure: act('reconfigure'), modify: act('copy') }
@@ -127,4 +127,52 @@ it.each([
 it('leaves the placement to a broker that reaches all nodes', async () => {
   expect(await actionsOf('abcde', 'acde', 'abcde')).toEqual(['reconfigure 1'])
   expect(await actionsOf('abcde', 'acde', 'abcde', 'a')).toEqual([])
+})
+
+it.each([
+  ['replaces a server that is down with a healthy one', 'abc', 'abd', 'abd', '', true],
+  ['does not replace it with one that has a penalty', 'abc', 'abd', 'abd', 'd', false],
+  ['does not replace it with another that is down', 'abc', 'abd', 'ab', '', false],
+  ['completes a replica set with a server that is down', 'ab', 'abc', 'ab', '', true],
+  ['moves a replica to a healthy server in another rack', 'aAb', 'abc', 'aAbc', '', true],
+  ['does not move it to one that has a penalty', 'aAb', 'abc', 'aAbc', 'c', false],
+  ['does not move it to one that is down', 'aAb', 'abc', 'aAb', '', false],
+])('%s', async (_, placed, next, up, penalized, isReconfigured) => {
+  // `A` is a second node in the rack of `a`.
+  const nodesOf = (letters: string): readonly string[] =>
+    letters.split('').map(letter => letter.replace('A', 'a2'))
+  const placementOf = (letters: string): readonly string[] => rotation(nodesOf(letters)).slice(0, 1)
+  const segments = [{ index: 0, id: 's0', spec: 'native', placement: placementOf(placed) }]
+  let reconfigurations = 0
+  const log = { chain: { segments }, reconfigure: async () => reconfigurations++ }
+  const stop = new AbortController()
+  let time = 0
+  const sleep = async (ms: number): Promise<void> => {
+    time += ms
+    if (time > 10_000) stop.abort()
+  }
+  const members = nodesOf(up).map(node => ({
+    node,
+    incarnation: 'i',
+    version: '',
+    store: 'd',
+    url: 'ws://x',
+    penalty: Number(node === penalized),
+  }))
+  await monitorPlacement(
+    {
+      log: log as unknown as VirtualLog,
+      clock: { now: () => time, wall: () => time, sleep },
+      self: 'a',
+      members: () => members,
+      nodes: () => new Set(nodesOf('aAbcd')),
+      place: () => placementOf(next),
+      topologyOf: node => ({ node, rack: node.charAt(0) }),
+      isRepaired: () => true,
+      unusableOn: () => [],
+      logger: silentLogger,
+    },
+    stop.signal,
+  )
+  expect(reconfigurations > 0).toBe(isReconfigured)
 })

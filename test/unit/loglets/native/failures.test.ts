@@ -160,6 +160,19 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it('retains at most 64 MiB for a server that is down, across all sequencers of a process', async () => {
+    const cluster = await TestCluster.of(3)
+    const { registry, sequencers } = cluster.at(0)
+    cluster.net.cut('n3')
+    const ids = Array.from({ length: 32 }, (_, stripe) => `${id}.${stripe}`)
+    const loglets = await Promise.all(
+      ids.map(each => registry.create(each, 'native', undefined, registry.place('native'))),
+    )
+    for (let n = 0; n < 5; n++) await client(loglets, 0).append([new Uint8Array(1_000_000)])
+    expect(sequencers.find(`${id}.0`)).toMatchObject({ base: 3, next: 5 })
+    await cluster.close()
+  })
+
   it('continues without a server whose disk is full, which reports that until it has space', async () => {
     const { cluster, clients } = await threeNodes()
     const { server, disk } = cluster.at(2)

@@ -5,9 +5,10 @@ import { type Loglet, position } from '../../../../loglets/contract.ts'
 import { writeHeadPrefix } from '../../../../loglets/entry-head.ts'
 import { HeadCache } from '../../../../loglets/native/head-cache.ts'
 import { verbs } from '../../../../loglets/native/messages.ts'
-import { decodePlacement } from '../../../../loglets/native/placement.ts'
+import { decodePlacement, type LogServerId } from '../../../../loglets/native/placement.ts'
 import { ReadOrder, SuspectedNodes } from '../../../../loglets/native/read-order.ts'
-import { type Message, NetError } from '../../../../loglets/ports/net.ts'
+import { type Message, NetError, RemoteError } from '../../../../loglets/ports/net.ts'
+import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { ports } from '../../../support/loglets/fixture.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -112,9 +113,9 @@ it('asks a failed server only once', async () => {
 it('prefers the local replica, then spreads over those of non-sequencers', () => {
   const placement = decodePlacement('n1@i;n1@d,n2@d,n3@d')
   let time = 0
-  let isUp = false
+  let members: readonly { node: string; penalty?: number }[] = placement.servers
   const clock = { now: () => time, wall: () => time, sleep: async () => {} }
-  const suspected = new SuspectedNodes(clock, () => isUp)
+  const suspected = new SuspectedNodes(clock, () => members)
   const orderOf = (self: string): string =>
     new ReadOrder(placement, self, suspected).servers.map(({ node }) => node).join(' ')
   expect(['n1', 'n3', 'n4', 'n5'].map(orderOf)).toEqual([
@@ -127,11 +128,24 @@ it('prefers the local replica, then spreads over those of non-sequencers', () =>
     { node: 'n2', store: 'd' },
     new NetError('TIMEOUT', ''),
   )
-  time += 60_000
   expect(orderOf('n4')).toBe('n3 n1 n2')
-  isUp = true
   time += 60_000
   expect(orderOf('n4')).toBe('n2 n3 n1')
+  members = [{ node: 'n1' }, { node: 'n3', penalty: 1 }]
+  time += 1000
+  expect(orderOf('n4')).toBe('n1 n3 n2')
+})
+
+it('returns to the local replica once that has been created', () => {
+  const placement = decodePlacement('n1@i;n1@d,n2@d,n3@d')
+  const suspected = new SuspectedNodes(nodeClock, () => placement.servers)
+  let isCreated = false
+  const order = new ReadOrder(placement, 'n3', suspected, () => isCreated)
+  const local = order.servers[0] as LogServerId
+  order.onFailure(local, new RemoteError('n3', 'UNKNOWN_LOGLET', ''))
+  expect(order.servers.at(-1)).toBe(local)
+  isCreated = true
+  expect(order.servers[0]).toBe(local)
 })
 
 it('caches a bounded number of bytes and positions', () => {

@@ -34,6 +34,7 @@ async function largestMessage(count: number, bytes: number, bytesPerMs: number):
     clock: nodeClock,
     timeouts: new AdaptiveTimeouts(nodeClock),
     localServer,
+    active: new Set(),
     create: async () => {},
   })
   onTestFinished(() => sequencer.close())

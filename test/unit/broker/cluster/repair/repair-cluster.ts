@@ -83,6 +83,8 @@ export class RepairCluster {
   /** The longest latency of a disk operation. */
   diskMs = 0.2
   level: number
+  /** False places new loglets as releases before 0.18.0 do. */
+  placesOnAbsent = true
   private trimmed = 0
   private draining: readonly string[] = []
   private readonly metaStore = new MemoryMetaStore()
@@ -193,6 +195,11 @@ export class RepairCluster {
       random,
       sequencers: new Sequencers(net, clock, incarnation, { localServer }),
       members: () => members().filter(member => !this.draining.includes(member.node)),
+      absentServers: () =>
+        [...this.nodes.values()]
+          .filter(each => this.placesOnAbsent && !this.draining.includes(each.id))
+          .filter(each => !members().some(member => member.node === each.id))
+          .map(each => ({ node: each.id, store: each.store })),
       serversTotal: () =>
         [...this.nodes.keys()].filter(each => !this.draining.includes(each)).length,
     })
