@@ -43,13 +43,17 @@ export interface StreamSource extends OriginSource {
 }
 
 /**
- * Between these sizes, a message may have what the server stores in `messageMs`. A fast server then syncs more at a
- * time, and a slow link queues no more than the smallest window ahead of the connection's other messages.
+ * A message has the usual size, unless the server's throughput suggests another. A fast server gets what it stores in
+ * `messageMs.min`, and then syncs more at a time. A slow link gets what it carries in `messageMs.max`, so that commits
+ * keep advancing, and little is queued ahead of the connection's other messages.
  */
-const messageBytes = { min: 1 << 20, max: 4 << 20 }
-const messageMs = 50
+const messageBytes = { min: 64 << 10, usual: 1 << 20, max: 4 << 20 }
+const messageMs = { min: 50, max: 125 }
 const messagesInFlightMax = 4
+/** The time without an ack after which a link is replaced, in addition to the transfer time at the lowest rate. */
 const storeTimeoutMs = 5000
+/** A link that is faster than this never times out, so a timeout cannot add much load to a full link. */
+const bytesPerMsMin = 16
 const backoff = { baseMs: 10, maxMs: 500 }
 
 export interface ServerStreamPorts {
@@ -86,6 +90,9 @@ export class ServerStream implements LinkListener {
   private inFlight: InFlightMessage[] = []
   /** The throughput up to the link's latest ack. */
   private bytesPerMs = 0
+  /** The shortest time from a message to its ack on this link. */
+  private latencyMsMin: number | undefined
+  private ackedAt = -Infinity
   private cancelTimeout: CancelTimer | undefined
   /** It waits for a retry, or has stopped. */
   private isPaused = false
@@ -112,7 +119,7 @@ export class ServerStream implements LinkListener {
       this.sentKnownTail = knownTail
       if (entries.length > 0) {
         const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0)
-        const queuedBytes = this.inFlight.reduce((sum, message) => sum + message.bytes, bytes)
+        const queuedBytes = this.inFlightBytes + bytes
         this.inFlight.push({ end: this.sent, sentAt: this.ports.clock.now(), bytes, queuedBytes })
         this.cancelTimeout ??= this.startTimeout(this.timeoutMs())
       }
@@ -130,7 +137,10 @@ export class ServerStream implements LinkListener {
     this.acked = Math.max(this.acked, Math.min(tail, this.sent))
     for (let first = inFlight[0]; first !== undefined && first.end <= tail; first = inFlight[0]) {
       this.ports.timeouts.observe(this.server.node, first.sentAt)
-      this.bytesPerMs = first.queuedBytes / Math.max(1, this.ports.clock.now() - first.sentAt)
+      this.ackedAt = this.ports.clock.now()
+      const latencyMs = Math.max(1, this.ackedAt - first.sentAt)
+      this.latencyMsMin = Math.min(latencyMs, this.latencyMsMin ?? latencyMs)
+      this.bytesPerMs = first.queuedBytes / latencyMs
       inFlight.shift()
     }
     this.full = false
@@ -163,9 +173,17 @@ export class ServerStream implements LinkListener {
   }
 
   private get messageBytesMax(): number {
-    const { min, max } = messageBytes
+    const { bytesPerMs, latencyMsMin = 0 } = this
+    const { min, usual, max } = messageBytes
+    // The window must cover two round trips, or else it would limit the throughput that determines its size.
+    const longestMs = Math.max(messageMs.max, (2 * latencyMsMin) / messagesInFlightMax)
+    const bytes = Math.max(min, bytesPerMs * messageMs.min, Math.min(usual, bytesPerMs * longestMs))
     // A request has a limit on its elements too.
-    return this.isRequestLink ? min : Math.min(max, Math.max(min, this.bytesPerMs * messageMs))
+    return Math.min(bytes, this.isRequestLink ? usual : max)
+  }
+
+  private get inFlightBytes(): number {
+    return this.inFlight.reduce((sum, message) => sum + message.bytes, 0)
   }
 
   /** Undefined after a failure. */
@@ -195,6 +213,7 @@ export class ServerStream implements LinkListener {
     this.link = undefined
     this.inFlight = []
     this.bytesPerMs = 0
+    this.latencyMsMin = undefined
     this.sent = this.acked
     this.sentKnownTail = 0
   }
@@ -207,21 +226,22 @@ export class ServerStream implements LinkListener {
   }
 
   private timeoutMs(): number {
-    return this.ports.timeouts.forNode(this.server.node, storeTimeoutMs)
+    const transferMs = Math.floor(this.inFlightBytes / bytesPerMsMin)
+    return this.ports.timeouts.forNode(this.server.node, storeTimeoutMs) + transferMs
   }
 
-  /** One timer serves all messages: it checks the oldest one in flight. */
+  /** One timer serves all messages: it checks for how long the link has made no progress. */
   private startTimeout(ms: number): CancelTimer {
     const { clock } = this.ports
     const check = (): void => {
       this.cancelTimeout = undefined
       const [oldest] = this.inFlight
       if (oldest === undefined) return
-      const leftMs = oldest.sentAt + this.timeoutMs() - clock.now()
+      const leftMs = Math.max(oldest.sentAt, this.ackedAt) + this.timeoutMs() - clock.now()
       if (leftMs >= 1) this.cancelTimeout = this.startTimeout(leftMs)
       else this.onFailure(new NetError('TIMEOUT', `${this.server.node} has not acked entries`))
     }
-    return runAfter(clock, ms, check, { unref: true })
+    return runAfter(clock, Math.min(ms, storeTimeoutMs), check, { unref: true })
   }
 
   /** `isMissing`: the server reported that it has no such loglet. */

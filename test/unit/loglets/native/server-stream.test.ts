@@ -1,4 +1,4 @@
-// The size of a sequencer's messages follows the throughput of the log server.
+// The size of a sequencer's messages and their timeout follow the throughput of the log server.
 
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { AdaptiveTimeouts } from '../../../../loglets/adaptive-timeouts.ts'
@@ -9,20 +9,36 @@ import type { StoreMessage } from '../../../../loglets/native/stream-messages.ts
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { LocalNet } from './local-net.ts'
 
-beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }))
+beforeEach(
+  () =>
+    void vi.useFakeTimers({
+      toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'performance'],
+    }),
+)
 afterEach(() => void vi.useRealTimers())
 
-/** The most entries in a message, if the server stores `count` entries of `bytes` at `bytesPerMs`. */
-async function largestMessage(count: number, bytes: number, bytesPerMs: number): Promise<number> {
-  const messages: StoreMessage[] = []
-  let listener: LinkListener | undefined
+interface Link {
+  readonly bytesPerMs: number
+  readonly roundTripMs?: number
+  /** How many of the first messages get no ack. */
+  readonly lost?: number
+}
+
+/** Replicates `count` entries of `bytes`, and returns the number of entries in each message. */
+async function replicate(count: number, bytes: number, link: Link): Promise<readonly number[]> {
+  const { bytesPerMs, roundTripMs = 0, lost = 0 } = link
+  const sizes: number[] = []
+  let idleAt = 0
+  const transmit = ({ at, entries }: StoreMessage, listener: LinkListener): void => {
+    if (entries.length === 0 || sizes.push(entries.length) <= lost) return
+    const now = performance.now()
+    idleAt = Math.max(idleAt, now) + (entries.length * bytes) / bytesPerMs
+    setTimeout(() => listener.onStored(at + entries.length), Math.ceil(idleAt - now) + roundTripMs)
+  }
   const localServer: LocalServer = {
     sentEntries: undefined,
     findReplica: () => undefined,
-    openLink: (_, linkListener) => {
-      listener = linkListener
-      return { store: message => void messages.push(message), close: () => {} }
-    },
+    openLink: (_, listener) => ({ store: message => transmit(message, listener), close: () => {} }),
   }
   const sequencer = new Sequencer({
     id: '000000-abcdef',
@@ -40,26 +56,38 @@ async function largestMessage(count: number, bytes: number, bytesPerMs: number):
   onTestFinished(() => sequencer.close())
   const entry = [new Uint8Array(bytes)]
   const appends = Array.from({ length: count }, () => sequencer.append(entry, undefined))
-  await vi.advanceTimersByTimeAsync(0)
-  for (const { at, entries } of messages) {
-    await vi.advanceTimersByTimeAsync((entries.length * bytes) / bytesPerMs)
-    listener?.onStored(at + entries.length)
-  }
+  await vi.runAllTimersAsync()
   await Promise.all(appends)
-  return Math.max(...messages.map(({ entries }) => entries.length))
+  return sizes
 }
 
 it.each([
+  { megabytesPerSecond: 0.1, entries: 1 },
+  { megabytesPerSecond: 2, entries: 2 },
   { megabytesPerSecond: 10, entries: 10 },
-  { megabytesPerSecond: 45, entries: 22 },
+  { megabytesPerSecond: 45, entries: 23 },
   { megabytesPerSecond: 500, entries: 41 },
 ])(
   'has $entries entries of 100 kB at $megabytesPerSecond MB/s',
   async ({ megabytesPerSecond, entries }) => {
-    expect(await largestMessage(200, 100_000, megabytesPerSecond * 1000)).toBe(entries)
+    const sizes = await replicate(200, 100_000, { bytesPerMs: megabytesPerSecond * 1000 })
+    expect(Math.max(...sizes)).toBe(entries)
   },
 )
 
+it('does not mistake a long round trip for a low bandwidth', async () => {
+  const sizes = await replicate(3000, 10_000, { bytesPerMs: 100_000, roundTripMs: 800 })
+  expect(Math.max(...sizes)).toBe(102)
+})
+
 it('has no more entries than a log server accepts', async () => {
-  expect(await largestMessage(30_000, 100, 500_000)).toBe(8192)
+  expect(Math.max(...(await replicate(30_000, 100, { bytesPerMs: 500_000 })))).toBe(8192)
+})
+
+it('sends each entry once, even if its transfer takes 20 s', async () => {
+  expect(await replicate(6, 1_000_000, { bytesPerMs: 50 })).toEqual([1, 1, 1, 1, 1, 1])
+})
+
+it('repeats a message that is never acked', async () => {
+  expect(await replicate(1, 1_000_000, { bytesPerMs: 50, lost: 1 })).toEqual([1, 1])
 })
