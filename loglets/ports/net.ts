@@ -1,4 +1,4 @@
-// The port for RPC between named nodes (architecture.md 9). In production each pair of nodes shares a WebSocket; the
+// The port for RPC between named nodes (architecture.md 9). In production it uses WebSockets; the
 // simulator drops, delays, duplicates and reorders messages.
 //
 // Unless the caller got the reply, a request may be executed never, once or several times, now or later. Handlers must

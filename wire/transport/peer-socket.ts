@@ -4,6 +4,7 @@
 // nodes from clients. Frames use an all-zero mask, which saves a pass over every byte on both sides: masking protects
 // proxies from scripts in a browser, and no browser is involved here.
 
+import { isIPv4, type Socket } from 'node:net'
 import { checkServerIdentity, type PeerCertificate, type SecureContext } from 'node:tls'
 import { WebSocket } from 'ws'
 import { LogloomError } from '../errors.ts'
@@ -12,19 +13,21 @@ import { type ServerSocket, WsStreamSocket } from './server.ts'
 /** `Sec-WebSocket-Protocol` of the connections between nodes. */
 export const peerSubprotocol = 'logloom-peer'
 
+export type SocketStep = 'DNS lookup' | 'TCP connect' | 'TLS handshake' | 'WebSocket upgrade'
+
 export interface DialOptions {
   /** Largest message accepted from the other node, in bytes. */
   readonly frameBytesMax: number
   readonly messageChunksMax: number
-  /** Timeout for opening the WebSocket. */
-  readonly timeoutMs: number
+  /** Called when a step begins. The caller cancels an attempt that takes too long. */
+  readonly onStep?: (step: SocketStep) => void
   /** For `wss:` URLs: this node's certificate and CA, and the name required in the other node's certificate. */
   readonly tls?: { readonly context: SecureContext; readonly name: string } | undefined
 }
 
 /**
  * Opens a connection to a node. It starts paused: set its handlers, then call `resume`. The callback runs once.
- * @returns a function that cancels the attempt; after that, the callback never runs
+ * @returns a function that cancels the attempt or drops the socket; after that, the callback never runs
  */
 export function dialPeer(
   url: string,
@@ -38,16 +41,23 @@ export function dialPeer(
     settled = true
     onFailure(error)
   }
+  let step: SocketStep
+  const begin = (next: SocketStep): void => {
+    step = next
+    options.onStep?.(next)
+  }
   const fail = (reason: string, cause?: Error): void =>
-    failWith(
-      new LogloomError('CONNECTION_CLOSED', `cannot connect to ${url}: ${reason}`, {}, { cause }),
-    )
+    failWith(dialError(url, step, reason, cause))
+  const { hostname, protocol } = new URL(url)
+  begin(isIPv4(hostname) || hostname.startsWith('[') ? 'TCP connect' : 'DNS lookup')
   const ws = new WebSocket(url, peerSubprotocol, {
     perMessageDeflate: false,
     maxPayload: options.frameBytesMax,
     maxFragments: 1024,
     maxBufferedChunks: options.messageChunksMax,
-    handshakeTimeout: options.timeoutMs,
+    finishRequest: request => {
+      request.once('socket', socket => watchSteps(socket, protocol === 'wss:', begin)).end()
+    },
     followRedirects: false,
     generateMask: mask => mask.fill(0),
     ...(options.tls === undefined ? {} : tlsOptions(options.tls)),
@@ -69,11 +79,32 @@ export function dialPeer(
       failWith(new LogloomError('WRONG_PORT', `${url} is a client port, not a peer port`))
     else fail(`HTTP ${statusCode} ${statusMessage}`)
   })
-  ws.on('error', error => fail(error.message, error))
+  ws.on('error', error => fail(describeError(error), error))
   return () => {
     settled = true
     ws.terminate()
   }
+}
+
+/** The error of a connection attempt, which tells the operator how far it got. */
+export function dialError(url: string, step: string, reason: string, cause?: Error): LogloomError {
+  const message = `cannot connect to ${url}: the ${step} failed: ${reason}`
+  return new LogloomError('CONNECTION_CLOSED', message, {}, { cause })
+}
+
+function watchSteps(socket: Socket, isSecure: boolean, begin: (step: SocketStep) => void): void {
+  socket.once('lookup', error => {
+    if (!error) begin('TCP connect')
+  })
+  socket.once('connect', () => begin(isSecure ? 'TLS handshake' : 'WebSocket upgrade'))
+  socket.once('secureConnect', () => begin('WebSocket upgrade'))
+}
+
+/** For a name with several addresses, Node reports an `AggregateError` without a message. */
+function describeError(error: Error): string {
+  return error instanceof AggregateError
+    ? error.errors.map(describeError).join(', ')
+    : error.message
 }
 
 /** Options that ws passes on to `tls.connect`; its types do not include all of them. */

@@ -98,12 +98,12 @@ export class CallTable {
   }
 
   /** Sends all unsent calls, in order. */
-  sendUnsent(send: (bytes: Uint8Array) => void): void {
+  sendUnsent(send: (verb: string, bytes: Uint8Array) => void): void {
     for (const call of this.pending.values()) {
       const { unsent } = call
       if (unsent === undefined) continue
       this.releaseBuffer(call)
-      send(unsent)
+      send(call.verb, unsent)
     }
   }
 

@@ -10,6 +10,7 @@ const controlVerbs: ReadonlySet<string> = new Set([
   'log.sequence',
   'log.seal',
   'log.tail',
+  'log.trim',
   'log.progress',
   'register.read',
   'register.prepare',

@@ -51,7 +51,12 @@ export const otherMetaStoreReason = 'birth'
 
 /** The first version with streams. */
 export const streamProtocol = 2
-export const protocolRange: ProtocolRange = { min: 1, max: streamProtocol }
+/** The first version with a control connection and MTU probes. */
+export const controlProtocol = 3
+export const protocolRange: ProtocolRange = { min: 1, max: controlProtocol }
+
+/** What a connection carries; see control-verbs.ts. */
+export type Channel = 'data' | 'control'
 
 const nonceBytes = 32
 const hexPattern = /^[0-9a-f]{64}$/
@@ -77,6 +82,7 @@ export function helloFrame(
   to: NodeId,
   dialerNonce: string,
   challenge: string,
+  channel: Channel = 'data',
 ): Frame {
   const { clusterId, node, incarnation, version, protocols } = me
   return {
@@ -88,8 +94,9 @@ export function helloFrame(
     incarnation,
     version,
     to,
+    channel,
     nonce: dialerNonce,
-    proof: proveHello(me.secret, me, to, dialerNonce, challenge),
+    proof: proveHello(me.secret, me, to, dialerNonce, challenge, channel),
     birth: me.birth() ?? null,
   }
 }
@@ -103,7 +110,7 @@ export function checkHello(
   me: Identity,
   frame: Frame,
   challenge: string,
-): { readonly peer: Peer; readonly welcome: Frame } {
+): { readonly peer: Peer; readonly channel: Channel; readonly welcome: Frame } {
   expectOp(frame, 'peer-hello')
   // Check this first, because the other fields may differ in another protocol version.
   const theirs = { min: uint(frame, 'protocolMin'), max: uint(frame, 'protocolMax') }
@@ -120,6 +127,7 @@ export function checkHello(
   const version = matching(frame, 'version', namePattern)
   const clusterId = matching(frame, 'clusterId', namePattern)
   const to = matching(frame, 'to', nodeIdPattern)
+  const channel = optStr(frame, 'channel') === 'control' ? 'control' : 'data'
   const birth = optStr(frame, 'birth')
   const nonce = matching(frame, 'nonce', hexPattern)
   if (clusterId !== me.clusterId)
@@ -132,7 +140,7 @@ export function checkHello(
   const dialer = { clusterId, node, incarnation, version, protocols: theirs }
   const secrets = me.otherSecret === undefined ? [me.secret] : [me.secret, me.otherSecret]
   const secret = secrets.find(each =>
-    isEqualProof(proveHello(each, dialer, to, nonce, challenge), proof),
+    isEqualProof(proveHello(each, dialer, to, nonce, challenge, channel), proof),
   )
   if (secret === undefined)
     throw new LogloomError(
@@ -165,7 +173,7 @@ export function checkHello(
     // Use the secret that the dialer used.
     proof: proveWelcome(secret, me, protocol, node, nonce, challenge),
   }
-  return { peer: { node, incarnation, protocol, version }, welcome }
+  return { peer: { node, incarnation, protocol, version }, channel, welcome }
 }
 
 /**
@@ -213,9 +221,12 @@ function proveHello(
   to: NodeId,
   dialerNonce: string,
   challenge: string,
+  channel: Channel,
 ): string {
   const { clusterId, node, incarnation, version, protocols } = dialer
   const claims = [clusterId, node, incarnation, to, version, `${protocols.min}`, `${protocols.max}`]
+  // The proof of a data connection is the same in all protocol versions.
+  if (channel === 'control') claims.push(channel)
   return prove(secret, ['logloom peer dialer', ...claims, dialerNonce, challenge])
 }
 

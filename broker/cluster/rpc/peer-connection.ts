@@ -1,24 +1,30 @@
-// One end of an authenticated connection between two nodes (protocol.md 9.2 to 9.4). It does not interpret frames.
+// One end of an authenticated connection between two nodes (protocol.md 9.2 to 9.4).
 //
-// Frames from one event loop iteration are sent in one write, and stream messages immediately. A peer that sends
-// nothing for `peerTimeoutMs` is disconnected, and the end is reported once and immediately, whatever the cause. Both
-// sides send pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as
-// alive.
+// Frames from one event loop iteration are sent in one write, and stream messages immediately. The end is reported once
+// and immediately, whatever the cause. Both sides send pings and any byte ends a silence, so a peer whose requests are
+// held back by backpressure counts as alive. connection-pair.ts decides when a silence is too long.
 
 import { joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
+import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
-import { type Peer, streamProtocol } from './handshake.ts'
+import { controlProtocol, type Peer, streamProtocol } from './handshake.ts'
 import { streamHeaderBytes, streamIdOf } from './messages.ts'
-import { corkedBytesMax, peerFrameBytesMax, peerGuardLimits } from './peer-limits.ts'
+import {
+  closeGraceMs,
+  corkedBytesMax,
+  peerFrameBytesMax,
+  peerGuardLimits,
+  probeBytes,
+} from './peer-limits.ts'
 
-/** Time between the close frame and dropping the socket, so that the other side learns the reason. */
-const closeGraceMs = 100
+const padding = new Uint8Array(probeBytes)
 
 export class PeerConnection {
   readonly peer: Peer
   receivedBytes = 0
+  /** For how long nothing had arrived at the last tick. */
+  silentMs = 0
   onFrame: (frame: Frame, bytes: number) => void = () => {}
   onStreamMessage: (stream: number, payload: readonly Buffer[]) => void = () => {}
   /** Called once, when the connection can no longer be used. */
@@ -28,6 +34,8 @@ export class PeerConnection {
   private readonly peerTimeoutMs: number
   private corkedBytes: number | undefined
   private acceptedBytes = 0
+  private takenBytes = 0
+  private onProbeReply: (() => void) | undefined
   private ended = false
   private paused = false
   private hasReceived = true
@@ -59,6 +67,15 @@ export class PeerConnection {
     return !this.ended
   }
 
+  get isPaused(): boolean {
+    return this.paused
+  }
+
+  /** Whether the protocol has separate connections for data and control. */
+  get isPaired(): boolean {
+    return this.peer.protocol >= controlProtocol
+  }
+
   get hasStreams(): boolean {
     return this.peer.protocol >= streamProtocol
   }
@@ -70,7 +87,9 @@ export class PeerConnection {
 
   /** Bytes of messages that the kernel has taken. */
   get sentBytes(): number {
-    return Math.max(0, this.acceptedBytes - this.outputBytes)
+    // The output includes WebSocket framing, so the difference alone could decrease.
+    this.takenBytes = Math.max(this.takenBytes, this.acceptedBytes - this.outputBytes)
+    return this.takenBytes
   }
 
   send(bytes: Uint8Array): void {
@@ -101,6 +120,19 @@ export class PeerConnection {
     this.flush()
   }
 
+  /** Resolves once a full-size packet has passed in each direction, which may be never. Requires {@link isPaired}. */
+  probe(): Promise<void> {
+    return new Promise(resolve => {
+      this.onProbeReply = resolve
+      this.send(packFrame({ op: 'peer-probe', padding }))
+    })
+  }
+
+  /** Makes the peer send a full-size packet. Requires {@link isPaired}. */
+  requestPadding(): void {
+    this.send(packFrame({ op: 'peer-probe' }))
+  }
+
   /** Stops reading, so that TCP applies backpressure. The peer timeout is suspended until `resume`. */
   pause(): void {
     if (this.paused || this.ended) return
@@ -115,16 +147,14 @@ export class PeerConnection {
     this.socket.resume()
   }
 
-  /** Checks the peer timeout and sends pings. `stalledMs`, a stall of this process, does not count as silence. */
+  /** Measures the silence and sends pings. `stalledMs`, a stall of this process, does not count as silence. */
   tick(now: number, stalledMs: number): void {
     if (this.hasReceived || this.paused) {
       this.hasReceived = false
       this.receivedAt = now
     } else this.receivedAt = Math.min(now, this.receivedAt + stalledMs)
-    if (now - this.receivedAt >= this.peerTimeoutMs) {
-      this.finish(`silent for ${Math.round(now - this.receivedAt)} ms (peerTimeoutMs)`)
-      this.socket.terminate()
-    } else if (now - this.pingedAt >= this.peerTimeoutMs / 4) {
+    this.silentMs = now - this.receivedAt
+    if (now - this.pingedAt >= this.peerTimeoutMs / 4) {
       this.pingedAt = now
       this.socket.ping()
     }
@@ -149,12 +179,20 @@ export class PeerConnection {
       const stream = this.hasStreams ? streamIdOf(first) : undefined
       if (stream === undefined) {
         const bytes = joinChunks(chunks)
-        this.onFrame(unpackFrame(bytes, peerGuardLimits), bytes.length)
+        this.dispatch(unpackFrame(bytes, peerGuardLimits), bytes.length)
       } else this.onStreamMessage(stream, chunks.with(0, first.subarray(streamHeaderBytes)))
     } catch (error) {
       if (!(error instanceof LogloomError)) throw error
       this.end(`BAD_FRAME: ${error.message}`)
     }
+  }
+
+  private dispatch(frame: Frame, bytes: number): void {
+    if (frame.op === 'peer-probe') {
+      // Buffered output fills packets too, and must stay bounded.
+      if (this.outputBytes < corkedBytesMax) this.send(packFrame({ op: 'peer-probed', padding }))
+    } else if (frame.op === 'peer-probed') this.onProbeReply?.()
+    else this.onFrame(frame, bytes)
   }
 
   private flush(): void {

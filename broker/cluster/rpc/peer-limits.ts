@@ -8,13 +8,13 @@ export const peerElementsMax = 200_000
 export const messageChunksMax = 65_536
 /** Everything that a socket may send before it is authenticated, WebSocket framing included. */
 export const handshakeBytesMax = 4096
-/** From the open socket to the end of the handshake; also the total timeout of a dial. */
+/** One step of connecting, on either side: DNS, TCP, TLS, the WebSocket upgrade, the handshake or the MTU probe. */
 export const handshakeMsMax = 2000
 /** Sockets that are not authenticated yet. */
 export const unauthenticatedMax = 64
 /** All TCP connections to the listener. */
 export const listenerSocketsMax = 1024
-/** Unsent calls to one node; the same limit applies to replies. */
+/** Unsent calls on one connection; the same limit applies to replies. */
 export const peerOutputBytesMax = 64 << 20
 /** Unsent replies; above this, the node's requests are no longer read. */
 export const replyBytesMax = 16 << 20
@@ -23,12 +23,14 @@ export const servedBytesMax = 32 << 20
 export const servedCallsMax = 4096
 /** Open streams on one connection: two for each stripe of an open or recently sealed segment. */
 export const streamsMax = 4096
-/** How long buffered replies may make no progress. */
+/** How long buffered replies may make no progress, before peer protocol 3. */
 export const outputStallMsMax = 10_000
 /** Corked bytes that are flushed immediately, before the event loop iteration ends. */
 export const corkedBytesMax = 256 << 10
 /** Maximum reconnect backoff; the first is 50 ms. */
 export const dialPauseMsMax = 2000
+/** How long calls wait for a reconnect that is likely to succeed. */
+export const reconnectWaitMsMax = 250
 /** Characters of an error message that are sent to the peer. */
 export const errorTextMax = 1000
 /** How long `close` waits for running handlers. */
@@ -38,6 +40,12 @@ export const dialPauseMsMin = 50
 /** Interval between checks of deadlines, peer timeouts and backoffs. */
 export const tickMs = 25
 export const peerTimeoutMsDefault = 2000
+/** One connection may be silent for this many peer timeouts, while the other of its pair is not. */
+export const stalledConnectionTimeouts = 5
+/** The padding of an MTU probe, which fills a jumbo frame. */
+export const probeBytes = 9000
+/** Time between the close frame and dropping the socket, so that the other side learns the reason. */
+export const closeGraceMs = 100
 export const secretBytesMin = 16
 
 /** Limits on the content of frames, before and after authentication. */

@@ -18,6 +18,7 @@ import {
 } from '../../../wire/transport/server.ts'
 import { type Certificate, minVersion } from '../../security/certificate.ts'
 import {
+  type Channel,
   challengeFrame,
   checkHello,
   type Identity,
@@ -34,6 +35,7 @@ import {
   peerFrameBytesMax,
   unauthenticatedMax,
 } from './peer-limits.ts'
+import { explainTlsError } from './tls-errors.ts'
 
 export interface PeerListenerOptions {
   readonly me: Identity
@@ -42,7 +44,7 @@ export interface PeerListenerOptions {
   readonly now: () => number
   /** Why an authenticated node is rejected; undefined accepts it. */
   readonly admit: (peer: Peer) => LogloomError | undefined
-  readonly onConnection: (connection: PeerConnection) => void
+  readonly onConnection: (connection: PeerConnection, channel: Channel) => void
   readonly onRejection: (error: LogloomError, address: string) => void
 }
 
@@ -176,13 +178,13 @@ export class PeerListener {
     socket.onMessage = message => {
       if (!this.pendingHandshakes.has(socket)) return
       try {
-        const { peer, welcome } = checkHello(me, unpackFrame(message), challenge)
+        const { peer, channel, welcome } = checkHello(me, unpackFrame(message), challenge)
         if (certificate !== undefined) checkCertificate(request.socket as TLSSocket, peer)
         const rejection = admit(peer)
         if (rejection !== undefined) throw rejection
         this.pendingHandshakes.delete(socket)
         socket.send(packFrame(welcome))
-        onConnection(new PeerConnection(socket, peer, peerTimeoutMs, now))
+        onConnection(new PeerConnection(socket, peer, peerTimeoutMs, now), channel)
       } catch (error) {
         if (!(error instanceof LogloomError)) throw error
         this.reject(socket, error)
@@ -232,23 +234,11 @@ function serverFor(
   server.on('connection', socket => void (socket as Socket).remoteAddress)
   server.on('tlsClientError', (error, socket) => {
     const { remoteAddress = '' } = (socket as { _parent?: Socket })._parent ?? {}
-    onRejection(
-      new LogloomError('PEER_CERTIFICATE', describeTlsError(error, socket, certificate)),
-      remoteAddress,
-    )
+    onRejection(explainTlsError(error, socket, certificate), remoteAddress)
     socket.destroy()
   })
   certificate.onChange(() => server.setSecureContext({ ...certificate.current, minVersion }))
   return server
-}
-
-function describeTlsError(error: Error, socket: TLSSocket, own: Certificate): string {
-  const prefix = 'the TLS handshake with a cluster certificate failed'
-  // When Node rejects the peer's certificate, it reports only a closed connection.
-  const { authorizationError: theirs } = socket
-  if (theirs) return `${prefix}: the peer's certificate was rejected: ${String(theirs)}`
-  const fault = own.fault()
-  return `${prefix}: ${fault === undefined ? error.message : `${error.message}; ${fault}`}`
 }
 
 /** All nodes share the secret, so the certificate identifies the individual node. @throws PEER_CERTIFICATE */

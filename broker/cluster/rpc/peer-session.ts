@@ -1,4 +1,4 @@
-// Serves one peer's requests over the connection that the peer opened (protocol.md 9.2).
+// Serves one peer's requests over a connection that the peer opened (protocol.md 9.2).
 //
 // Requests in progress and buffered replies are bounded in bytes. Above the limit, the session applies backpressure by
 // pausing the socket; a peer that does not read its replies is disconnected. Replies are sent in completion order.
@@ -19,8 +19,10 @@ import {
 import { type OnInternalError, StreamTable } from './stream-table.ts'
 
 export class PeerSession {
-  readonly connection: PeerConnection
-  readonly streams: StreamTable
+  /** Called after `end`, once no handler is running. */
+  onSettled: () => void = () => {}
+  private readonly connection: PeerConnection
+  private readonly streams: StreamTable
   private readonly handlers: ReadonlyMap<string, Handler>
   private readonly onInternalError: OnInternalError
   private readonly running = new Set<Promise<void>>()
@@ -49,10 +51,18 @@ export class PeerSession {
     while (this.running.size > 0) await Promise.all(this.running)
   }
 
+  /** Call it when the connection has ended. */
+  end(reason: string): void {
+    this.streams.endAll(`the connection from node ${this.connection.peer.node} broke: ${reason}`)
+    void this.settled().finally(this.onSettled)
+  }
+
   tick(now: number, stalledMs: number): void {
-    this.connection.tick(now, stalledMs)
     // Streams add to the output too.
     this.applyBackpressure()
+    // The output shrinks only when a whole write completes, which can take long on a full link. The peer sees each
+    // byte, and can report a stall by closing the other connection.
+    if (this.connection.isPaired) return
     const { outputBytes } = this.connection
     if (outputBytes === 0 || outputBytes < this.waitingBytes || this.waitingBytes === 0)
       this.waitingSince = now

@@ -12,6 +12,8 @@ import { handshakeMsMax } from './peer-limits.ts'
 import type { PeerStatus } from './peer-net.ts'
 
 const retryMs = 2000
+/** TCP, TLS and the request take one round trip each. */
+const probeTimeoutMs = 3 * handshakeMsMax
 
 export class TlsProbe {
   private readonly certificate: Certificate
@@ -46,7 +48,7 @@ export class TlsProbe {
     const { timer, signal } = this
     if (signal.aborted) return
     // The links to the other peers are reconnecting, and report their own errors.
-    const connected = this.peers().filter(peer => peer.connected && peer.url.startsWith('wss:'))
+    const connected = this.peers().filter(peer => peer.hasOutgoing && peer.url.startsWith('wss:'))
     const results = await Promise.all(
       connected.map(async peer => ({ ...peer, error: await this.probe(peer) })),
     )
@@ -62,7 +64,7 @@ export class TlsProbe {
   /** In TLS 1.3, only a response shows that the server has accepted the client's certificate. */
   private probe({ node, url }: PeerStatus): Promise<NodeJS.ErrnoException | undefined> {
     const tls = tlsOptions({ context: this.certificate.context, name: node })
-    const options = { ...tls, agent: false, signal: AbortSignal.timeout(handshakeMsMax) }
+    const options = { ...tls, agent: false, signal: AbortSignal.timeout(probeTimeoutMs) }
     return new Promise(resolve => {
       get(url.replace('wss:', 'https:'), options, response => {
         response.destroy()

@@ -21,6 +21,7 @@ import {
 import { treeLevels } from '../../../broker/applications/verifiable/state/tree.ts'
 import { treesPerPartitionMax } from '../../../broker/applications/verifiable/state/verifiable-machine.ts'
 import { limits as zookeeperLimits } from '../../../broker/applications/zookeeper/state/limits.ts'
+import * as peers from '../../../broker/cluster/rpc/peer-limits.ts'
 import { subjectsPerMinterMax } from '../../../broker/load/accounts.ts'
 import { subjectLengthMax } from '../../../broker/security/subject.ts'
 import * as groups from '../../../broker/state/group-limits.ts'
@@ -104,6 +105,12 @@ it('docs/reference/limits.md has the values that the broker enforces', () => {
     ACLs: aclBindingsMax,
     'log entry size': entryBytesMax,
     stripes: stripesMax,
+    'each step of connecting to a node, and therefore the round trip (`handshakeMsMax`)':
+      peers.handshakeMsMax,
+    'silence on both connections of one direction (`peerTimeoutMs`)': peers.peerTimeoutMsDefault,
+    'silence on only one of them': peers.stalledConnectionTimeouts * peers.peerTimeoutMsDefault,
+    'unauthenticated WebSockets on the peer port (`unauthenticatedMax`)': peers.unauthenticatedMax,
+    'unsent bytes per peer connection (`peerOutputBytesMax`)': peers.peerOutputBytesMax,
   })
 })
 

@@ -45,19 +45,28 @@ export class SilentProxy {
   readonly #sockets = new Set<Socket>()
   /** Connections accepted so far. */
   taken = 0
+  /** A connection stops for good in one direction once that has a larger chunk, as in an MTU black hole. */
+  chunkBytesMax = Infinity
+  /** The connections that forward nothing, numbered from 0. */
+  readonly stalled = new Set<number>()
+  delayMs = 0
   #silent = false
 
   private constructor(target: number) {
     this.#server = createServer(near => {
-      this.taken++
+      const index = this.taken++
       const far = connect(target, '127.0.0.1')
       for (const [from, to] of [
         [near, far],
         [far, near],
       ] as const) {
         this.#sockets.add(from)
+        let isStuck = false
         from.on('data', (chunk: Buffer) => {
-          if (!this.#silent) to.write(chunk)
+          isStuck ||= chunk.length > this.chunkBytesMax
+          if (this.#silent || isStuck || this.stalled.has(index)) return
+          if (this.delayMs === 0) to.write(chunk)
+          else setTimeout(() => to.write(chunk), this.delayMs)
         })
         from.on('error', () => {})
         from.on('close', () => {

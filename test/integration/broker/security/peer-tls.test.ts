@@ -13,7 +13,7 @@ import { startBroker } from '../../../../broker/index.ts'
 import { Certificate } from '../../../../broker/security/certificate.ts'
 import { connect } from '../../../../client/index.ts'
 import { TestCa, writeCertificate } from '../../../support/broker/security/certificates.ts'
-import { openNode } from '../cluster/nodes.ts'
+import { openNode, SilentProxy } from '../cluster/nodes.ts'
 
 const ca = new TestCa('cluster')
 const directory = mkdtempSync(join(tmpdir(), 'logloom-peer-tls-'))
@@ -110,6 +110,20 @@ describe('nodes with certificates', () => {
     })
     // Its own log also names the file and the peer that disconnected.
     await expect.poll(() => logged.at(-1)).toMatch(/"address":"127\.0\.0\.1".*old\.crt/)
+  })
+
+  it('do not blame a certificate for a handshake that the network interrupts', async () => {
+    const logged: object[] = []
+    const logger = { ...silentLogger, warn: (fields: object) => logged.push(fields) }
+    const a = await node('n1', certificateOf('n1'))
+    const b = await openNode('n2', { certificate: certificateOf('n2'), logger })
+    const proxy = await SilentProxy.start(b.port)
+    open.push(b, proxy)
+    proxy.chunkBytesMax = 100
+    a.addPeer('n2', `wss://127.0.0.1:${proxy.port}`)
+    await expect(call(a, 'n2')).rejects.toThrow('the TLS handshake failed')
+    expect(a.rejections().size).toBe(0)
+    await expect.poll(() => logged[0]).toMatchObject({ code: 'CONNECTION_CLOSED' })
   })
 
   it("report at startup that a certificate has another node's name", () => {

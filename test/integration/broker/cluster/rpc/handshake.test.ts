@@ -65,9 +65,9 @@ describe('a node is rejected, with the reason,', () => {
   })
 
   it('when they have no protocol in common', async () => {
-    const b = await node('b', { protocols: { min: 3, max: 4 }, version: '9.1' })
+    const b = await node('b', { protocols: { min: 4, max: 5 }, version: '9.1' })
     expect(await rejectionMessage(await node('a'), b)).toContain(
-      'node b (logloom 9.1) supports peer protocols 3 to 4, the connecting node 1 to 2',
+      'node b (logloom 9.1) supports peer protocols 4 to 5, the connecting node 1 to 3',
     )
   })
 
@@ -328,7 +328,7 @@ describe('a node that dials', () => {
       a.addPeer('b', `ws://127.0.0.1:${port}`)
       return String(await failureOf(a.call('b', 'test.echo', {}, { timeoutMs })))
     }
-    expect(await failure()).toContain('no handshake')
+    expect(await failure()).toContain('the peer handshake failed: no response')
     mode = 'flood'
     expect(await failure()).toContain('(handshakeBytesMax)')
     mode = 'liar'

@@ -31,7 +31,7 @@ export class RawPeer {
   }
 
   static open(url: string): Promise<RawPeer> {
-    const options = { frameBytesMax: 1 << 25, messageChunksMax: 1 << 16, timeoutMs: 2000 }
+    const options = { frameBytesMax: 1 << 25, messageChunksMax: 1 << 16 }
     return new Promise((resolve, reject) => {
       dialPeer(url, options, socket => resolve(new RawPeer(socket)), reject)
     })

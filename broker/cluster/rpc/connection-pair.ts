@@ -1,0 +1,94 @@
+// The data and control connections that one node has opened to another, at either end (protocol.md 9.4). They are
+// usable together or not at all. Before peer protocol 3, the data connection is the only one.
+//
+// On a full link, TCP's retransmission backoff can silence one connection for seconds, so bytes on either connection
+// show that the peer is reachable. An MTU black hole looks the same at first: the data connection stops at its first
+// large packet, while the small control messages pass. Requesting padding on the other connection distinguishes the
+// two, because the black hole then stops that connection too.
+
+import type { Peer } from './handshake.ts'
+import type { PeerConnection } from './peer-connection.ts'
+import { closeGraceMs, stalledConnectionTimeouts } from './peer-limits.ts'
+
+export class ConnectionPair {
+  readonly data: PeerConnection
+  /** Called once. `isTimeout` is false if one of the nodes has closed a connection. */
+  onEnd: (reason: string, isTimeout: boolean) => void = () => {}
+  private readonly members: PeerConnection[] = []
+  private readonly peerTimeoutMs: number
+  private isEnded = false
+  /** Why the first connection has ended. The other has `closeGraceMs` to deliver what was sent before that. */
+  private closeReason: string | undefined
+  private closedAt: number | undefined
+  private hasProbed = false
+
+  constructor(data: PeerConnection, peerTimeoutMs: number) {
+    this.data = data
+    this.peerTimeoutMs = peerTimeoutMs
+    this.add(data)
+  }
+
+  get peer(): Peer {
+    return this.data.peer
+  }
+
+  get control(): PeerConnection {
+    return this.members[1] ?? this.data
+  }
+
+  get connections(): readonly PeerConnection[] {
+    return this.members
+  }
+
+  /** False while the control connection is still to be added. */
+  get isComplete(): boolean {
+    return !this.data.isPaired || this.members.length === 2
+  }
+
+  add(connection: PeerConnection): void {
+    this.members.push(connection)
+    connection.onEnd = reason => {
+      this.closeReason ??= reason
+      if (!this.members.some(each => each.isOpen)) this.end(this.closeReason)
+    }
+  }
+
+  /** `stalledMs`, a stall of this process, does not count as silence. */
+  tick(now: number, stalledMs: number): void {
+    if (this.closeReason !== undefined) {
+      this.closedAt ??= now
+      if (now - this.closedAt >= closeGraceMs) this.end(this.closeReason)
+      return
+    }
+    for (const connection of this.members) connection.tick(now, stalledMs)
+    this.checkSilence()
+  }
+
+  /** Ends both connections, and sends the reason to the peer if possible. */
+  end(reason: string, code = 1001, isTimeout = false): void {
+    if (this.isEnded) return
+    this.isEnded = true
+    for (const connection of this.members) connection.end(reason, code)
+    this.onEnd(reason, isTimeout)
+  }
+
+  private checkSilence(): void {
+    const { peerTimeoutMs } = this
+    const [active, quiet] = this.members
+      .filter(connection => !connection.isPaused)
+      .sort((a, b) => a.silentMs - b.silentMs)
+    if (active === undefined) return
+    const quietMs = quiet?.silentMs ?? 0
+    if (active.silentMs >= peerTimeoutMs) {
+      this.end(`silent for ${Math.round(active.silentMs)} ms (peerTimeoutMs)`, 3008, true)
+    } else if (quietMs >= stalledConnectionTimeouts * peerTimeoutMs) {
+      const channel = quiet === this.data ? 'data' : 'control'
+      this.end(`the ${channel} connection was silent for ${Math.round(quietMs)} ms`, 3008, true)
+    } else if (quietMs < peerTimeoutMs / 2) {
+      this.hasProbed = false
+    } else if (!this.hasProbed && active.silentMs < peerTimeoutMs / 4) {
+      this.hasProbed = true
+      active.requestPadding()
+    }
+  }
+}
