@@ -1,0 +1,55 @@
+// Runs a script in its own network, mount and PID namespaces, where it can build a `LabNetwork`.
+//
+// No interface or route leaves a sandbox, so several can use the same addresses at once. The kernel removes its
+// processes, links and mounts when the script ends, or when the process that started it dies.
+
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdtempSync, rmdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type BenchProcess, startProgram } from '../processes.ts'
+
+const debianPackages: Readonly<Record<string, string>> = {
+  ip: 'iproute2',
+  tc: 'iproute2',
+  nft: 'nftables',
+  openssl: 'openssl',
+  setpriv: 'util-linux',
+  unshare: 'util-linux',
+  vde_switch: 'vde-switch',
+  wirefilter: 'vde-wirefilter',
+}
+
+/** The script must begin with {@link enterSandbox}. Stop it with SIGKILL. @throws without root or a tool */
+export function startSandbox(script: string, args: readonly string[]): BenchProcess {
+  if (process.getuid?.() !== 0) throw new Error('network namespaces need root on Linux')
+  for (const [tool, name] of Object.entries(debianPackages)) {
+    if (spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0) continue
+    throw new Error(`${tool} is not installed: run \`apt-get install ${name}\``)
+  }
+  const directory = mkdtempSync(join(tmpdir(), 'logloom-lab-'))
+  const unshare = ['unshare', '--net', '--pid', '--mount-proc', '--kill-child']
+  const command = [...unshare, process.execPath, script, ...args]
+  const sandbox = startProgram('setpriv', ['--pdeathsig=KILL', ...command], {
+    env: { LAB_DIRECTORY: directory },
+  })
+  sandbox.child.once('exit', () => rmdirSync(directory))
+  return sandbox
+}
+
+/** Changes to an empty directory in memory, so that disks do not affect the results. @throws outside a sandbox */
+export function enterSandbox(): void {
+  const { LAB_DIRECTORY: directory } = process.env
+  if (directory === undefined || process.pid !== 1)
+    throw new Error('run this script with startSandbox')
+  execFileSync('mount', ['-t', 'tmpfs', 'lab', directory])
+  process.chdir(directory)
+  run('mount -t tmpfs lab /run')
+}
+
+/** Runs a command whose arguments contain no spaces, with these lines as its input. @throws with its stderr */
+export function run(command: string, lines: readonly string[] = []): string {
+  const [program = '', ...args] = command.split(/\s+/)
+  const input = lines.map(line => `${line}\n`).join('')
+  return execFileSync(program, args, { input, encoding: 'utf8', stdio: 'pipe' })
+}
