@@ -185,6 +185,7 @@ const fixedParts: TestList = {
       ['chaos/reliability/sync-error', '--short'],
     ],
   },
+  network: { programs: [['chaos/network/main']] },
   'backend-faults': {
     workers: 1,
     programs: [

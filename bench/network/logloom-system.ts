@@ -1,0 +1,52 @@
+// Logloom in a trial: SDK producers with default settings write to one partition.
+
+import type { Client } from '../../client/index.ts'
+import { decodePlacement } from '../../loglets/native/placement.ts'
+import { startLabCluster } from '../lab/lab-cluster.ts'
+import type { LabNetwork } from '../lab/lab-network.ts'
+import type { Leadership, StoredRecord, System } from './system.ts'
+
+const topic = 'trial'
+
+export async function startLogloom(
+  network: LabNetwork,
+  spec: string,
+  checkouts: readonly string[],
+): Promise<System> {
+  const cluster = await startLabCluster(network, checkouts)
+  const withClient = async <T>(node: string, use: (client: Client) => Promise<T>): Promise<T> => {
+    const client = await cluster.connect(node)
+    return use(client).finally(() => client.close())
+  }
+  await cluster.untilHealthy()
+  await withClient('n1', async client => {
+    await client.admin().switchLog(spec)
+    await client.admin().createTopic(topic, { partitions: 1 })
+  })
+  await cluster.untilHealthy()
+  return {
+    processes: cluster.processes,
+    openWriter: async node => {
+      const producer = (await cluster.connect(node)).producer()
+      return async (key, value) => (await producer.send(topic, { key, value })).offset
+    },
+    leadership: node => withClient(node, describeLeadership),
+    isAvailable: async node => ['ok', 'degraded'].includes((await cluster.health(node)).status),
+    readAll: node => withClient(node, readAll),
+  }
+}
+
+async function describeLeadership(client: Client): Promise<Leadership> {
+  const { segments } = await client.admin().describeLog()
+  const { index = 0, placement = [] } = segments.at(-1) ?? {}
+  return { epoch: index, leaders: placement.map(leaf => decodePlacement(leaf).sequencer.node) }
+}
+
+async function readAll(client: Client): Promise<readonly StoredRecord[]> {
+  const records: StoredRecord[] = []
+  const options = { from: 'beginning', until: 'end', as: 'bytes', keyAs: 'text' } as const
+  for await (const { key, offset } of client.read(topic, options)) {
+    records.push({ key: key ?? '', position: offset })
+  }
+  return records
+}

@@ -1,0 +1,147 @@
+// The sandboxed process of one trial (trial.ts). It prints a line when its cluster is ready, waits for a line, and
+// then runs the trial and prints the result.
+
+import { once } from 'node:events'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import { withTimeout } from '../../wire/async/abortable.ts'
+import { LabNetwork } from '../lab/lab-network.ts'
+import { enterSandbox } from '../lab/sandbox.ts'
+import { scriptOf } from '../processes.ts'
+import { quantileOf } from '../stats.ts'
+import { startEtcd } from './etcd-system.ts'
+import { type FaultContext, faults, isOverload } from './faults.ts'
+import { startLogloom } from './logloom-system.ts'
+import type { System } from './system.ts'
+import type { ClientResult, FinalState, Trial, TrialResult } from './trial.ts'
+import { Writer } from './writer.ts'
+
+const specs = { native: 'native', striped: 'striped:auto:native' }
+const warmUpMs = 1500
+const beforeMs = 2500
+const afterMs = 5000
+
+enterSandbox()
+const trial = JSON.parse(process.argv[2] ?? '') as Trial
+const network = LabNetwork.create(trial.nodes)
+const system = await within(180_000, 'starting the cluster', startSystem())
+process.stdout.write('ready\n')
+await once(process.stdin, 'data')
+process.stdout.write(`${JSON.stringify(await measure().finally(saveLogs))}\n`)
+
+function startSystem(): Promise<System> {
+  if (trial.system === 'etcd') return startEtcd(network)
+  return startLogloom(network, specs[trial.system], trial.checkouts ?? [scriptOf('../..')])
+}
+
+async function measure(): Promise<TrialResult> {
+  const fault = faults[trial.fault]
+  const { hosts } = network
+  const writers = await Promise.all(
+    hosts.map(async node => new Writer(node, await system.openWriter(node))),
+  )
+  for (const [i, writer] of writers.entries()) {
+    void writer.writeSteadily(fault.recordBytes ?? 200, i / writers.length)
+  }
+  await sleep(warmUpMs + beforeMs)
+  const { epoch, leaders } = await system.leadership('n1')
+  const context = chooseVictim(leaders[0] as string)
+  const { victim } = context
+  const [from, sentBefore, timeoutsBefore] = [performance.now(), sentBytes(), countTimeouts()]
+  await fault.inject(context)
+  if (trial.fault === 'full-links') for (const writer of writers) void writer.saturate()
+  await sleep(1000 * (trial.seconds ?? fault.seconds))
+  for (const writer of writers) writer.stop()
+  const to = performance.now()
+  const seconds = (to - from) / 1000
+  const sent = sentBytes().map((bytes, i) => bytes - (sentBefore[i] ?? 0))
+  const inspectionMs = isOverload(trial.fault) ? 180_000 : 20_000
+  return {
+    victim,
+    others: summarize(
+      writers.filter(({ node }) => node !== victim),
+      from,
+      to,
+    ),
+    own: summarize(
+      writers.filter(({ node }) => node === victim),
+      from,
+      to,
+    ),
+    ackedBytesPerSecond: writers.reduce((sum, writer) => sum + writer.ackedBytes, 0) / seconds,
+    linkBytesPerSecond: Math.max(...sent) / seconds,
+    connectionTimeouts: countTimeouts() - timeoutsBefore,
+    final: await within(inspectionMs, 'the inspection', inspect(context, writers, epoch)).catch(
+      String,
+    ),
+  }
+}
+
+function chooseVictim(leader: string): FaultContext {
+  const [neighbor = '', follower = ''] = network.hosts.filter(host => host !== leader)
+  return { network, system, neighbor, victim: trial.role === 'leader' ? leader : follower }
+}
+
+function summarize(writers: readonly Writer[], from: number, to: number): ClientResult {
+  const gaps = writers.map(writer => writer.gapsMs(from, to))
+  const p50 = (end: number, ms: number): number =>
+    quantileOf(
+      writers.flatMap(writer => writer.latenciesMs(end - ms, end)),
+      0.5,
+    )
+  return {
+    pauseMs: gaps.flat().reduce((longest, ms) => Math.max(longest, ms)),
+    isWriting: gaps.every(each => (each.at(-1) as number) < afterMs),
+    p50BeforeMs: p50(from, beforeMs),
+    p50AfterMs: p50(to, afterMs),
+    errors: [...new Set(writers.flatMap(writer => writer.errors))],
+  }
+}
+
+async function inspect(
+  { victim, neighbor }: FaultContext,
+  writers: readonly Writer[],
+  epochBefore: number,
+): Promise<FinalState> {
+  const healthy = network.hosts.filter(host => host !== victim)
+  const availability = await Promise.all(healthy.map(node => system.isAvailable(node)))
+  const { epoch, leaders } = await system.leadership(neighbor)
+  // Reading the stripes of other nodes would otherwise take about as long as writing them.
+  if (trial.fault === 'full-links') for (const host of network.hosts) network.limit(host, 1e8)
+  const acked = writers.flatMap(writer => writer.acked)
+  const stored = await system.readAll(neighbor)
+  const positions = new Map(stored.map(({ key, position }) => [key, position]))
+  return {
+    reconfigurations: epoch - epochBefore,
+    isVictimLeader: leaders.includes(victim),
+    unavailable: healthy.filter((_, i) => !availability[i]),
+    lost: acked.filter(({ key, position }) => positions.get(key) !== position).length,
+    duplicates: stored.length - positions.size,
+  }
+}
+
+function sentBytes(): readonly number[] {
+  return network.hosts.map(host => network.sentBytes(host))
+}
+
+function countTimeouts(): number {
+  const logs = [...system.processes.values()].map(({ stderr }) => stderr())
+  return logs.join('').split('a peer connection timed out').length - 1
+}
+
+function saveLogs(): void {
+  const { logDirectory } = trial
+  if (logDirectory === undefined) return
+  mkdirSync(logDirectory, { recursive: true })
+  for (const [node, { stderr }] of system.processes) {
+    writeFileSync(join(logDirectory, `${node}.log`), stderr())
+  }
+}
+
+function within<T>(ms: number, activity: string, work: Promise<T>): Promise<T> {
+  return withTimeout(nodeClock, ms, work, () => {
+    throw new Error(`${activity} took more than ${ms} ms`)
+  })
+}

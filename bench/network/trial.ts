@@ -1,0 +1,83 @@
+// A trial injects one fault into a new cluster under load, in a sandbox of its own (trial-process.ts).
+
+import { startSandbox } from '../lab/sandbox.ts'
+import { scriptOf } from '../processes.ts'
+import type { FaultName } from './faults.ts'
+
+export const systems = ['native', 'striped', 'etcd'] as const
+/** A leader is the Raft leader, or the sequencer of the first stripe. On stripes, a follower has a sequencer too. */
+export const roles = ['leader', 'follower'] as const
+
+export interface Trial {
+  readonly fault: FaultName
+  readonly system: (typeof systems)[number]
+  readonly nodes: number
+  /** The role of the victim, which is the node that gets the fault. */
+  readonly role: (typeof roles)[number]
+  /** Overrides the fault's duration. */
+  readonly seconds?: number | undefined
+  /** Built checkouts, which the nodes use in turn. Default: this one. */
+  readonly checkouts?: readonly string[] | undefined
+  /** An absolute path for the nodes' logs. */
+  readonly logDirectory?: string | undefined
+}
+
+/** What a group of clients saw. */
+export interface ClientResult {
+  /** The longest time for which one of them got no ack. */
+  readonly pauseMs: number
+  /** Whether each got an ack in the last 5 s. */
+  readonly isWriting: boolean
+  readonly p50BeforeMs: number
+  /** The median latency in the last 5 s. */
+  readonly p50AfterMs: number
+  /** The distinct errors of their writes. */
+  readonly errors: readonly string[]
+}
+
+/** The state at the end of a trial, while the fault is still present. */
+export interface FinalState {
+  /** New segments, or new Raft terms. */
+  readonly reconfigurations: number
+  readonly isVictimLeader: boolean
+  /** The healthy nodes that say that they cannot serve. */
+  readonly unavailable: readonly string[]
+  /** Acknowledged records that are not at their position. */
+  readonly lost: number
+  readonly duplicates: number
+}
+
+export interface TrialResult {
+  readonly victim: string
+  /** The clients that started at healthy nodes. */
+  readonly others: ClientResult
+  /** The client that started at the victim. */
+  readonly own: ClientResult
+  readonly ackedBytesPerSecond: number
+  /** What the busiest peer link sent. */
+  readonly linkBytesPerSecond: number
+  /** Peer connections that Logloom has closed as silent. */
+  readonly connectionTimeouts: number
+  /** A text says why the cluster could not be inspected. */
+  readonly final: FinalState | string
+}
+
+export function trialName({ fault, system, nodes, role }: Trial): string {
+  return `${fault}/${system}/${nodes}/${role}`
+}
+
+/** Runs trials at the same time. None begins until all clusters have started, which takes most of the CPU time. */
+export async function runTrials(
+  trials: readonly Trial[],
+): Promise<readonly PromiseSettledResult<TrialResult>[]> {
+  const script = scriptOf('network/trial-process.js')
+  const sandboxes = trials.map(trial => startSandbox(script, [JSON.stringify(trial)]))
+  await Promise.allSettled(sandboxes.map(sandbox => sandbox.line()))
+  const results = sandboxes.map(async sandbox => {
+    sandbox.writeLine('begin')
+    // This also reports a sandbox that has failed to start.
+    const line = await sandbox.line().finally(() => sandbox.stop('SIGKILL'))
+    return JSON.parse(line) as TrialResult
+  })
+  return Promise.allSettled(results)
+}

@@ -1,0 +1,47 @@
+// Checks that a healthy majority keeps serving while a network fault lasts, with real processes in network namespaces
+// (docs/network-faults.md). Exits with 1 if a case fails.
+//
+//   node dist/test/chaos/network/main.js [--match REGEXP] [--logs DIR]
+
+import { resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { formatResult } from '../../../bench/network/report.ts'
+import { runTrials, type Trial, trialName } from '../../../bench/network/trial.ts'
+import { scriptOf } from '../../../bench/processes.ts'
+import { buildRelease, lastRelease } from '../../compatibility/upgrade/releases.ts'
+import { type Case, cases, findViolations } from './cases.ts'
+
+const parallel = 2
+
+const { match, logs } = parseArgs({
+  options: { match: { type: 'string', default: '' }, logs: { type: 'string' } },
+}).values
+const chosen = cases.filter(each => new RegExp(match).test(caseName(each)))
+if (chosen.length === 0) throw new Error(`--match ${match}: use ${cases.map(caseName).join(', ')}`)
+
+for (let from = 0; from < chosen.length; from += parallel) {
+  const batch = chosen.slice(from, from + parallel)
+  for (const [i, outcome] of (await runTrials(batch.map(toTrial))).entries()) {
+    const each = batch[i] as Case
+    if (outcome.status === 'rejected') report(each, ['the trial runs'], String(outcome.reason))
+    else report(each, findViolations(each, outcome.value), formatResult(outcome.value))
+  }
+}
+
+function caseName(each: Case): string {
+  return `${trialName(each)}${each.isMixed ? '/mixed' : ''}`
+}
+
+function toTrial(each: Case): Trial {
+  return {
+    ...each,
+    checkouts: each.isMixed && [scriptOf('../..'), buildRelease(lastRelease)],
+    logDirectory: logs && resolve(logs, caseName(each)),
+  }
+}
+
+function report(each: Case, violations: readonly string[], details: string): void {
+  if (violations.length > 0) process.exitCode = 1
+  const verdict = violations.length === 0 ? 'ok' : `FAILED, expected that ${violations.join('; ')}`
+  process.stdout.write(`${caseName(each)}: ${verdict}\n  ${details}\n`)
+}
