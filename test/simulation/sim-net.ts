@@ -137,9 +137,9 @@ export class SimNet {
               back(() => reject(new RemoteError(to, 'UNKNOWN_OP', `${to} does not serve ${verb}`)))
               return
             }
-            handler(from, copyMessage(request)).then(
+            handler(from, copy(request)).then(
               reply => {
-                const bytes = copyMessage(reply)
+                const bytes = copy(reply)
                 back(() => resolve(bytes))
               },
               error => {
@@ -203,7 +203,7 @@ export class SimNet {
     const stream: SimStream = new SimStream({
       dialer: sideOf(from, to, own),
       acceptor: sideOf(to, from, target),
-      request: copyMessage(request),
+      request: copy(request),
       listener,
       findHandler: () => target.streamHandlers.get(verb),
       onInternalError: error => world.fail(error),
@@ -241,15 +241,14 @@ export class SimNet {
 }
 
 /** The receiver gets its own copy, as over a real network. */
-export function copyMessage<T extends Message | MessageValue | undefined>(value: T): T {
+function copy<T extends Message | MessageValue | undefined>(value: T): T {
   if (value instanceof Uint8Array) return value.slice() as T
-  if (Array.isArray(value))
-    return value.map(part => copyMessage(part as MessageValue)) as unknown as T
+  if (Array.isArray(value)) return value.map(part => copy(part as MessageValue)) as unknown as T
   if (typeof value !== 'object' || value === null) return value
   const fields: Record<string, unknown> = {}
   for (const key of Object.keys(value)) {
     const part = (value as Message)[key]
-    if (part !== undefined) fields[key] = copyMessage(part)
+    if (part !== undefined) fields[key] = copy(part)
   }
   return fields as T
 }

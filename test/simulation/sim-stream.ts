@@ -13,7 +13,7 @@ import {
 export interface StreamSide {
   readonly node: NodeId
   /** Runs `arrive` on this side later, once and in call order. It may instead break the stream. */
-  readonly deliver: (arrive: () => void, payloadBytes?: number) => void
+  readonly deliver: (arrive: () => void) => void
   /** False refuses a message of this side, as a full send buffer does. */
   readonly hasRoom?: () => boolean
 }
@@ -67,7 +67,7 @@ class StreamEnd implements Stream {
     if (!this.isOpen || this.side.hasRoom?.() === false) return false
     const bytes = Buffer.concat(chunks)
     const other = this.other()
-    other.side.deliver(() => other.receive(bytes), bytes.length)
+    other.side.deliver(() => other.receive(bytes))
     return true
   }
 

@@ -10,9 +10,9 @@ export type Codes = readonly (string | number)[]
 
 /**
  * The warnings and errors that may be logged, by the start of their message, each with the values that its `code` field
- * may have. An empty list is for a line without that field.
+ * may have. An empty list, or `undefined` in it, is for a line without that field.
  */
-export type LogLines = Readonly<Record<string, Codes>>
+export type LogLines = Readonly<Record<string, readonly (Codes[number] | undefined)[]>>
 
 const pollMs = 20
 /** Errors that indicate a bug, even as the cause of an expected error. */
@@ -53,7 +53,7 @@ export class Strict {
     const write = (fields: { readonly code?: string }, message: string): void => {
       const { code } = fields
       const [start, codes] = Object.entries(lines).find(([key]) => message.startsWith(key)) ?? []
-      const isListed = code === undefined ? codes?.length === 0 : codes?.includes(code)
+      const isListed = codes?.includes(code) || (code === undefined && codes?.length === 0)
       if (isListed) this.reached(`logged: ${start} ${code ?? ''}`.trimEnd())
       else this.world.fail(new InvariantError(`logged "${message}" ${JSON.stringify(fields)}`))
     }

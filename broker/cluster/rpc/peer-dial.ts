@@ -9,7 +9,7 @@
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
-import { dialError, dialPeer, type SocketStep } from '../../../wire/transport/peer-socket.ts'
+import { dialError, type dialPeer, type SocketStep } from '../../../wire/transport/peer-socket.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
 import { ConnectionPair } from './connection-pair.ts'
 import { type Channel, checkWelcome, helloFrame, newNonce, readChallenge } from './handshake.ts'
@@ -26,6 +26,7 @@ export interface PeerDialOptions
   extends Pick<PeerListenerOptions, 'me' | 'certificate' | 'peerTimeoutMs' | 'now'> {
   readonly to: NodeId
   readonly url: string
+  readonly dialSocket: typeof dialPeer
 }
 
 /** One of the two is called once, asynchronously, unless the dial is canceled. */
@@ -91,7 +92,7 @@ export class PeerDial {
   }
 
   private openSocket(): Promise<ServerSocket> {
-    const { to, url, certificate } = this.options
+    const { to, url, certificate, dialSocket } = this.options
     const options = {
       frameBytesMax: peerFrameBytesMax,
       messageChunksMax,
@@ -100,7 +101,7 @@ export class PeerDial {
     }
     return new Promise((resolve, reject) => {
       if (this.isDone) reject(this.stepError('the attempt was canceled'))
-      else this.socketClosers.push(dialPeer(url, options, resolve, reject))
+      else this.socketClosers.push(dialSocket(url, options, resolve, reject))
     })
   }
 

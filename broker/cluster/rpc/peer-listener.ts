@@ -160,7 +160,8 @@ export class PeerListener {
     return { ok: true }
   }
 
-  private startHandshake(socket: ServerSocket, request: IncomingMessage): void {
+  /** With TLS, `request` is required, since it has the certificate. */
+  startHandshake(socket: ServerSocket, request?: IncomingMessage): void {
     const { me, certificate, now, peerTimeoutMs, admit, onConnection } = this.options
     const challenge = newNonce()
     this.pendingHandshakes.set(socket, now())
@@ -179,7 +180,7 @@ export class PeerListener {
       if (!this.pendingHandshakes.has(socket)) return
       try {
         const { peer, channel, welcome } = checkHello(me, unpackFrame(message), challenge)
-        if (certificate !== undefined) checkCertificate(request.socket as TLSSocket, peer)
+        if (certificate !== undefined) checkCertificate(request?.socket as TLSSocket, peer)
         const rejection = admit(peer)
         if (rejection !== undefined) throw rejection
         this.pendingHandshakes.delete(socket)

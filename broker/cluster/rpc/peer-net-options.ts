@@ -3,12 +3,22 @@
 import { type NodeId, nodeIdPattern } from '../../../loglets/ports/net.ts'
 import type { Clock, Random } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import type { dialPeer } from '../../../wire/transport/peer-socket.ts'
+import type { ServerSocket } from '../../../wire/transport/server.ts'
 import { isName } from '../../host/cluster-file.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
 import type { Certificate } from '../../security/certificate.ts'
 import { type Identity, type Peer, type ProtocolRange, protocolRange } from './handshake.ts'
 import { secretBytesMin } from './peer-limits.ts'
 import { isSocketUrl } from './socket-url.ts'
+
+/** Replaces the machine's sockets and timer in the simulation. */
+export interface PeerTransport {
+  readonly dial: typeof dialPeer
+  /** Accepts connections, and calls `onTick` every `tickMs`. */
+  start(onSocket: (socket: ServerSocket) => void, onTick: () => void): void
+  close(): void
+}
 
 export interface PeerNetOptions {
   readonly self: NodeId
@@ -29,6 +39,7 @@ export interface PeerNetOptions {
   readonly logger: BrokerLogger
   readonly clock: Clock
   readonly random?: Random
+  readonly transport?: PeerTransport
   /**
    * A peer that sends nothing for this long is disconnected; default 2000. Each peer sends a ping every quarter of *its
    * own* value.

@@ -18,9 +18,10 @@ import {
   type StreamHandler,
   type StreamListener,
 } from '../../../loglets/ports/net.ts'
-import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
+import { nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { withTimeout } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { dialPeer } from '../../../wire/transport/peer-socket.ts'
 import { CallTable } from './call-table.ts'
 import { DialFailures, isDiscoveryLag } from './dial-failures.ts'
 import type { Identity, Peer } from './handshake.ts'
@@ -80,7 +81,14 @@ export class PeerNet implements Net {
   /** Binds the listener; peers are dialed on their first call. @throws INVALID_CONFIG, PORT_IN_USE */
   static async listen(options: PeerNetOptions): Promise<PeerNet> {
     const net = new PeerNet(options)
-    const { host, port = 0 } = options
+    const { host, port = 0, transport } = options
+    if (transport !== undefined) {
+      transport.start(
+        socket => net.listener.startHandshake(socket),
+        () => net.tick(),
+      )
+      return net
+    }
     if (host !== undefined) net.boundPort = await net.listener.listen(host, port)
     net.ticker = setInterval(() => net.tick(), tickMs)
     net.ticker.unref()
@@ -132,6 +140,7 @@ export class PeerNet implements Net {
       me: this.me,
       to: node,
       url,
+      dialSocket: options.transport?.dial ?? dialPeer,
       certificate: options.certificate,
       peerTimeoutMs: this.peerTimeoutMs,
       failures: new DialFailures(node, url, options),
@@ -196,8 +205,9 @@ export class PeerNet implements Net {
       for (const entry of this.entries.values()) entry.close(`node ${this.self} is closing`)
       this.localCalls.failAll('BROKEN', `node ${this.self} is closing`)
       clearInterval(this.ticker)
+      this.options.transport?.close()
       const handlers = Promise.all([...this.sessions].map(session => session.settled()))
-      await withTimeout(nodeClock, closeWaitMsMax, handlers, () => {})
+      await withTimeout(this.options.clock, closeWaitMsMax, handlers, () => {})
       await listenerClosed
     })()
     return this.closing

@@ -97,7 +97,8 @@ export class FailoverClient {
     if (this.isPinned) return
     const serving = deployment.operator.nodes.filter(name => {
       const { node } = deployment.machine(name)
-      return name !== this.broker && node?.process.pausedMs === 0 && node.broker.isReady
+      if (name === this.broker || node?.process.pausedMs !== 0) return false
+      return node.broker.isReady && !node.context.cluster?.brokers.shouldAvoid()
     })
     if (serving.length > 0) this.moveTo(deployment.rng.pick(serving))
   }

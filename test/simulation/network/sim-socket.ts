@@ -18,11 +18,12 @@ interface UnsentMessage {
   readonly arrive: (() => void) | undefined
 }
 
-interface Burst {
+/** The part of a message that is in one burst. */
+interface Fragment {
   readonly arrivesAt: number
   readonly bytes: number
-  /** The messages that end in this burst. */
-  readonly messages: readonly (() => void)[]
+  /** Set for the last part. */
+  readonly arrive: (() => void) | undefined
 }
 
 /** Linux's minimum retransmission timeout, and its timeout for a SYN. */
@@ -35,18 +36,19 @@ const lossyWindowBytes = 4 * packetBytesMax
 const tieBreakMs = 0.001
 
 export class SimSocket {
+  readonly owner: SocketOwner
   readonly remote: SimSocket
   isOpen = true
-  receivedBytes = 0
+  isPaused = false
+  onBytes: (bytes: number) => void = () => {}
   /** Called when the other end has closed. */
   onClose: () => void = () => {}
   private readonly links: SimLinks
-  private readonly owner: SocketOwner
   private readonly isDialer: boolean
   private unsent: UnsentMessage[] = []
   private unsentBytes = 0
   private transmittedBytes = 0
-  private readonly inbound: Burst[] = []
+  private readonly inbound: Fragment[] = []
   /** Set while a timer will continue to transmit. */
   private isWaiting = false
   /** When the last full burst leaves the queues of its links. */
@@ -67,11 +69,6 @@ export class SimSocket {
     return Math.max(0, this.unsentBytes - sendBufferBytes)
   }
 
-  /** Bytes that the kernel has taken. */
-  get sentBytes(): number {
-    return this.transmittedBytes + this.unsentBytes - this.queuedBytes
-  }
-
   /** A message without `arrive` costs no event: the receiver sees its bytes at its next {@link read}. */
   send(bytes: number, arrive?: () => void): void {
     if (!this.isOpen) return
@@ -83,10 +80,10 @@ export class SimSocket {
   /** Delivers what has arrived. */
   readonly read = (): void => {
     const { now } = this.links.world
-    while (this.isOpen && (this.inbound[0]?.arrivesAt ?? Infinity) <= now) {
-      const { bytes, messages } = this.inbound.shift() as Burst
-      this.receivedBytes += bytes
-      for (const arrive of messages) if (this.isOpen) arrive()
+    while (this.isOpen && !this.isPaused && (this.inbound[0]?.arrivesAt ?? Infinity) <= now) {
+      const { bytes, arrive } = this.inbound.shift() as Fragment
+      this.onBytes(bytes)
+      arrive?.()
     }
   }
 
@@ -143,14 +140,14 @@ export class SimSocket {
     const travelMs = leavesAt - now + delayMs - jitterMs * Math.log(1 - world.rng.next())
     const previous = inbound.at(-1)?.arrivesAt ?? 0
     const afterMs = Math.max(travelMs, previous - now + tieBreakMs)
-    const messages = this.take(bytes)
-    inbound.push({ arrivesAt: now + afterMs, bytes, messages })
-    if (messages.length > 0) world.at(afterMs, () => owner.process.enter(read))
+    const fragments = this.take(bytes, now + afterMs)
+    inbound.push(...fragments)
+    if (fragments.some(({ arrive }) => arrive)) world.at(afterMs, () => owner.process.enter(read))
   }
 
-  /** Removes bytes from the send buffer, and returns the messages that end in them. */
-  private take(bytes: number): readonly (() => void)[] {
-    const messages: (() => void)[] = []
+  /** Removes bytes from the send buffer. */
+  private take(bytes: number, arrivesAt: number): readonly Fragment[] {
+    const fragments: Fragment[] = []
     this.unsentBytes -= bytes
     this.transmittedBytes += bytes
     for (let left = bytes; left > 0; ) {
@@ -158,11 +155,10 @@ export class SimSocket {
       const taken = Math.min(left, first.bytes)
       left -= taken
       first.bytes -= taken
-      if (first.bytes > 0) break
-      this.unsent.shift()
-      if (first.arrive !== undefined) messages.push(first.arrive)
+      const arrive = first.bytes === 0 ? this.unsent.shift()?.arrive : undefined
+      fragments.push({ arrivesAt, bytes: taken, arrive })
     }
-    return messages
+    return fragments
   }
 
   private retransmitLater(): void {

@@ -30,6 +30,7 @@ const requestTimeoutMs = 30_000
 /** For a client that, unlike the SDK, waits until the broker disconnects it. */
 const failoverMsMax = 10_000
 
+const peerRejections = ['PEER_UNKNOWN', 'PEER_DUPLICATE']
 const logLines: LogLines = {
   ...brokerLogLines(false),
   'waiting for a cluster quorum': ['LOG_UNAVAILABLE'],
@@ -45,6 +46,9 @@ const logLines: LogLines = {
   'replicas could not be repaired': [],
   'a replica could not be repaired': [],
   'cannot store the racks and labels': [],
+  'cannot reach a node': [undefined, ...peerRejections],
+  // BAD_FRAME is for a handshake that times out.
+  'rejected a node': ['BAD_FRAME', 'SHUTTING_DOWN', ...peerRejections],
 }
 
 export async function operatorScenario(seed: number): Promise<RunResult> {

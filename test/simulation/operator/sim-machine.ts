@@ -29,8 +29,9 @@ import type { Strict } from '../strict.ts'
 import { Process, type World } from '../world.ts'
 import type { SimPeers } from './sim-peers.ts'
 
+export { peerUrlOf } from '../network/sim-transport.ts'
+
 export const diskBytes = 2 << 20
-export const peerUrlOf = (node: string): string => `ws://127.0.0.${node.slice(1)}:5740`
 /** What may end a process: a trim past its state, or a start on a disk that another program has filled. */
 const fatalErrors = ['STATE_BEHIND', 'ENOSPC', 'STORAGE_FULL']
 const restartMs = 500
@@ -168,7 +169,7 @@ export class SimMachine {
       ports: {
         ...host,
         bootId: () => `boot ${this.boot}`,
-        listen: async options => peers.listen(process, options),
+        listen: options => peers.listen(process, options),
         probeBroker: url => this.probeBroker(process, url),
       },
       config: clusterConfigOf(settings) as ClusterConfig,

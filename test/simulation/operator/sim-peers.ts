@@ -1,45 +1,41 @@
-// The network between simulated machines: their links, and the peer listener of each. The model is in ../network/.
+// The network between simulated machines. Each runs the production PeerNet on the TCP model in ../network/.
 
-import type { PeerNetwork } from '../../../broker/cluster/node-ports.ts'
 import { tickMs } from '../../../broker/cluster/rpc/peer-limits.ts'
-import type { PeerNetOptions } from '../../../broker/cluster/rpc/peer-net.ts'
+import { PeerNet, type PeerNetOptions } from '../../../broker/cluster/rpc/peer-net.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { SimLinks } from '../network/sim-links.ts'
-import { SimPeerNet } from '../network/sim-peer-net.ts'
+import { SimTransport } from '../network/sim-transport.ts'
 import type { Process, World } from '../world.ts'
 
 export class SimPeers {
   readonly links: SimLinks
-  private readonly nets = new Map<NodeId, SimPeerNet>()
+  private readonly transports = new Map<NodeId, SimTransport>()
 
   constructor(world: World) {
     this.links = new SimLinks(world, world.rng.pick([0.2, 1, 5]))
     this.tick()
   }
 
-  listen(process: Process, options: PeerNetOptions): PeerNetwork {
-    const findListener = (node: NodeId): SimPeerNet | undefined => {
-      const net = this.nets.get(node)
-      return net?.isListening ? net : undefined
-    }
-    const net = new SimPeerNet({ ...options, process, links: this.links, findListener })
-    this.nets.set(options.self, net)
-    return net
+  listen(process: Process, options: PeerNetOptions): Promise<PeerNet> {
+    const { links, transports } = this
+    const transport = new SimTransport(links, { node: options.self, process }, transports)
+    transports.set(options.self, transport)
+    return PeerNet.listen({ ...options, transport, random: links.world.rng })
   }
 
   /** Drops the node's packets until the result is called. */
   isolate(node: NodeId): () => void {
-    return this.links.impairBoth(node, [...this.nets.keys()], { filter: 'drop all' })
+    return this.links.impairBoth(node, [...this.transports.keys()], { filter: 'drop all' })
   }
 
   /** Call it when the node's process has ended. */
   onExit(node: NodeId): void {
-    this.nets.get(node)?.closeSockets()
+    this.transports.get(node)?.close()
   }
 
   /** All processes share one timer, which saves events. */
   private readonly tick = (): void => {
-    for (const net of this.nets.values()) net.scheduleTick()
+    for (const transport of this.transports.values()) transport.scheduleTick()
     this.links.world.at(tickMs, this.tick)
   }
 }
