@@ -175,8 +175,9 @@ export class ClusterNode {
       nodes: () => [...peers.all.keys()],
       clockReading: () => this.announced?.broker.clockGuard.reading,
       self: () => ({
-        ...config.topology,
         incarnation,
+        // In Node 20, adding fields after a leading spread is many times slower.
+        ...config.topology,
         version,
         level: featureLevel,
         finalized: directory.level(),

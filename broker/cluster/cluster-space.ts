@@ -46,6 +46,6 @@ export function clusterSpace(
       hasLowReplica ||= known.some(({ available, watermark }) => available < watermark)
     }
     ownDirs.keepsHeadroom = limit !== undefined && limit.available > -limit.watermark / 4
-    return limit && { ...limit, hasLowReplica }
+    return limit && { hasLowReplica, ...limit }
   }
 }

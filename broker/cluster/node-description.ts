@@ -65,8 +65,8 @@ export function parseDescription(message: Message): NodeDescription | undefined 
   const rack = typeof message.rack === 'string' ? message.rack : ''
   const labels = Array.isArray(message.labels) ? message.labels.map(String) : []
   return {
-    ...pickTopology({ node, rack, labels }),
     incarnation,
+    ...pickTopology({ node, rack, labels }),
     ...(typeof directory === 'string' ? { directory } : {}),
     ...(typeof store === 'string' ? { store } : {}),
     ...(full === true ? { full } : {}),

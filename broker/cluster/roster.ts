@@ -84,7 +84,7 @@ export class Roster implements PeerClockSource {
     )
     return [this.options.self(), ...others].map(member => {
       const penalty = nodeConditions.indexOf(this.view.condition(member.node))
-      return penalty > 0 ? { ...member, penalty } : member
+      return penalty > 0 ? { penalty, ...member } : member
     })
   }
 
@@ -231,7 +231,7 @@ export class Roster implements PeerClockSource {
     const { peers, ...fields } = this.options.self()
     // Releases before 0.18.0 read only `reaches`.
     const reaches = [fields.node, ...this.reachable().keys()]
-    return { ...fields, peers: { ...peers }, reaches, network: this.ownReport() }
+    return { peers: { ...peers }, reaches, network: this.ownReport(), ...fields }
   }
 
   private ownReport(): LinkReport {

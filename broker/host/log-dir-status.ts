@@ -23,12 +23,12 @@ export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
       ...(ioErrors > 0 && { ioErrors }),
     }
     if (problem !== undefined) return { ...status, problem }
-    return {
-      ...status,
-      ...(space === undefined ? {} : { totalBytes: space.total, freeBytes: space.free }),
-      ...(reservedBytes > 0 && { reservedBytes }),
-      ...(usedBytes === undefined ? {} : { usedBytes }),
-    }
+    return Object.assign(
+      status,
+      space && { totalBytes: space.total, freeBytes: space.free },
+      reservedBytes > 0 ? { reservedBytes } : {},
+      usedBytes === undefined ? {} : { usedBytes },
+    )
   })
 }
 
