@@ -2,7 +2,8 @@
 //
 // Latency alone cannot decide that. The busiest node has the longest queues, and moving its work only moves them. So:
 //
-//   1 A ping waits behind data, and the delays of both event loops are subtracted. A busy CPU is not a slow link.
+//   1 A ping waits behind data, and the delays of both event loops are subtracted. A busy CPU is not a slow link,
+//     unless only the other node keeps pausing.
 //   2 A link is delayed if it is much slower than the reference: the slowest link that this node needs for a quorum.
 //     If all links are slow, none is delayed.
 //   3 A delayed link is slow if the reference link could carry the other node's traffic in much less time. A probe
@@ -47,6 +48,8 @@ const slowFactor = 3
 export const slowMarginMs = 80
 /** A request can wait for two iterations of each event loop: one to be read, and one to be written. */
 const iterationsPerNode = 2
+/** Work alone delays an event loop by less. A node whose delay is far above that and this node's is starved of CPU. */
+const busyDelayMsMax = 150
 /** A probe has the size of the other node's traffic in this period. */
 const burstMs = 500
 /** A node with more traffic than a probe can have is only slow if the reference node has much more. */
@@ -150,7 +153,9 @@ export class LinkMonitor {
     this.meterOf(node).onPing(ping)
     const { delayMs } = (await this.send(node, {})) ?? {}
     if (typeof delayMs !== 'number') return
-    const busyMs = iterationsPerNode * (delayMs + net.eventLoopDelayMs())
+    const ownDelayMs = net.eventLoopDelayMs()
+    const usualDelayMs = Math.min(delayMs, slowFactor * ownDelayMs + busyDelayMsMax)
+    const busyMs = iterationsPerNode * (usualDelayMs + ownDelayMs)
     ping.latencyMs = Math.max(0, clock.now() - ping.sentAt - busyMs)
   }
 

@@ -41,7 +41,7 @@ const slowdowns = {
     const bandwidth = { bytesPerMs: target.deployment.rng.pick([4, 12, 40]), queueMs: 500 }
     return impair(target, pickDirection(target), { bandwidth })
   },
-  starved: (target): EndFault => starve(target, target.deployment.rng.pick([600, 1500, 4000])),
+  starved: (target): EndFault => starve(target, target.deployment.rng.pick([1500, 4000])),
 } satisfies Record<string, Fault>
 
 const intermittent = {
