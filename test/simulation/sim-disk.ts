@@ -293,7 +293,7 @@ export class SimDisk implements Disk {
           inode.pending = []
           throw new DiskError('EIO', path)
         }
-        inode.durable = inode.current.slice()
+        inode.durable = inode.current
         inode.pending = []
       },
       truncate: async length => {

@@ -32,7 +32,8 @@ export class NetworkCluster {
 
   constructor(world: World) {
     const { rng } = world
-    const size = rng.chance(0.05) ? rng.pick([4, 4, 7]) : rng.pick([3, 3, 3, 5])
+    // Five nodes take four times as long to simulate as three.
+    const size = rng.chance(0.8) ? 3 : rng.pick([4, 4, 5, 5, 5, 5, 5, 5, 5, 7])
     const hasRacks = rng.chance(0.2)
     const hasLabel = size > 3 && rng.chance(0.2)
     const base = size >= 5 && rng.chance(0.3) ? 'striped:auto:native,replicas=5' : rng.pick(specs)
@@ -44,7 +45,7 @@ export class NetworkCluster {
         ...(hasLabel && node !== 'n2' && { label: [label] }),
       }),
       flags: {},
-      diskBytes: 1 << 30,
+      diskBytes: 48 << 20,
     })
     this.nodes = this.deployment.operator.nodes
     this.clients = this.nodes.map((node, i) => new FailoverClient(this.deployment, node, i))
@@ -78,9 +79,7 @@ export class NetworkCluster {
     await request('n1', 'createTopic', { topic, partitions: clients.length })
     const working = Promise.all(clients.map(client => client.run()))
     Promise.all([working, this.poll()]).catch(error => world.fail(error))
-    // The first segment may have been opened before all nodes were up.
-    await clock.sleep(3000)
-    await operator.untilHealthy()
+    await clock.sleep(1500)
     this.baselineMs = Math.max(...clients.flatMap(client => this.durations(client, 0)))
     await plan()
     for (const client of clients) client.isStopped = true
