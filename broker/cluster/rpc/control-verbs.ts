@@ -11,7 +11,6 @@ const controlVerbs: ReadonlySet<string> = new Set([
   'log.seal',
   'log.tail',
   'log.trim',
-  'log.progress',
   'register.read',
   'register.prepare',
   'register.accept',
