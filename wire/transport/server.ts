@@ -2,6 +2,7 @@
 // (docs/reference/limits.md); by default ws allows 100 MiB per message and any number of fragments.
 
 import type { IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { type SharedMessage, writeBinary } from './binary-frame.ts'
@@ -28,6 +29,8 @@ export interface ServerSocket extends FrameSocket {
   uncork(): void
   ping(): void
   terminate(): void
+  /** Sends a TCP reset, which unlike a close does not wait behind unacknowledged data. Ignored on a client. */
+  reset?(): void
   /** Calls `listener` repeatedly with the number of bytes that were parsed. There can be only one listener. */
   watchBytes(listener: (bytes: number) => void): void
   /** From now on, only a close frame is parsed; everything else is just counted. */
@@ -243,6 +246,14 @@ export class WsStreamSocket implements ServerSocket {
 
   terminate(): void {
     this.ws.terminate()
+  }
+
+  reset(): void {
+    if (this.isClient || !this.stream.writable) return
+    // Node can reset only the TCP socket below a TLS socket.
+    const socket = this.stream as Socket & { readonly _parent?: Socket | null }
+    const tcp = socket._parent ?? socket
+    tcp.resetAndDestroy()
   }
 
   watchBytes(listener: (bytes: number) => void): void {

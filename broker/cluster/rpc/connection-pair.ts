@@ -65,11 +65,17 @@ export class ConnectionPair {
   }
 
   /** Ends both connections, and sends the reason to the peer if possible. */
-  end(reason: string, code = 1001, isTimeout = false): void {
+  end(reason: string, code = 1001): void {
     if (this.isEnded) return
     this.isEnded = true
     for (const connection of this.members) connection.end(reason, code)
-    this.onEnd(reason, isTimeout)
+    this.onEnd(reason, false)
+  }
+
+  private timeOut(reason: string): void {
+    this.isEnded = true
+    for (const connection of this.members) connection.abandon(reason)
+    this.onEnd(reason, true)
   }
 
   private checkSilence(): void {
@@ -80,10 +86,10 @@ export class ConnectionPair {
     if (active === undefined) return
     const quietMs = quiet?.silentMs ?? 0
     if (active.silentMs >= peerTimeoutMs) {
-      this.end(`silent for ${Math.round(active.silentMs)} ms (peerTimeoutMs)`, 3008, true)
+      this.timeOut(`silent for ${Math.round(active.silentMs)} ms (peerTimeoutMs)`)
     } else if (quietMs >= stalledConnectionTimeouts * peerTimeoutMs) {
       const channel = quiet === this.data ? 'data' : 'control'
-      this.end(`the ${channel} connection was silent for ${Math.round(quietMs)} ms`, 3008, true)
+      this.timeOut(`the ${channel} connection was silent for ${Math.round(quietMs)} ms`)
     } else if (quietMs < peerTimeoutMs / 2) {
       this.hasProbed = false
     } else if (!this.hasProbed && active.silentMs < peerTimeoutMs / 4) {

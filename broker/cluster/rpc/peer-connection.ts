@@ -170,6 +170,12 @@ export class PeerConnection {
     setTimeout(() => this.socket.terminate(), closeGraceMs).unref()
   }
 
+  /** Ends a connection on which nothing arrives. If packets still pass the other way, the peer finds out now. */
+  abandon(reason: string): void {
+    this.end(reason, 3008)
+    this.socket.reset?.()
+  }
+
   private receive(chunks: readonly Buffer[]): void {
     if (this.ended) return
     try {
