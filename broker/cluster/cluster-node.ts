@@ -169,7 +169,7 @@ export class ClusterNode {
     this.roster = new Roster({
       net,
       clock,
-      quorum: () => peers.quorum,
+      isJoining: node => peers.joining.has(node),
       fetchedBytes: () => this.announced?.gateway.context.stats.fetchedBytes ?? 0,
       sequencing: () => this.sequencers.working(membership.openSegment?.index ?? 0),
       nodes: () => [...peers.all.keys()],
@@ -207,7 +207,7 @@ export class ClusterNode {
       self: config.self,
       clock,
       roster: this.roster,
-      stalledMs: () => this.announced?.broker.stalledMs ?? Number.POSITIVE_INFINITY,
+      stalledMs: () => this.announced?.broker.stalledMs ?? 0,
     })
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
     this.pendingImport =
@@ -439,7 +439,7 @@ export class ClusterNode {
   /** See {@link Availability.withdrawForShutdown}. */
   async withdraw(): Promise<void> {
     this.roster.isStopping = true
-    await this.availability?.withdrawForShutdown()
+    await (this.availability?.withdrawForShutdown() ?? this.roster.broadcast())
   }
 
   private describeBroker(): Pick<NodeDescription, 'url' | 'availability' | 'isBucketFull'> {

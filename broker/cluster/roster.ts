@@ -6,6 +6,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Message, MessageValue, NodeId } from '../../loglets/ports/net.ts'
+import { type CancelTimer, runAfter } from '../../loglets/ports/timers.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { nodeConditions } from '../../wire/responses/links.ts'
 import type { ClockReading, PeerClock, PeerClockSource } from '../engine/time/peer-clock.ts'
@@ -20,9 +21,10 @@ export type { NodeDescription }
 
 export const describeVerb = 'cluster.describe'
 
-export interface RosterOptions extends LinkMonitorOptions {
+export interface RosterOptions extends Omit<LinkMonitorOptions, 'servers'> {
   readonly net: MonitoredNet & Pick<PeerNetwork, 'onConnectionChange'>
   readonly nodes: () => readonly NodeId[]
+  readonly isJoining: (node: NodeId) => boolean
   readonly self: () => NodeDescription
   /** See `LinkReport`. */
   readonly sequencing: () => readonly string[]
@@ -33,6 +35,7 @@ export interface RosterOptions extends LinkMonitorOptions {
 const pollMs = 500
 /** Large clusters poll less often, so that a node sends at most ten heartbeats per second. */
 const pollMsPerNode = 100
+const refreshMsPerNode = 1
 const broadcastTimeoutMs = 1000
 /** Nothing waits for a periodic heartbeat, so it can measure a slow link. */
 const heartbeatTimeoutMs = 5000
@@ -54,6 +57,7 @@ export class Roster implements PeerClockSource {
   private readonly closing = new AbortController()
   private readonly unregisters: readonly (() => void)[]
   private readonly loop: Promise<void>
+  private cancelRefresh: CancelTimer | undefined
   private last = ''
 
   constructor(options: RosterOptions) {
@@ -62,7 +66,7 @@ export class Roster implements PeerClockSource {
     setMaxListeners(0, this.closing.signal)
     this.options = options
     this.view = new LinkView(net.self)
-    this.monitor = new LinkMonitor(options)
+    this.monitor = new LinkMonitor({ ...options, servers: () => this.servers() })
     this.clocks = new PeerClocks(clock)
     this.unregisters = [
       net.handle(describeVerb, async (from, request) => {
@@ -103,6 +107,12 @@ export class Roster implements PeerClockSource {
     return this.known.get(node)
   }
 
+  /** The description of a node that has a connection with this one, in either direction. */
+  connected(node: NodeId): NodeDescription | undefined {
+    if (node === this.view.self) return this.options.self()
+    return this.reports.has(node) ? this.known.get(node) : undefined
+  }
+
   /** Number of nodes with a log server: all except those that reported having none. */
   logServersTotal(): number {
     return this.logServerNodes().length
@@ -123,6 +133,14 @@ export class Roster implements PeerClockSource {
     return this.nodesWith(({ broker }) => broker !== false)
   }
 
+  /** See `LinkMonitorOptions`. */
+  private servers(): readonly NodeId[] {
+    const { isJoining, nodes } = this.options
+    const logServers = this.logServerNodes()
+    const hasLogServer = logServers.some(node => node === this.view.self || this.known.has(node))
+    return (hasLogServer ? logServers : nodes()).filter(node => !isJoining(node))
+  }
+
   private nodesWith(has: (description: NodeDescription) => boolean): readonly NodeId[] {
     const { net, nodes, self } = this.options
     return nodes().filter(node => {
@@ -141,6 +159,7 @@ export class Roster implements PeerClockSource {
   async close(): Promise<void> {
     for (const stop of this.unregisters) stop()
     this.closing.abort()
+    this.cancelRefresh?.()
     await this.loop
   }
 
@@ -222,9 +241,9 @@ export class Roster implements PeerClockSource {
     const [lastReport, report] = [this.reports.get(from), parseLinkReport(message, nodes())]
     this.known.set(from, after)
     this.reports.set(from, report)
-    const isSame =
-      before && lastReport && fingerprint(before, lastReport) === fingerprint(after, report)
-    if (!isSame) this.refresh()
+    if (!before || !lastReport || fingerprint(before, lastReport) !== fingerprint(after, report))
+      this.refresh()
+    else if (linkFingerprint(lastReport) !== linkFingerprint(report)) this.refreshSoon()
   }
 
   private heartbeat(): Message {
@@ -252,17 +271,25 @@ export class Roster implements PeerClockSource {
   }
 
   private updateView(): void {
-    const { clock, net, nodes, quorum } = this.options
+    const { clock, net, nodes } = this.options
     const reports = new Map([[net.self, this.ownReport()], ...this.reports])
     this.view.update({
       nodes: [...new Set([net.self, ...nodes()])],
-      quorum: quorum(),
+      servers: this.servers(),
       reports,
       now: clock.now(),
     })
   }
 
+  /** One failure changes the reports of all nodes, and each update takes longer in a larger cluster. */
+  private refreshSoon(): void {
+    const { clock, nodes } = this.options
+    this.cancelRefresh ??= runAfter(clock, refreshMsPerNode * nodes().length, () => this.refresh())
+  }
+
   private refresh(): void {
+    this.cancelRefresh?.()
+    this.cancelRefresh = undefined
     this.updateView()
     const now = this.members()
       .map(member => fingerprint(member))
@@ -273,13 +300,17 @@ export class Roster implements PeerClockSource {
   }
 }
 
-/** The fields whose changes take effect immediately. Measurements wait for the next round. */
+/** The fields whose changes take effect immediately. */
 function fingerprint(member: NodeDescription, report?: LinkReport): string {
-  const links = report?.links.map(({ to, state }) => `${to} ${state}`)
-  const suspects = report?.suspects.map(({ node }) => node)
+  return JSON.stringify([{ ...member, logDirs: undefined }, report?.sequencing, report?.isStopping])
+}
+
+/** The fields that affect the nodes' conditions. Measurements can wait for the next round. */
+function linkFingerprint({ links, returning, suspects }: LinkReport): string {
   return JSON.stringify([
-    { ...member, logDirs: undefined },
-    report && { ...report, links, suspects, bytesPerSecond: 0 },
+    links.map(({ to, state }) => [to, state]),
+    returning,
+    suspects.map(({ node }) => node),
   ])
 }
 

@@ -33,8 +33,8 @@ export interface HealerOptions {
 /** Maximum jitter before the first attempt, so that usually only one node reconfigures. */
 const jitterMs = 20
 /** The delay before the peers are asked again, or the failed request is retried. */
-const preVoteRetryMs = 100
-const preVotesMax = 15
+const preVoteBackoff = { baseMs: 5, maxMs: 100 }
+const preVotesMax = 20
 const backoff = { baseMs: 50, maxMs: 5000 }
 /** The backoff resets after this long without an attempt: the next failure is new, not a conflict between nodes. */
 const backoffResetMs = 2000
@@ -116,7 +116,8 @@ export class Healer {
       if (verdict === 'isolated') {
         this.lastProblem = `repair this node's links to the others: it cannot use segment ${index} (${reason})`
       }
-      await clock.sleep(preVoteRetryMs, this.stopping.signal)
+      const delayMs = verdict === 'retry' ? preVoteBackoff.maxMs : backoffMs(preVoteBackoff, round)
+      await clock.sleep(delayMs, this.stopping.signal)
       if (verdict === 'retry') break
     }
     return false

@@ -65,6 +65,7 @@ export class Connection
   private closedAt = 0
   private receivedAt: number | undefined
   private readonly context: ServiceContext
+  private isLeaving = false
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly socket: ServerSocket
   private readonly inbound: InboundFlow
@@ -303,9 +304,21 @@ export class Connection
     if (bytes.length > frameBytesMax && !largeFrameOps.has(frame.op))
       this.close(closeCode.tooLarge, `more than ${frameBytesMax} bytes (frameBytesMax)`)
     else if (frame.op === 'credit') this.credit(frame, authenticated)
+    else if (frame.op === 'leave' && frame.id === undefined) this.leave(authenticated)
     else if (frame.op !== 'heartbeat' || this.heartbeats === undefined)
       this.request(frame, bytes.length, authenticated)
     else if (this.heartbeats.onHeartbeat()) this.output.onProgress()
+  }
+
+  /** The client sends no more requests, and waits for the responses to its last ones. */
+  private leave({ session }: Authenticated): void {
+    this.isLeaving = true
+    session.cancelWaits()
+    this.closeIfLeft()
+  }
+
+  private closeIfLeft(): void {
+    if (this.isLeaving && this.idle) this.disconnect('the client is moving to another broker')
   }
 
   private credit(frame: Frame, { session }: Authenticated): void {
@@ -351,6 +364,7 @@ export class Connection
         if (sent === undefined && !silent) this.reply(response)
         if (throttleMs > 0) this.inbound.mute(throttleMs)
         this.inbound.resumeIfPossible()
+        this.closeIfLeft()
       }
       if (sent === undefined) finish()
       else void sent.then(finish)

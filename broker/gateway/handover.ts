@@ -77,7 +77,7 @@ export class Handover {
       if (now < dueAt) continue
       // The first delay lets a command finish on the broker that it was sent to. A client that is as far from the
       // other brokers as this one would gain nothing, so they must respond to it in half the time.
-      if (count > 0) connection.push({ op: 'unavailable', timeoutMs: Math.ceil(latencyMs / 2) })
+      if (count > 0) connection.push({ op: 'slow', timeoutMs: Math.ceil(latencyMs / 2) })
       this.reminders.set(connection, {
         count: count + 1,
         dueAt: now + backoffMs(reminderBackoff, count),

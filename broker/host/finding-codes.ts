@@ -265,7 +265,7 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'A link is [much slower](network.md#slow-links) than the others, and its load does not explain that. Check it ' +
-      'for packet loss, delay and a low bandwidth. If all such links end at one node, check its network interface.',
+      'for packet loss, delay and a low bandwidth. If all such links end at one node, check its interface and CPU.',
   },
   LINK_DISTANT: {
     level: 'note',

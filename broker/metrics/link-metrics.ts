@@ -5,18 +5,25 @@ import type { LinkView } from '../cluster/links/link-view.ts'
 import type { PeerStatus } from '../cluster/rpc/peer-net.ts'
 import type { Series } from '../load/metric-registry.ts'
 import type { Families } from './families.ts'
+import type { LogDirSources } from './log-dir-metrics.ts'
 
-export interface LinkSources {
-  readonly nodeId: string
+export interface LinkSources extends Pick<LogDirSources, 'nodeId' | 'broker' | 'logServers'> {
   /** Absent on a standalone broker. */
   readonly links?: { readonly view: LinkView; readonly peers: () => readonly PeerStatus[] }
 }
 
-export function linkMetrics(families: Families, { links, nodeId: node }: LinkSources): void {
+type Link = LinkStatus & { readonly node: string }
+
+export function linkMetrics(families: Families, sources: LinkSources): void {
+  const { broker, links, logServers = () => [], nodeId: node } = sources
   const labels = ['node', 'peer'] as const
-  const own = (): readonly LinkStatus[] => links?.view.reports.get(links.view.self)?.links ?? []
+  const linksFrom = (from: string): readonly Link[] =>
+    links?.view.describe(from).links?.map(link => ({ ...link, node: from })) ?? []
+  // A node without a broker has no metrics of its own.
+  const reported = (): readonly Link[] =>
+    [{ node }, ...(broker.isOldest ? logServers() : [])].flatMap(each => linksFrom(each.node))
   const seconds = (field: 'roundTripMs' | 'latencyMs') => (): Series<'node' | 'peer'> =>
-    own().flatMap(({ to: peer, [field]: ms }) =>
+    reported().flatMap(({ node, to: peer, [field]: ms }) =>
       ms === undefined ? [] : [[{ node, peer }, ms / 1000]],
     )
   const bytes =
@@ -28,9 +35,10 @@ export function linkMetrics(families: Families, { links, nodeId: node }: LinkSou
     '1 for the state of the link, otherwise 0',
     [...labels, 'state'],
     () =>
-      own().flatMap(link =>
+      reported().flatMap(link =>
         linkStates.map(
-          state => [{ node, peer: link.to, state }, Number(link.state === state)] as const,
+          state =>
+            [{ node: link.node, peer: link.to, state }, Number(link.state === state)] as const,
         ),
       ),
   )
@@ -39,7 +47,7 @@ export function linkMetrics(families: Families, { links, nodeId: node }: LinkSou
     '1 for the condition of the peer, given the links of all nodes, otherwise 0',
     [...labels, 'condition'],
     () =>
-      own().flatMap(({ to: peer }) =>
+      linksFrom(node).flatMap(({ to: peer }) =>
         nodeConditions.map(
           condition =>
             [{ node, peer, condition }, Number(links?.view.condition(peer) === condition)] as const,
@@ -62,7 +70,7 @@ export function linkMetrics(families: Families, { links, nodeId: node }: LinkSou
     'logloom_peer_link_failures_total',
     'Times that the link has broken',
     labels,
-    () => own().map(({ to: peer, failures = 0 }) => [{ node, peer }, failures]),
+    () => reported().map(({ node, to: peer, failures = 0 }) => [{ node, peer }, failures]),
   )
   families.counter(
     'logloom_peer_sent_bytes_total',

@@ -315,7 +315,7 @@ export function clusterOptionsOf(
     replayStart,
     members: () => cluster.levels.others(),
     clockSource: cluster.roster,
-    isGone: node => cluster.membership.isGone(node),
+    isGone: node => cluster.membership.isGone(node, cluster.roster),
     preVote: segment => cluster.preVote.decide(segment),
     ...(fence && { fence }),
   }
@@ -348,8 +348,8 @@ function sequencingIn(cluster: ClusterNode): Sequencing {
         .filter(
           ({ node, broker, availability }) =>
             broker &&
-            ((availability === undefined && !cluster.brokers.shouldAvoid(node)) ||
-              node === cluster.self),
+            !cluster.brokers.shouldAvoid(node) &&
+            (availability === undefined || node === cluster.self),
         ),
   }
 }

@@ -90,6 +90,7 @@ export async function startLogServer({
     const version = packageVersion()
     logger.info({ version, commit: packageCommit(), nodeId, url }, 'the log server has started')
     const stop = async (): Promise<void> => {
+      await node.withdraw()
       await resources.close()
       logger.info({}, 'the log server has stopped')
     }

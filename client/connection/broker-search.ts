@@ -27,26 +27,30 @@ export class BrokerSearch {
     this.#options = options
   }
 
-  /** The URL of a broker that serves, and says so in time. Undefined if there is none, or after a recent search. */
-  async find(timeoutMs = this.#options.timeoutMs): Promise<string | undefined> {
+  /**
+   * The URL of a broker that serves. With `withinMs`, it must respond that fast and have good links. Undefined if there
+   * is none, or if the last search was too recent.
+   */
+  async find(withinMs?: number): Promise<string | undefined> {
     const { clock, urls } = this.#options
     const overdueMs = clock.nowMs() - this.#dueAtMs
     if (overdueMs < 0) return undefined
     // The broker repeats its report, so this is a new outage.
     if (overdueMs > backoff.maxMs) this.#attempts = 0
     this.#dueAtMs = Number.POSITIVE_INFINITY
-    const found = await Promise.any(urls().map(url => this.#check(url, timeoutMs))).catch(
+    const found = await Promise.any(urls().map(url => this.#check(url, withinMs))).catch(
       reportUnexpected,
     )
     this.#dueAtMs = clock.nowMs() + backoffMs(backoff, this.#attempts++)
     return found
   }
 
-  async #check(url: string, timeoutMs: number): Promise<string> {
+  async #check(url: string, withinMs?: number): Promise<string> {
+    const timeoutMs = withinMs ?? this.#options.timeoutMs
     const { channel } = await this.#options.open(url)
     try {
       const { status, ready, impaired } = await channel.request('health', {}, { timeoutMs })
-      if (impaired || (status === 'unavailable' && !ready))
+      if ((withinMs && impaired) || (status === 'unavailable' && !ready))
         throw new LogloomError('LOG_UNAVAILABLE', `${url} is unavailable`)
       return url
     } finally {

@@ -296,7 +296,7 @@ export class Connection {
         timeoutMs,
         previous: this.#lastChannel,
         onUnavailable: (unavailable, withinMs) => void this.#failOver(unavailable, withinMs),
-        onGoaway: draining => this.#scheduleClose(draining),
+        onGoaway: draining => this.#drain(draining),
         onThrottle: (throttleMs, isPaused) => this.#throttled(url, throttleMs, isPaused),
         onBrokers: brokers => {
           this.#discovered = brokers
@@ -385,7 +385,9 @@ export class Connection {
     const url = await this.#search.find(withinMs)
     if (url === undefined || this.#link !== link) return
     this.#preferredUrl = url
-    link.channel.abandon('the broker cannot reach the log')
+    if (withinMs === undefined) return link.channel.abandon('the broker cannot reach the log')
+    this.#drain(link)
+    link.channel.send({ op: 'leave' })
   }
 
   /** Handles a quota throttle. If `isPaused`, the broker stops reading from this connection for that long. */
@@ -415,8 +417,10 @@ export class Connection {
     return fatalCodes.has(code) || (policy && code !== 'CONNECTION_CLOSED')
   }
 
-  /** After `goaway`, the broker closes the link once all requests have completed. This is the fallback timeout. */
-  #scheduleClose(link: Link): void {
+  /** Starts no new work on the link. The broker closes it once all requests have completed, or else a timeout does. */
+  #drain(link: Link): void {
+    if (link.draining) return
+    link.draining = true
     const cancel = this.clock.schedule(this.requestTimeoutMs, () => link.channel.close())
     void link.channel.closed.then(cancel)
   }

@@ -46,7 +46,7 @@ export interface LinkOptions {
   readonly token?: string | undefined
   /** The channel of the previous link, whose history the broker checks. */
   readonly previous?: RequestChannel | undefined
-  /** Called once when the broker announces that it is shutting down. */
+  /** Called when the broker announces that it will close the link. */
   readonly onGoaway?: (link: Link) => void
   /** Called repeatedly while the broker cannot write or is slow. A slow one says how fast another must respond. */
   readonly onUnavailable?: (link: Link, timeoutMs?: number) => void
@@ -251,15 +251,13 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       await channel.request('hello', hello, { timeoutMs }),
     )
     link.roundTripMs = clock.nowMs() - sentMs
-    pushes.onBrokers = urls => {
-      link.brokers = urls
-      o.onBrokers?.(urls)
-    }
-    pushes.onUnavailable = timeoutMs => o.onUnavailable?.(link, timeoutMs)
-    pushes.onGoaway = () => {
-      if (link.draining) return
-      link.draining = true
-      o.onGoaway?.(link)
+    pushes.onNotice = ({ op, brokers, timeoutMs: withinMs }) => {
+      if (op === 'brokers') {
+        link.brokers = advertisedUrls(brokers)
+        o.onBrokers?.(link.brokers)
+      } else if (op === 'unavailable' || op === 'slow') {
+        o.onUnavailable?.(link, withinMs as number | undefined)
+      } else if (op === 'goaway') o.onGoaway?.(link)
     }
     return link
   } catch (error) {
@@ -270,9 +268,8 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
 
 /** Routes pushes to the sinks of their subscriptions. */
 class PushRouter {
-  onGoaway: () => void = () => {}
-  onUnavailable: (timeoutMs?: number) => void = () => {}
-  onBrokers: (urls: readonly string[]) => void = () => {}
+  /** Gets the pushes that are about the connection itself, or unknown. */
+  onNotice: ((frame: Frame) => void) | undefined
   /** Number of pending `subscribe` requests. A push without a sink may belong to one of them. */
   #expecting = 0
   readonly #sinks = new Map<number, PushSink>()
@@ -287,18 +284,6 @@ class PushRouter {
   /** @throws BAD_FRAME */
   route(frame: Frame, messageBytes: number): void {
     checkPush(frame)
-    if (frame['op'] === 'goaway') {
-      this.onGoaway()
-      return
-    }
-    if (frame['op'] === 'unavailable') {
-      this.onUnavailable(frame['timeoutMs'] as number | undefined)
-      return
-    }
-    if (frame['op'] === 'brokers') {
-      this.onBrokers(advertisedUrls(frame['brokers']))
-      return
-    }
     if (frame['op'] === 'assignment') {
       this.#members.get(memberKey(stringOf(frame['group']), stringOf(frame['memberId'])))?.(
         frame,
@@ -306,7 +291,7 @@ class PushRouter {
       )
       return
     }
-    if (!subscriptionPushes.has(frame['op'])) return
+    if (!subscriptionPushes.has(frame['op'])) return this.onNotice?.(frame)
     const sub = frame['sub'] as number
     const sink = this.#sinks.get(sub)
     if (frame['op'] === 'end') this.#sinks.delete(sub)

@@ -19,7 +19,7 @@ export const runList: TestList = {
       'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
         verifiable/proof`,
       'integration/broker/cli': 'admin/health',
-      'integration/broker/cluster': 'five-nodes labels members storage',
+      'integration/broker/cluster': 'five-nodes labels members slow-node storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
       'integration/broker/gateway': 'bad-input',
       'integration/broker/kafka': 'groups-failover share/share-consumers',

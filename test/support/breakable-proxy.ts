@@ -8,6 +8,7 @@ export class BreakableProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   readonly #toBroker = new WeakSet<Socket>()
+  readonly #otherEnds = new WeakMap<Socket, Socket>()
   #isCut = false
   /** Connections attempted during an outage. */
   refused = 0
@@ -28,6 +29,7 @@ export class BreakableProxy {
         [far, near],
       ] as const) {
         this.#sockets.add(one)
+        this.#otherEnds.set(one, other)
         one.pipe(other)
         one.on('close', () => {
           this.#sockets.delete(one)
@@ -51,6 +53,17 @@ export class BreakableProxy {
   /** Drops all traffic from now on. */
   freeze(): void {
     for (const socket of this.#sockets) socket.unpipe().pause()
+  }
+
+  /** Delays each direction of the current connections. */
+  delay(ms: number): void {
+    for (const socket of this.#sockets) {
+      const other = this.#otherEnds.get(socket)
+      socket
+        .unpipe()
+        .on('data', bytes => setTimeout(() => other?.write(bytes), ms))
+        .resume()
+    }
   }
 
   /** Drops what the broker sends on current connections, but still delivers requests. */

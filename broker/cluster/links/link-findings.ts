@@ -65,7 +65,7 @@ function slowLink(view: LinkView, a: NodeId, b: NodeId): Finding | undefined {
   const latencyMs = Math.max(...ends.map(end => end.latencyMs ?? 0))
   const bestMs = Math.min(...ends.map(end => end.bestRoundTripMs ?? 0))
   const slow = [a, b].find(node => view.condition(node) === 'slow')
-  const effect = slow === undefined ? '' : `; sequencers and clients avoid ${slow}`
+  const effect = slow === undefined ? '' : `, so sequencers and clients avoid ${slow}`
   // A node in another region is not a fault that the operator could repair.
   if (bestMs >= slowMarginMs && latencyMs < 2 * bestMs) {
     const text = `the link between ${a} and ${b} has always been slower than the others: ${latencyMs} ms`
@@ -73,17 +73,19 @@ function slowLink(view: LinkView, a: NodeId, b: NodeId): Finding | undefined {
   }
   return finding(
     'LINK_SLOW',
-    `check the link between ${a} and ${b} for delay, packet loss and a low bandwidth: it has been slow in the last ` +
-      `seconds (now ${latencyMs} ms, at best ${bestMs} ms)${effect}`,
+    `check the link between ${a} and ${b} for delay, loss and low bandwidth, and both nodes' CPUs: ` +
+      `it is slow (now ${latencyMs} ms, at best ${bestMs} ms)${effect}`,
   )
 }
 
 function suspectNode(view: LinkView, node: NodeId): Finding | undefined {
   const suspicion = view.condition(node) === 'suspect' ? view.suspicion(node) : undefined
   if (suspicion === undefined) return undefined
+  const peers = [...view.reports.keys()].filter(peer => view.link(peer, node)?.failures).sort()
+  const links = peers.length === 0 ? 'its links' : `its links to ${peers.join(', ')}`
   return finding(
     'NODE_SUSPECT',
-    `check the log and the network of node ${node}: it or its links have failed ${suspicion.failures} times, ` +
+    `check the log and the network of node ${node}: it or ${links} have failed ${suspicion.failures} times, ` +
       `so sequencers avoid it for another ${Math.ceil(suspicion.remainingMs / 1000)} s`,
   )
 }

@@ -82,7 +82,9 @@ export class LinkMeter {
   describe(peer: PeerStatus, now: number): LinkStatus {
     const { bestRoundTripMs, failures, roundTripMs } = this
     const latencyMs = this.latencyMs(now)
-    const error = peer.hasOutgoing ? undefined : peer.lastError?.slice(0, errorLengthMax)
+    const error = peer.hasOutgoing
+      ? undefined
+      : peer.lastError?.replace(`cannot connect to ${peer.url}: `, '').slice(0, errorLengthMax)
     return {
       to: peer.node,
       state: this.stateOf(peer),

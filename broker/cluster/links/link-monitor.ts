@@ -9,6 +9,7 @@
 //   3 A delayed link is slow if the reference link could carry the other node's traffic in much less time. A probe
 //     measures that. A full link that is as good as the others is not slow.
 
+import { majority } from '../../../loglets/majority.ts'
 import { type Message, NetError, type NodeId, RemoteError } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
@@ -26,8 +27,8 @@ export type MonitoredNet = Pick<
 export interface LinkMonitorOptions {
   readonly net: MonitoredNet
   readonly clock: Clock
-  /** The size of a majority of the cluster. */
-  readonly quorum: () => number
+  /** The nodes that form the quorums, up or not: the log servers that have joined, or all nodes if there is none. */
+  readonly servers: () => readonly NodeId[]
   /** The total of the bytes that this node has sent to consumers. They share its link with the peers. */
   readonly fetchedBytes: () => number
 }
@@ -99,13 +100,15 @@ export class LinkMonitor {
 
   /** Compares the links, and sends the next pings. Call it with each round of heartbeats. */
   runRound(reports: ReadonlyMap<NodeId, LinkReport>): void {
-    const { clock, net, quorum } = this.options
+    const { clock, net } = this.options
+    const servers = this.options.servers()
     const peers = net.peers()
     this.measureTraffic(peers)
     const links = peers
       .flatMap(({ node }) => this.measureLink(node, reports.get(node)) ?? [])
       .sort((a, b) => a.latencyMs - b.latencyMs)
-    const reference = links[quorum() - 2]
+    const needed = majority(servers.length) - Number(servers.includes(net.self))
+    const reference = links.filter(({ node }) => servers.includes(node))[needed - 1]
     const limitMs = slowFactor * (reference?.latencyMs ?? Number.POSITIVE_INFINITY) + slowMarginMs
     for (const { node, hasOutgoing } of peers) {
       const link = links.find(each => each.node === node)

@@ -13,8 +13,8 @@ import { Probation } from './probation.ts'
 export interface LinkViewInput {
   /** The nodes of the cluster, up or not. */
   readonly nodes: readonly NodeId[]
-  /** The size of a majority of them. */
-  readonly quorum: number
+  /** See `LinkMonitorOptions`. */
+  readonly servers: readonly NodeId[]
   /** The latest reports of this node, and of those that it has a connection with. */
   readonly reports: ReadonlyMap<NodeId, LinkReport>
   readonly now: number
@@ -108,7 +108,7 @@ export class LinkView {
     return { suspects, returning }
   }
 
-  update({ nodes, quorum, reports, now }: LinkViewInput): void {
+  update({ nodes, servers, reports, now }: LinkViewInput): void {
     this.reports = reports
     this.updatedAt = now
     for (const node of this.states.keys()) if (!nodes.includes(node)) this.states.delete(node)
@@ -116,8 +116,8 @@ export class LinkView {
     const isMixed = [...reports.values()].some(({ isLegacy }) => isLegacy)
     const matrix = buildMatrix(nodes, reports, isMixed)
     const returning = new Set(this.trustedReports().flatMap(report => report.returning))
-    const assessment = assessNodes(matrix, quorum, returning)
-    this.hasMajority = assessment.hasMajority
+    const assessment = assessNodes(matrix, servers, returning)
+    this.hasMajority = assessment.viable.length > 0
     for (const node of nodes) {
       this.updateCondition(node, matrix, assessment, now)
       this.updateProbation(node, assessment, now)
@@ -153,12 +153,12 @@ export class LinkView {
       condition === 'healthy' || condition === 'down' ? undefined : (state.unhealthySince ?? now)
   }
 
-  private updateProbation(node: NodeId, { hasMajority, viable }: Assessment, now: number): void {
+  private updateProbation(node: NodeId, { viable }: Assessment, now: number): void {
     const state = this.stateOf(node)
     const { condition, probation } = state
     state.isStopping = this.reports.get(node)?.isStopping ?? state.isStopping
     // To a node that is cut off, all others seem to have failed.
-    if (!hasMajority || !viable.includes(this.self)) {
+    if (!viable.includes(this.self)) {
       if (node === this.self) probation.onAway(now)
       return
     }
@@ -199,6 +199,7 @@ function buildMatrix(
     rows.has(from) ? rows.get(from)?.get(to) : 'up'
   return {
     nodes: all.filter(node => running.has(node)).sort(),
+    canSend: (from, to) => isTwoWay(reported(from, to)) || reported(from, to) === 'outgoing-only',
     quality: (a, b) => {
       const there = reported(a, b)
       const back = reported(b, a)

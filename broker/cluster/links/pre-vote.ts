@@ -5,7 +5,6 @@
 import type { Segment } from '../../../loglets/chain.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
-import { withTimeout } from '../../../wire/async/abortable.ts'
 import type { FailoverVerdict } from '../../engine/healer.ts'
 import { isServing } from '../node-description.ts'
 import { nativeLeaves } from '../repair/leaves.ts'
@@ -15,16 +14,14 @@ import { isImpaired } from './link-view.ts'
 export interface PreVoteOptions {
   readonly self: NodeId
   readonly clock: Clock
-  readonly roster: Pick<Roster, 'view' | 'members' | 'broadcast'>
-  /** How long this broker has made no progress. */
+  readonly roster: Pick<Roster, 'view' | 'members' | 'brokerNodes' | 'broadcast'>
+  /** How long this broker has made no progress; infinite while its state store is full. */
   readonly stalledMs: () => number
 }
 
 /** `unknown`: the sequencer runs an older release, which does not report it. */
 type SequencerState = 'working' | 'failed' | 'unreachable' | 'unknown'
 
-/** A node that takes longer to respond counts with its last heartbeat. */
-const responseWaitMs = 250
 /** A segment that is said to work, but has failed this broker for this long, has a fault that no report shows. */
 const overruleMs = 20_000
 /** Failures that are further apart are unrelated. */
@@ -39,15 +36,11 @@ export class PreVote {
   }
 
   async decide(segment: Segment): Promise<FailoverVerdict> {
-    const { clock, roster, self } = this.options
+    const { roster, self } = this.options
     const leaves = nativeLeaves(segment)
-    // The view has a node as down only if the other nodes have said so too.
-    if (!leaves.some(({ sequencer }) => roster.view.condition(sequencer.node) === 'down')) {
-      const asked = roster
-        .members()
-        .flatMap(({ node }) => (isImpaired(roster.view.condition(node)) ? [] : node))
-      await withTimeout(clock, responseWaitMs, roster.broadcast(asked), () => {})
-    }
+    const sequencers = [...new Set(leaves.map(({ sequencer }) => sequencer.node))]
+    // About a sequencer that is unreachable, the other nodes report by themselves as soon as they lose it too.
+    if (sequencers.every(node => roster.view.isLinked(node))) await roster.broadcast(sequencers)
     const states = leaves.map(({ id, sequencer }) => this.sequencerState(id, sequencer.node))
     if (states.length > 0 && states.every(state => state === 'working'))
       return this.isStuck ? 'replace' : 'retry'
@@ -70,15 +63,23 @@ export class PreVote {
     return report.sequencing.includes(id) ? 'working' : 'failed'
   }
 
-  /** If none is, this broker cannot leave the failover to others. */
+  /** If none is, this broker cannot leave the failover to others. One that it cannot reach counts by its links. */
   private get isAnotherBrokerServing(): boolean {
     const { roster, self } = this.options
-    return roster.members().some(member => member.node !== self && isServing(member))
+    const members = roster.members()
+    return roster.brokerNodes().some(node => {
+      const member = members.find(each => each.node === node)
+      return (
+        node !== self && (member ? isServing(member) : !isImpaired(roster.view.condition(node)))
+      )
+    })
   }
 
   private get isStuck(): boolean {
     const { roster, stalledMs } = this.options
-    return Math.min(stalledMs(), roster.view.healthyMs) >= overruleMs
+    return (
+      Number.isFinite(stalledMs()) && Math.min(stalledMs(), roster.view.healthyMs) >= overruleMs
+    )
   }
 
   /** Without a report, one retry shows whether the error was outdated. */

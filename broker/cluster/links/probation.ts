@@ -4,7 +4,7 @@
 //   failures    1    2     3     4      5 or more
 //   probation   0    20 s  60 s  180 s  540 s
 
-const probationsMs = [0, 0, 20_000, 60_000, 180_000, 540_000]
+const probationsMs = [0, 20_000, 60_000, 180_000, 540_000]
 /** The failures are forgotten once the node has been healthy for this long after its probation. */
 const memoryMs = 600_000
 /** The reports about a returning node arrive in any order. A shorter healthy period is part of the same failure. */
@@ -14,6 +14,8 @@ const reconnectMs = 6000
 
 export class Probation {
   failures = 0
+  /** The current probation; 0 once it has ended. */
+  private durationMs = 0
   private healthySince: number | undefined
   private returningUntil = Number.NEGATIVE_INFINITY
 
@@ -35,11 +37,14 @@ export class Probation {
     this.healthySince ??= now
     const endsAt = this.healthySince + this.durationMs
     this.returningUntil = Math.max(this.returningUntil, endsAt)
-    if (now >= endsAt + memoryMs) this.failures = 0
+    if (now >= endsAt) this.durationMs = 0
+    if (now >= this.returningUntil + memoryMs) this.failures = 0
   }
 
   onFailed(now: number): void {
-    if (this.healthyMs(now) >= healthyMsMin) this.failures++
+    if (this.healthyMs(now) >= healthyMsMin) {
+      this.durationMs = probationsMs[Math.min(this.failures++, probationsMs.length - 1)] as number
+    }
     this.healthySince = undefined
   }
 
@@ -47,9 +52,5 @@ export class Probation {
   onAway(now: number): void {
     this.healthySince = undefined
     this.returningUntil = now + reconnectMs + this.durationMs
-  }
-
-  private get durationMs(): number {
-    return probationsMs[Math.min(this.failures, probationsMs.length - 1)] as number
   }
 }

@@ -7,7 +7,7 @@ import { type Finding, finding } from '../../host/health.ts'
 import { disasterRecoveryLevel } from '../../state/feature-level.ts'
 import { clusterFindings } from '../cluster-health.ts'
 import { linkFindings } from '../links/link-findings.ts'
-import { isImpaired, type LinkView } from '../links/link-view.ts'
+import { type LinkView } from '../links/link-view.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { possibleServers } from '../placement-monitor.ts'
 import { possibleLiveServers } from '../placement-rules.ts'
@@ -69,7 +69,7 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
       .nodes()
       .filter(({ up }) => up || discovery === undefined)
       .map(node => ({ ...node, condition: links.condition(node.node) })),
-    isIsolated: !links.hasMajority || isImpaired(links.condition(config.self)),
+    isIsolated: !links.hasMajority || links.condition(config.self) === 'isolated',
     members: membership.members(),
     segments,
     possible: ({ spec }) => possible.get(spec) ?? [],

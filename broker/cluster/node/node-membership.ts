@@ -202,8 +202,8 @@ export class NodeMembership implements Membership {
   }
 
   /** Whether nothing shows that the node's broker is serving. */
-  isGone(node: NodeId): boolean {
-    const member = this.members().find(each => each.node === node)
+  isGone(node: NodeId, roster: Roster): boolean {
+    const member = roster.connected(node)
     if (member !== undefined) return member.availability === 'withdrawn'
     return this.discovery?.isPartitioned(node) !== true
   }

@@ -5,7 +5,6 @@
 //   member    listed in the metastore
 //   removed   no longer listed in the metastore: its connections are closed, and it may not reconnect
 
-import { majority } from '../../../loglets/majority.ts'
 import { makeDir, readFile, replaceFile } from '../../../loglets/metastore/atomic-file.ts'
 import { MetaStoreCorruptError } from '../../../loglets/metastore/metastore.ts'
 import { type NodeId, nodeIdPattern } from '../../../loglets/ports/net.ts'
@@ -77,11 +76,6 @@ export class PeerList {
     this.joiningNodes = new Set(joining)
     this.links = links
     this.disk = disk
-  }
-
-  /** The size of a majority of the nodes that have joined. */
-  get quorum(): number {
-    return majority(this.all.size - this.joining.size)
   }
 
   /** Nodes and the URLs of their listeners, including this node and joining ones. */

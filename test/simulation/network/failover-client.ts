@@ -72,7 +72,9 @@ export class FailoverClient {
   checkBroker(): void {
     const { connection } = this
     if (connection?.isOpen !== true) return
-    const isHinted = connection.pushes.splice(0).some(({ op }) => op === 'unavailable')
+    const isHinted = connection.pushes
+      .splice(0)
+      .some(({ op }) => op === 'unavailable' || op === 'slow')
     if (isHinted) this.hintedAt = this.deployment.clock.now()
     if (isHinted || connection.node.process.pausedMs >= hangMsMax) this.failOver()
   }

@@ -30,7 +30,7 @@ it('a node that announces its client URL is known by it immediately', async () =
   const roster = new Roster({
     net,
     clock: nodeClock,
-    quorum: () => 2,
+    isJoining: () => false,
     fetchedBytes: () => 0,
     sequencing: () => [],
     nodes: () => ['n1', 'n2'],

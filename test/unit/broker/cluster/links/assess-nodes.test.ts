@@ -5,22 +5,23 @@ import { expect, it } from 'vitest'
 import { assessNodes, type LinkMatrix } from '../../../../../broker/cluster/links/assess-nodes.ts'
 import { majority } from '../../../../../loglets/majority.ts'
 
-type Quality = ReturnType<LinkMatrix['quality']>
+type Matrix = Omit<LinkMatrix, 'canSend'>
+type Quality = ReturnType<Matrix['quality']>
 
-function matrixOf(size: number, qualities: readonly Quality[]): LinkMatrix {
+function matrixOf(size: number, qualities: readonly Quality[]): Matrix {
   const nodes = Array.from({ length: size }, (_, i) => String(i))
   const quality = (a: string, b: string): Quality =>
     qualities[Math.min(+a, +b) * size + Math.max(+a, +b)] as Quality
   return { nodes, quality }
 }
 
-function matrices(...sizes: readonly number[]): fc.Arbitrary<LinkMatrix> {
+function matrices(...sizes: readonly number[]): fc.Arbitrary<Matrix> {
   const quality = fc.constantFrom<Quality>('good', 'good', 'good', 'good', 'slow', 'broken')
   const qualities = fc.array(quality, { minLength: 81, maxLength: 81 })
   return fc.tuple(fc.constantFrom(...sizes), qualities).map(pair => matrixOf(...pair))
 }
 
-function healthyMajorities({ nodes, quality }: LinkMatrix): readonly (readonly string[])[] {
+function healthyMajorities({ nodes, quality }: Matrix): readonly (readonly string[])[] {
   return Array.from({ length: 2 ** nodes.length }, (_, bits) =>
     nodes.filter((_, i) => bits & (1 << i)),
   )
@@ -28,8 +29,13 @@ function healthyMajorities({ nodes, quality }: LinkMatrix): readonly (readonly s
     .filter(group => group.every(a => group.every(b => a === b || quality(a, b) === 'good')))
 }
 
-function healthyNodes(matrix: LinkMatrix, returning: readonly string[] = []): readonly string[] {
-  const { conditions } = assessNodes(matrix, majority(matrix.nodes.length), new Set(returning))
+function healthyNodes(
+  matrix: Matrix,
+  returning: readonly string[] = [],
+  servers = matrix.nodes,
+): readonly string[] {
+  const canSend = (a: string, b: string): boolean => matrix.quality(a, b) !== 'broken'
+  const { conditions } = assessNodes({ ...matrix, canSend }, servers, new Set(returning))
   return matrix.nodes.filter(node => conditions.get(node) === 'healthy')
 }
 
@@ -45,11 +51,12 @@ it('with up to five nodes, each healthy majority has good links to all sequencer
   fc.assert(property, { seed: 1, numRuns: 1000 })
 })
 
-it('there is always a healthy node, and no link between two of them is broken', () => {
+it('with a healthy majority, some nodes are healthy, and no link between them is broken', () => {
   const property = fc.property(
     matrices(1, 2, 3, 6, 7, 9),
     fc.subarray(['0', '1', '2']),
     (matrix, returning) => {
+      fc.pre(healthyMajorities(matrix).length > 0)
       const healthy = healthyNodes(matrix, returning)
       expect(healthy).not.toEqual([])
       expect(
@@ -65,7 +72,7 @@ it('whatever the links of a returning minority are, the others stay healthy', ()
     const returning = nodes.slice(majority(nodes.length))
     const isAffected = (...ends: readonly string[]): boolean =>
       ends.some(end => returning.includes(end))
-    const matrix: LinkMatrix = {
+    const matrix: Matrix = {
       nodes,
       quality: (a, b) => (isAffected(a, b) ? quality(a, b) : 'good'),
     }
@@ -79,3 +86,15 @@ it('whatever the links of a returning minority are, the others stay healthy', ()
 it('blames no node if all links are slow', () => {
   expect(healthyNodes({ nodes: ['a', 'b', 'c'], quality: () => 'slow' })).toEqual(['a', 'b', 'c'])
 })
+
+it.each(['slow', 'broken'] as const)(
+  'many brokers with %s links to the log servers do not outvote those',
+  bad => {
+    const servers = ['a', 'b', 'c']
+    const quality = (a: string, b: string): Quality =>
+      servers.includes(a) === servers.includes(b) ? 'good' : bad
+    expect(healthyNodes({ nodes: [...servers, 'd', 'e', 'f', 'g'], quality }, [], servers)).toEqual(
+      servers,
+    )
+  },
+)

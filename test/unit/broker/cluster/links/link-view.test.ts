@@ -38,7 +38,7 @@ class Cluster {
       })
       for (const [self, view] of this.views) {
         const reports = new Map(all.filter(([from]) => stateOf(self, from) !== 'down'))
-        view.update({ nodes, quorum: 2, reports, now: this.now })
+        view.update({ nodes, servers: nodes, reports, now: this.now })
       }
     }
     return nodes.map(node => this.views.get(observer)?.condition(node)).join(' ')
@@ -78,7 +78,19 @@ it.each(nodes)('%s gives a returning node time to regain all of its links', obse
 it('the probation grows with each failure, up to a limit, and is forgotten', () => {
   const cluster = new Cluster()
   expect(Array.from({ length: 6 }, () => cluster.flap())).toEqual([0, 20, 60, 180, 540, 540])
-  cluster.run(600)
+  cluster.run(610)
+  expect(cluster.flap()).toBe(0)
+})
+
+it('without a majority, prefers the node that can still send to a quorum', () => {
+  expect(new Cluster().run(2, [...isolateC, 'ab'])).toBe('partitioned healthy down')
+})
+
+it('a shutdown does not repeat a probation that has ended', () => {
+  const cluster = new Cluster()
+  expect([cluster.flap(), cluster.flap()]).toEqual([0, 20])
+  cluster.extras.set('c', { isStopping: true })
+  cluster.run(1)
   expect(cluster.flap()).toBe(0)
 })
 
