@@ -86,7 +86,8 @@ it.each(['striped:auto:native,replicas=5', 'native,replicas=3'])(
         }))
           read.set(offset, value)
         expect(read).toEqual(load.acked)
-        expect(await segmentsAtRisk(admin)).not.toEqual([])
+        // Five replicas keep one in the absent rack. Three must all be up, to survive the failure of another node.
+        expect((await segmentsAtRisk(admin)).length > 0).toBe(spec.endsWith('replicas=3'))
 
         await Promise.all(rackA.map(i => cluster.startNode(i)))
         await untilHealthy()
