@@ -17,6 +17,7 @@ import {
   stringField,
   verbs,
 } from './messages.ts'
+import { decodePlacement } from './placement.ts'
 import type { Replica } from './replica.ts'
 import { type LinkListener, type ReplicaLink, serveStreamLink } from './replica-link.ts'
 import { ReplicaStore, type ReplicaStoreOptions } from './replica-store.ts'
@@ -130,8 +131,11 @@ export class LogServer implements LocalServer {
   }
 
   private async seal(request: Message): Promise<Message> {
-    if (await this.replicas.isAbsent(this.replicas.validatedId(request)))
+    const isAbsent = await this.replicas.isAbsent(this.replicas.validatedId(request))
+    // A loglet with two replicas was created on both, so a missing one is lost. Alone, it would end the loglet at 0.
+    if (isAbsent && decodePlacement(stringField(request, 'placement')).servers.length !== 2) {
       await this.create({ ...request, options: {} })
+    }
     return stateMessage(await (await this.replica(request)).seal())
   }
 

@@ -71,6 +71,19 @@ it('acks nothing past the lower tail if each half is sealed separately', async (
   await unacked
 })
 
+it('does not take one of two replicas for empty if its files were deleted', async () => {
+  const { cluster, second } = await withEntries(2)
+  const { disk, server } = cluster.at(1)
+  cluster.net.cut('n1')
+  await server.close()
+  for (const path of disk.paths().filter(each => each.includes(`${id}/`))) await disk.remove(path)
+  await cluster.restartServer(1)
+  await expect(second.seal()).rejects.toThrow(LogletUnavailableError)
+  cluster.net.heal('n1')
+  await second.seal()
+  expect(await second.checkTail()).toEqual({ tail: 3, sealed: true })
+})
+
 it('does not take the tail from a half that has lost power while the other may return', async () => {
   const { cluster, second } = await withEntries(2, 'native,sync=60000ms')
   cluster.net.cut('n1')
