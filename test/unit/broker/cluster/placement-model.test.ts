@@ -189,8 +189,9 @@ describe('a new loglet', () => {
       isUp: i > 0,
       penalty: penalties[i] ?? 0,
     }))
-    const [{ sequencer, servers = [] } = {}] = place(nodes, 'n2', 'native')
-    expect([sequencer?.node, namesOf(servers).join(' ')]).toEqual(['n3', 'n3 n5 n4 n2 n1'])
+    const leaves = place(nodes, 'n2', 'native')
+    expect(leaves.map(({ sequencer }) => sequencer.node)).toEqual(['n3'])
+    expect(leaves.map(({ servers }) => namesOf(servers).join(' '))).toEqual(['n3 n5 n4 n2 n1'])
   })
 
   it('takes the next nodes by name if none has a rack', () => {
