@@ -229,6 +229,10 @@ export const commandSeeds: SeedTable = {
     seeds: 3,
     states: ['writes continued without a rack', 'a segment is on its label', 'remove succeeded'],
   },
+  network: {
+    seeds: 10,
+    states: ['one healthy majority', 'a client has moved', 'the metastore is prompt on full links'],
+  },
   clocks: {
     seeds: 12,
     states: [

@@ -84,6 +84,8 @@ export class World {
   /** Simulated milliseconds. */
   now = 0
   events = 0
+  /** Those of the pending sleeps. */
+  readonly abortListeners = new Map<() => void, AbortSignal>()
   private hash = 0x811c9dc5
   private readonly queue: Event[] = []
   private failure: unknown
@@ -136,6 +138,12 @@ export class World {
       assertionListeners.delete(fail)
       process.off('unhandledRejection', fail)
     }
+  }
+
+  /** Ends the world. Node keeps a signal from `AbortSignal.any` alive while it has a listener, and with it the world. */
+  release(): void {
+    for (const [listener, signal] of this.abortListeners)
+      signal.removeEventListener('abort', listener)
   }
 
   private async runEvents(main: () => Promise<void>, untilMs: number): Promise<void> {
@@ -246,9 +254,11 @@ export class Process implements Clock {
       }
       const abort = (): void => reject(signal?.reason as Error)
       signal?.addEventListener('abort', abort, { once: true })
+      if (signal !== undefined) this.world.abortListeners.set(abort, signal)
       this.world.at(ms, () =>
         this.enter(() => {
           signal?.removeEventListener('abort', abort)
+          this.world.abortListeners.delete(abort)
           resolve()
         }),
       )

@@ -6,6 +6,7 @@ import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
 import { limitBugs } from './limit-bugs.ts'
 import { mirrorBugs } from './mirror-bugs.ts'
+import { networkBugs } from './network-bugs.ts'
 import { operatorBugs } from './operator-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
 import { spaceBugs } from './space-bugs.ts'
@@ -43,6 +44,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   ...engineBugs,
   ...spaceBugs,
+  ...networkBugs,
   ...operatorBugs,
   {
     name: 'file: acks before the sync',

@@ -107,6 +107,7 @@ export class FailoverClient {
 
   private moveTo(broker: string): void {
     this.deployment.print(`the client of ${this.home} moves from ${this.broker} to ${broker}`)
+    this.deployment.count('a client has moved')
     this.broker = broker
     this.connection?.close()
   }

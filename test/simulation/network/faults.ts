@@ -63,6 +63,7 @@ const intermittent = {
   },
   'crash loop': (target): EndFault => flap(target, outages.dead),
   flapping: (target): EndFault => flap(target, target.deployment.rng.pick(Object.values(outages))),
+  'flapping links': (target): EndFault => flap(target, outages.silent),
   'partial return': (target): EndFault => {
     const { rng } = target.deployment
     const regained = rng.pick(target.peers)
@@ -87,7 +88,7 @@ export const faultNames = Object.keys(faults) as readonly FaultName[]
 export const outageNames = Object.keys(outages) as readonly FaultName[]
 export const slowdownNames = Object.keys(slowdowns) as readonly FaultName[]
 
-/** A node MUST have at most one fault at a time. */
+/** At most one fault at a time may stop or pause a node's process. */
 export function startFault(name: FaultName, target: FaultTarget): EndFault {
   const { deployment, node, peers } = target
   deployment.count(`fault: ${name}`)

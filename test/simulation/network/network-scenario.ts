@@ -17,6 +17,7 @@ import {
   starve,
 } from './faults.ts'
 import { NetworkCluster } from './network-cluster.ts'
+import type { Bandwidth } from './sim-links.ts'
 
 type Plan = (cluster: NetworkCluster) => Promise<void>
 
@@ -27,7 +28,7 @@ const plans: readonly Plan[] = [
   slowNode,
   returningNode,
   healthyMajority,
-  outage,
+  overload,
   allSlow,
   healthyMajority,
   partialReturn,
@@ -154,6 +155,22 @@ async function partialReturn(cluster: NetworkCluster): Promise<void> {
   cluster.checkNewSegments(segment, 3)
 }
 
+/** A node flaps while all are starved of CPU. The timeouts and backoffs that have grown must not delay the recovery. */
+async function overload(cluster: NetworkCluster): Promise<void> {
+  const { clients, deployment, nodes } = cluster
+  const { clock, rng } = deployment
+  const pauseMs = rng.pick([1000, 2000, 4000])
+  const target = cluster.target(pickNode(cluster))
+  const ends = nodes.map(node => starve(cluster.target(node), pauseMs))
+  ends.push(startFault('flapping links', target))
+  await clock.sleep(10_000 + rng.int(20_000))
+  for (const end of ends) end()
+  if (rng.chance(0.5)) startFault(rng.pick(outageNames), target)
+  const since = clock.now()
+  await clock.sleep(measureMs)
+  for (const client of clients) cluster.checkPause(client, since, pauseMsMax.own)
+}
+
 /** All nodes have the same delay, or an equally busy CPU. */
 async function allSlow(cluster: NetworkCluster): Promise<void> {
   const { deployment, nodes } = cluster
@@ -188,8 +205,17 @@ async function fullLinks(cluster: NetworkCluster): Promise<void> {
   }
   for (let i = 0; i < 4; i++) Promise.all(loaded.map(produce)).catch(error => world.fail(error))
   await checkNothingMoves(cluster)
+  await checkControlLatency(cluster, bandwidth)
   load.isStopped = true
   check(load.acked > 0, 'no large record was acknowledged')
+}
+
+/** Each node reads the metastore. Its messages may wait in the queues of the links, but not behind a connection's data. */
+async function checkControlLatency(cluster: NetworkCluster, { queueMs }: Bandwidth): Promise<void> {
+  const { deployment, nodes } = cluster
+  const reads = nodes.map(async node => deployment.machine(node).log?.refresh())
+  await deployment.strict.within('reading the metastore', 2 * queueMs + 300, Promise.all(reads))
+  deployment.count('the metastore is prompt on full links')
 }
 
 async function checkNothingMoves(cluster: NetworkCluster): Promise<void> {

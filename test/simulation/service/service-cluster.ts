@@ -74,6 +74,7 @@ export async function runServices(world: World, main: () => Promise<void>): Prom
     // The process-wide time slices must end before the next seed starts.
     for (let i = 0; i < 3; i++) await sliceClock.sleep()
     sliceClock.now = now
+    world.release()
   }
 }
 

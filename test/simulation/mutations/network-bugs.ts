@@ -1,0 +1,62 @@
+// Planted bugs that only lasting faults of the network bring out.
+
+import type { PlantedBug } from './bugs.ts'
+
+export const networkBugs: readonly PlantedBug[] = [
+  {
+    name: 'network: a node seals a segment without asking its peers',
+    file: 'broker/engine/healer.ts',
+    find: `(await preVote?.(lastSegment(log.chain))) ?? 'replace'`,
+    replace: `'replace'`,
+    scenario: 'network',
+  },
+  {
+    name: 'network: a link counts as working in one direction',
+    file: 'broker/cluster/links/link-report.ts',
+    find: `state === 'up' || state === 'slow'`,
+    replace: `state !== undefined && state !== 'down'`,
+    scenario: 'network',
+  },
+  {
+    name: 'network: a flapping node has no probation',
+    file: 'broker/cluster/links/probation.ts',
+    find: `this.failures++`,
+    replace: `this.failures = 1`,
+    scenario: 'network',
+  },
+  {
+    name: 'network: a slow node keeps its sequencers',
+    file: 'broker/cluster/placement-monitor.ts',
+    find: `unhealthyNode(options, last) ??`,
+    replace: ``,
+    scenario: 'network',
+  },
+  {
+    name: 'network: a slow broker keeps its clients',
+    file: 'broker/cluster/availability.ts',
+    find: `clients.shed(links.state === 'slow' ? links.latencyMs : undefined)`,
+    replace: ``,
+    scenario: 'network',
+  },
+  {
+    name: 'network: a queue counts as a failure of the sequencer',
+    file: 'loglets/native/sequencers.ts',
+    find: `sequencer.isWorking &&`,
+    replace: `false &&`,
+    scenario: 'network',
+  },
+  {
+    name: 'network: a full link counts as slow',
+    file: 'broker/cluster/links/link-meter.ts',
+    find: `isSlow && `,
+    replace: ``,
+    scenario: 'network',
+  },
+  {
+    name: 'network: control messages wait behind data',
+    file: 'broker/cluster/rpc/control-verbs.ts',
+    find: `controlVerbs.has(verb)`,
+    replace: `false`,
+    scenario: 'network',
+  },
+]
