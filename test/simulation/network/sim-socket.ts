@@ -44,7 +44,7 @@ export class SimSocket {
   /** Called when the other end has closed. */
   onClose: () => void = () => {}
   private readonly links: SimLinks
-  private readonly isDialer: boolean
+  readonly isDialer: boolean
   private unsent: UnsentMessage[] = []
   private unsentBytes = 0
   private transmittedBytes = 0
@@ -87,17 +87,28 @@ export class SimSocket {
     }
   }
 
-  /** Discards the unsent messages, and resets the connection. */
+  /** Discards the unsent messages, and sends a FIN. */
   close(): void {
-    const { remote } = this
     if (!this.isOpen) return
     this.unsent = []
     this.unsentBytes = 0
-    this.send(1, () => {
-      remote.isOpen = false
-      remote.onClose()
-    })
+    this.send(1, this.remote.onRemoteClose)
     this.isOpen = false
+  }
+
+  /** Sends an RST, which waits behind no data, and is not retransmitted. */
+  reset(): void {
+    const { path, remote } = this
+    const { jitterMs, world } = this.links
+    this.close()
+    if (this.isFiltered(path, 0) || world.rng.chance(path.loss)) return
+    world.at(path.delayMs + jitterMs, () => remote.owner.process.enter(remote.onRemoteClose))
+  }
+
+  private readonly onRemoteClose = (): void => {
+    if (!this.isOpen) return
+    this.isOpen = false
+    this.onClose()
   }
 
   private get path(): Path {

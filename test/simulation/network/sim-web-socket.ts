@@ -85,6 +85,10 @@ export class SimWebSocket implements ServerSocket {
     this.close()
   }
 
+  reset(): void {
+    if (!this.socket.isDialer) this.socket.reset()
+  }
+
   cork(): void {}
   uncork(): void {}
   discardInput(): void {}
