@@ -2,10 +2,12 @@
 
 import type { Segment } from '../../../loglets/chain.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import { isServing, type NodeDescription } from '../node-description.ts'
+import { isServing } from '../node-description.ts'
 import { nativeLeaves } from '../repair/leaves.ts'
 import type { Roster } from '../roster.ts'
 import { isImpaired } from './link-view.ts'
+
+export type RosterView = Pick<Roster, 'view' | 'members' | 'lastSeen'>
 
 export interface OwnLinks {
   /** `cut-off`: it lacks a link to a sequencer, so its readers would miss new records even if it can still append. */
@@ -14,10 +16,7 @@ export interface OwnLinks {
   readonly latencyMs: number
 }
 
-export function judgeOwnLinks(
-  roster: Pick<Roster, 'view' | 'members'>,
-  open: Segment | undefined,
-): OwnLinks {
+export function judgeOwnLinks(roster: RosterView, open: Segment | undefined): OwnLinks {
   const { view } = roster
   const latencyMs = view.latencyMs()
   if (!shouldAvoid(roster, view.self)) return { state: 'usable', latencyMs }
@@ -28,8 +27,12 @@ export function judgeOwnLinks(
 }
 
 /** Whether the node's links are slow or incomplete, and a broker with good ones can take its clients. */
-export function shouldAvoid(roster: Pick<Roster, 'view' | 'members'>, node: NodeId): boolean {
-  const isAlternative = (member: NodeDescription): boolean =>
-    isServing(member) && !isImpaired(roster.view.condition(member.node))
-  return isImpaired(roster.view.condition(node)) && roster.members().some(isAlternative)
+export function shouldAvoid(roster: RosterView, node: NodeId): boolean {
+  const { view } = roster
+  // A node that cannot dial has no other members, but still gets their heartbeats.
+  const isAlternative = (other: NodeId): boolean => {
+    const description = other === view.self ? roster.members()[0] : roster.lastSeen(other)
+    return description !== undefined && isServing(description) && !isImpaired(view.condition(other))
+  }
+  return isImpaired(view.condition(node)) && [...view.reports.keys()].some(isAlternative)
 }
