@@ -226,9 +226,10 @@ export class ClusterNode {
           .length,
       labelLevel: disasterRecoveryLevel,
       sealProblem: () => sealProblem(membership),
-      isSequencerWorking: (id, node) =>
-        segmentIdOf(id) === membership.openSegment?.id &&
-        this.preVote.sequencerState(id, node) === 'working',
+      sequencerState: (id, node) =>
+        segmentIdOf(id) === membership.openSegment?.id
+          ? this.preVote.sequencerState(id, node)
+          : 'unknown',
     })
     this.reconcilingMembers = membership.reconcile(clock, this.stopping.signal)
     this.checkpoints = new CheckpointExchange({

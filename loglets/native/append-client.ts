@@ -181,11 +181,7 @@ export class AppendClient {
   }
 
   private get timeoutMs(): number {
-    const { context } = this.options
-    return context.timeouts.forNode(
-      context.placement.sequencer.node,
-      stallTimeoutMs(context, appendTimeoutMs),
-    )
+    return stallTimeoutMs(this.options.context, appendTimeoutMs)
   }
 
   /**

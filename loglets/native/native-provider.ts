@@ -31,7 +31,13 @@ import {
   type NativePlacement,
   replicasMax,
 } from './placement.ts'
-import { callQuorum, callServer, type LogletContext, sealQuorum } from './quorum.ts'
+import {
+  callQuorum,
+  callServer,
+  type LogletContext,
+  type SequencerState,
+  sealQuorum,
+} from './quorum.ts'
 import { interleaveRacks } from './racks.ts'
 import { ReadOrder, SuspectedNodes } from './read-order.ts'
 import { type Candidate, chooseReplicas, disjointCandidates } from './replica-sets.ts'
@@ -70,7 +76,7 @@ export interface NativeProviderOptions {
   /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
   readonly sealProblem?: () => string | undefined
   /** See `LogletContext`. */
-  readonly isSequencerWorking?: (id: string, node: NodeId) => boolean
+  readonly sequencerState?: (id: string, node: NodeId) => SequencerState
   /** The feature level from which all nodes accept `on=LABEL`. */
   readonly labelLevel?: number
 }
@@ -226,8 +232,8 @@ export class NativeLogletProvider implements LogletProvider {
       timeouts: sequencers.timeouts,
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       localServer: sequencers.localServer,
-      isSequencerWorking: () =>
-        this.options.isSequencerWorking?.(id, placement.sequencer.node) === true,
+      sequencerState: () =>
+        this.options.sequencerState?.(id, placement.sequencer.node) ?? 'unknown',
       client: `${net.self}.${random.hex(6)}`,
       acksEarly: syncIntervalOf(params) !== undefined,
     })

@@ -28,8 +28,7 @@ export interface LogletContext {
   readonly knownTail: () => number
   /** The replica in this process, if there is one and it is open. */
   readonly localReplica?: () => Replica | undefined
-  /** Whether the sequencer is reachable, and reports that it can commit. A delay is then a queue, and not a failure. */
-  readonly isSequencerWorking?: () => boolean
+  readonly sequencerState?: () => SequencerState
   /** Aborted when the loglet is closed. */
   readonly closing: AbortSignal
   /** When this client first found that the end of the loglet cannot be determined; see sealed-end.ts. */
@@ -52,14 +51,26 @@ export interface QuorumOptions {
   readonly graceMs?: number
 }
 
+/**
+ * What the failure detector knows. `working`: the sequencer is reachable, and reports that it can commit, so a delay is
+ * a queue. `unknown`: it runs an older release, which does not report that, or its segment is not the open one.
+ */
+export type SequencerState = 'working' | 'failed' | 'unreachable' | 'unknown'
+
 const workingStallMs = 20_000
 
 /** How long the loglet may commit nothing before a client gives up. A retry would only lengthen a queue. */
 export function stallTimeoutMs(
-  { isSequencerWorking, placement, timeouts }: LogletContext,
+  { sequencerState, placement, timeouts }: LogletContext,
   baseMs: number,
 ): number {
-  return timeouts.forQuorum(placement.servers, isSequencerWorking?.() ? workingStallMs : baseMs)
+  const state = sequencerState?.()
+  if (state === 'failed') return baseMs
+  const quorumMs = timeouts.forQuorum(
+    placement.servers,
+    state === 'working' ? workingStallMs : baseMs,
+  )
+  return timeouts.forNode(placement.sequencer.node, quorumMs)
 }
 
 /** The fewest of `count` servers that include a member of each majority. */

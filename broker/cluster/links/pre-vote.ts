@@ -3,6 +3,7 @@
 // its sequencers can commit, and the link view tells whose fault it is if a sequencer is unreachable.
 
 import type { Segment } from '../../../loglets/chain.ts'
+import type { SequencerState } from '../../../loglets/native/quorum.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { FailoverVerdict } from '../../engine/healer.ts'
@@ -18,9 +19,6 @@ export interface PreVoteOptions {
   /** How long this broker has made no progress; infinite while its state store is full. */
   readonly stalledMs: () => number
 }
-
-/** `unknown`: the sequencer runs an older release, which does not report it. */
-type SequencerState = 'working' | 'failed' | 'unreachable' | 'unknown'
 
 /** A segment that is said to work, but has failed this broker for this long, has a fault that no report shows. */
 const overruleMs = 20_000
