@@ -18,6 +18,8 @@ import {
   probeBytes,
 } from './peer-limits.ts'
 
+/** The socket is read between two stalls. If all were ignored, a busy process would never notice a silent peer. */
+const ignoredStallsMax = 4
 const padding = new Uint8Array(probeBytes)
 
 export class PeerConnection {
@@ -40,6 +42,8 @@ export class PeerConnection {
   private paused = false
   private hasReceived = true
   private receivedAt: number
+  /** The stalls of this process since `receivedAt`. */
+  private readonly stalls = { totalMs: 0, longestMs: 0 }
   private pingedAt: number
 
   constructor(socket: ServerSocket, peer: Peer, peerTimeoutMs: number, now: () => number) {
@@ -152,8 +156,14 @@ export class PeerConnection {
     if (this.hasReceived || this.paused) {
       this.hasReceived = false
       this.receivedAt = now
-    } else this.receivedAt = Math.min(now, this.receivedAt + stalledMs)
-    this.silentMs = now - this.receivedAt
+      this.stalls.totalMs = 0
+      this.stalls.longestMs = 0
+    } else {
+      this.stalls.totalMs += stalledMs
+      this.stalls.longestMs = Math.max(this.stalls.longestMs, stalledMs)
+    }
+    const ignoredMs = Math.min(this.stalls.totalMs, ignoredStallsMax * this.stalls.longestMs)
+    this.silentMs = now - this.receivedAt - ignoredMs
     if (now - this.pingedAt >= this.peerTimeoutMs / 4) {
       this.pingedAt = now
       this.socket.ping()

@@ -59,4 +59,11 @@ export const networkBugs: readonly PlantedBug[] = [
     replace: `false`,
     scenario: 'network',
   },
+  {
+    name: 'network: a busy node does not notice a silent peer',
+    file: 'broker/cluster/rpc/peer-connection.ts',
+    find: `ignoredStallsMax = 4`,
+    replace: `ignoredStallsMax = 4000`,
+    scenario: 'network',
+  },
 ]

@@ -38,6 +38,8 @@ const plans: readonly Plan[] = [
 const pauseMsMax = { others: 3000, own: 6000 }
 /** After this time, the cluster must have moved away from a slow node. */
 const settleMs = 15_000
+/** The messages and disk writes of a failover that follow each other. */
+const failoverDelaysMax = 25
 const measureMs = 8000
 
 export async function networkScenario(seed: number): Promise<RunResult> {
@@ -171,7 +173,7 @@ async function overload(cluster: NetworkCluster): Promise<void> {
   for (const client of clients) cluster.checkPause(client, since, pauseMsMax.own)
 }
 
-/** All nodes have the same delay, or an equally busy CPU. */
+/** All nodes have the same delay, or an equally busy CPU. They must still notice a failure. */
 async function allSlow(cluster: NetworkCluster): Promise<void> {
   const { deployment, nodes } = cluster
   const { peers, rng } = deployment
@@ -181,6 +183,10 @@ async function allSlow(cluster: NetworkCluster): Promise<void> {
     peers.links.impair(nodes, nodes, { delayMs: ms })
   } else for (const node of nodes) starve(cluster.target(node), ms)
   await checkNothingMoves(cluster)
+  const { index } = cluster.segment
+  startFault('silent', cluster.target(rng.pick(cluster.sequencers)))
+  const msMax = pauseMsMax.others + failoverDelaysMax * ms
+  await deployment.strict.until('the failover', msMax, () => cluster.segment.index > index)
 }
 
 /** Producers on some brokers keep several seconds of traffic in flight. */
