@@ -72,7 +72,14 @@ export class Healer {
     this.healing ??= this.run(index, reason).finally(() => {
       this.healing = undefined
     })
-    return this.healing
+    const { healing } = this
+    // If another node is first, appends need not wait for this attempt's backoff or cleanup.
+    return new Promise(resolve => {
+      const unsubscribe = this.options.log.onChain(() => {
+        if (this.hasMoved(index)) resolve()
+      })
+      void healing.finally(unsubscribe).then(resolve)
+    })
   }
 
   /** Reports a successful log operation: the log has recovered without a reconfiguration. */

@@ -19,14 +19,22 @@ class TestClock implements Clock {
   }
 }
 
-/** A log whose reconfigurations always succeed. */
-function logOf(): { log: VirtualLog; lastIndex: () => number } {
+/** A log whose reconfigurations always succeed. With `cleanup`, each announces its chain and then waits for that. */
+function logOf(cleanup?: Promise<void>): { log: VirtualLog; lastIndex: () => number } {
   const chain = { version: 1, segments: [{ index: 0, spec: 'native' }] }
+  const listeners = new Set<() => void>()
   const log = {
+    onChain: (listener: () => void) => {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
     chain,
     refresh: async () => chain,
     reconfigure: async (index: number) => {
       chain.segments.push({ index: index + 1, spec: 'native' })
+      if (cleanup === undefined) return
+      for (const listener of listeners) listener()
+      await cleanup
     },
   }
   return {
@@ -36,9 +44,9 @@ function logOf(): { log: VirtualLog; lastIndex: () => number } {
 }
 
 describe('the healer', () => {
-  const setUp = () => {
+  const setUp = (cleanup?: Promise<void>) => {
     const clock = new TestClock()
-    const { log, lastIndex } = logOf()
+    const { log, lastIndex } = logOf(cleanup)
     const random = { next: () => 1, hex: () => 'ab' }
     const healer = new Healer({ log, clock, random, onError: () => {} })
     const heal = async (): Promise<number> => {
@@ -64,6 +72,12 @@ describe('the healer', () => {
     await heal()
     clock.time += 5000
     expect(await heal()).toBe(first)
+  })
+
+  it('lets appends continue once there is a new segment, without waiting for the cleanup', async () => {
+    const { heal, lastIndex } = setUp(new Promise(() => {}))
+    await heal()
+    expect(lastIndex()).toBe(1)
   })
 
   it('does nothing if another node has reconfigured the log', async () => {
