@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { nodeEnv } from '../../broker/cli/start/node-flags.ts'
 import type * as Sdk from '../../client/index.ts'
 import { launchBroker } from '../launch/broker.ts'
 import type { BenchProcess } from '../processes.ts'
@@ -38,6 +39,7 @@ export async function startLabCluster(
     const broker = await launchBroker({
       cli: pathIn(index, 'broker/cli/logloom.cjs'),
       data: node,
+      env: nodeEnv,
       port: clientPort,
       args: flagsFor(node, network),
       wrapper: network.wrapper(node),

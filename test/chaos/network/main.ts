@@ -5,13 +5,12 @@
 
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { isOverload } from '../../../bench/network/faults.ts'
 import { formatResult } from '../../../bench/network/report.ts'
 import { runTrials, type Trial, trialName } from '../../../bench/network/trial.ts'
 import { scriptOf } from '../../../bench/processes.ts'
 import { buildRelease, lastRelease } from '../../compatibility/upgrade/releases.ts'
 import { type Case, cases, findViolations } from './cases.ts'
-
-const parallel = 2
 
 const { match, logs } = parseArgs({
   options: { match: { type: 'string', default: '' }, logs: { type: 'string' } },
@@ -19,8 +18,10 @@ const { match, logs } = parseArgs({
 const chosen = cases.filter(each => new RegExp(match).test(caseName(each)))
 if (chosen.length === 0) throw new Error(`--match ${match}: use ${cases.map(caseName).join(', ')}`)
 
-for (let from = 0; from < chosen.length; from += parallel) {
-  const batch = chosen.slice(from, from + parallel)
+while (chosen.length > 0) {
+  // An overload runs alone, so that the links are the bottleneck and not the CPU.
+  const isAlone = chosen.slice(0, 2).some(({ fault }) => isOverload(fault))
+  const batch = chosen.splice(0, isAlone ? 1 : 2)
   for (const [i, outcome] of (await runTrials(batch.map(toTrial))).entries()) {
     const each = batch[i] as Case
     if (outcome.status === 'rejected') report(each, ['the trial runs'], String(outcome.reason))
