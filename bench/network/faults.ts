@@ -21,6 +21,8 @@ export interface Fault {
   readonly seconds: number
   /** Default: 200. */
   readonly recordBytes?: number
+  /** Writes per client before the trial. A latency is comparable only after the JIT compiler has warmed up. */
+  readonly warmUpWrites?: number
   readonly inject: (context: FaultContext) => unknown
 }
 
@@ -75,6 +77,7 @@ const table = {
   slow: {
     description: 'its peer link has 400 ms of delay each way',
     seconds: 20,
+    warmUpWrites: 150,
     inject: ({ network, victim }) => network.delay(victim, 400),
   },
   starved: {

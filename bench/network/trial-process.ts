@@ -19,14 +19,16 @@ import type { ClientResult, FinalState, Trial, TrialResult } from './trial.ts'
 import { Writer } from './writer.ts'
 
 const specs = { native: 'native', striped: 'striped:auto:native' }
-const warmUpMs = 1500
+const settleMs = 1500
 const beforeMs = 2500
 const afterMs = 5000
 
 enterSandbox()
 const trial = JSON.parse(process.argv[2] ?? '') as Trial
+const fault = faults[trial.fault]
 const network = LabNetwork.create(trial.nodes)
 const system = await within(180_000, 'starting the cluster', startSystem())
+const writers = await within(180_000, 'the warm-up', Promise.all(network.hosts.map(openWriter)))
 process.stdout.write('ready\n')
 await once(process.stdin, 'data')
 process.stdout.write(`${JSON.stringify(await measure().finally(saveLogs))}\n`)
@@ -36,20 +38,23 @@ function startSystem(): Promise<System> {
   return startLogloom(network, specs[trial.system], trial.checkouts ?? [scriptOf('../..')])
 }
 
+async function openWriter(node: string): Promise<Writer> {
+  const write = await system.openWriter(node)
+  for (let i = 0; i < (fault.warmUpWrites ?? 1); i++)
+    await write(`warm-up-${node}-${i}`, Buffer.alloc(200))
+  return new Writer(node, write)
+}
+
 async function measure(): Promise<TrialResult> {
-  const fault = faults[trial.fault]
-  const { hosts } = network
-  const writers = await Promise.all(
-    hosts.map(async node => new Writer(node, await system.openWriter(node))),
-  )
   for (const [i, writer] of writers.entries()) {
     void writer.writeSteadily(fault.recordBytes ?? 200, i / writers.length)
   }
-  await sleep(warmUpMs + beforeMs)
+  await sleep(settleMs + beforeMs)
   const { epoch, leaders } = await system.leadership('n1')
   const context = chooseVictim(leaders[0] as string)
   const { victim } = context
   const [from, sentBefore, timeoutsBefore] = [performance.now(), sentBytes(), countTimeouts()]
+  const ackedBefore = ackedBytes()
   await fault.inject(context)
   if (trial.fault === 'full-links') for (const writer of writers) void writer.saturate()
   await sleep(1000 * (trial.seconds ?? fault.seconds))
@@ -70,12 +75,10 @@ async function measure(): Promise<TrialResult> {
       from,
       to,
     ),
-    ackedBytesPerSecond: writers.reduce((sum, writer) => sum + writer.ackedBytes, 0) / seconds,
+    ackedBytesPerSecond: (ackedBytes() - ackedBefore) / seconds,
     linkBytesPerSecond: Math.max(...sent) / seconds,
     connectionTimeouts: countTimeouts() - timeoutsBefore,
-    final: await within(inspectionMs, 'the inspection', inspect(context, writers, epoch)).catch(
-      String,
-    ),
+    final: await within(inspectionMs, 'the inspection', inspect(context, epoch)).catch(String),
   }
 }
 
@@ -84,11 +87,11 @@ function chooseVictim(leader: string): FaultContext {
   return { network, system, neighbor, victim: trial.role === 'leader' ? leader : follower }
 }
 
-function summarize(writers: readonly Writer[], from: number, to: number): ClientResult {
-  const gaps = writers.map(writer => writer.gapsMs(from, to))
+function summarize(group: readonly Writer[], from: number, to: number): ClientResult {
+  const gaps = group.map(writer => writer.gapsMs(from, to))
   const p50 = (end: number, ms: number): number =>
     quantileOf(
-      writers.flatMap(writer => writer.latenciesMs(end - ms, end)),
+      group.flatMap(writer => writer.latenciesMs(end - ms, end)),
       0.5,
     )
   return {
@@ -96,13 +99,12 @@ function summarize(writers: readonly Writer[], from: number, to: number): Client
     isWriting: gaps.every(each => (each.at(-1) as number) < afterMs),
     p50BeforeMs: p50(from, beforeMs),
     p50AfterMs: p50(to, afterMs),
-    errors: [...new Set(writers.flatMap(writer => writer.errors))],
+    errors: [...new Set(group.flatMap(writer => writer.errors))],
   }
 }
 
 async function inspect(
   { victim, neighbor }: FaultContext,
-  writers: readonly Writer[],
   epochBefore: number,
 ): Promise<FinalState> {
   const healthy = network.hosts.filter(host => host !== victim)
@@ -120,6 +122,10 @@ async function inspect(
     lost: acked.filter(({ key, position }) => positions.get(key) !== position).length,
     duplicates: stored.length - positions.size,
   }
+}
+
+function ackedBytes(): number {
+  return writers.reduce((sum, writer) => sum + writer.ackedBytes, 0)
 }
 
 function sentBytes(): readonly number[] {

@@ -1,5 +1,6 @@
 // A trial injects one fault into a new cluster under load, in a sandbox of its own (trial-process.ts).
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { startSandbox } from '../lab/sandbox.ts'
 import { scriptOf } from '../processes.ts'
 import type { FaultName } from './faults.ts'
@@ -62,6 +63,9 @@ export interface TrialResult {
   readonly final: FinalState | string
 }
 
+/** The failovers of concurrent trials are this far apart, so that they do not compete for the CPU. */
+const staggerMs = 1000
+
 export function trialName({ fault, system, nodes, role }: Trial): string {
   return `${fault}/${system}/${nodes}/${role}`
 }
@@ -73,7 +77,8 @@ export async function runTrials(
   const script = scriptOf('network/trial-process.js')
   const sandboxes = trials.map(trial => startSandbox(script, [JSON.stringify(trial)]))
   await Promise.allSettled(sandboxes.map(sandbox => sandbox.line()))
-  const results = sandboxes.map(async sandbox => {
+  const results = sandboxes.map(async (sandbox, index) => {
+    await sleep(index * staggerMs)
     sandbox.writeLine('begin')
     // This also reports a sandbox that has failed to start.
     const line = await sandbox.line().finally(() => sandbox.stop('SIGKILL'))
