@@ -6,8 +6,8 @@
 // A stalled broker keeps its clients, because an outage of the whole log looks the same from here. It withdraws on
 // evidence: a connected broker has applied new entries. In a minority it has no such evidence, and withdraws unless
 // probes show that the other brokers do not serve either. A broker that is cut off from a sequencer withdraws
-// without a stall. A slow one keeps serving, and only asks its clients to move. All of this is only a hint: safety never
-// depends on it.
+// without a stall. A slow one keeps serving, and only asks its clients to move. All of this is only a hint: safety
+// never depends on it.
 
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'

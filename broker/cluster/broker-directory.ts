@@ -2,15 +2,16 @@
 
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { BrokerAddress } from '../service/context.ts'
-import { type RosterView, shouldAvoid } from './links/own-links.ts'
+import { shouldAvoid } from './links/own-links.ts'
 import type { NodePorts } from './node-ports.ts'
+import type { Roster } from './roster.ts'
 import type { PeerList } from './rpc/peer-list.ts'
 
 /** A machine that was unreachable this long before a stall has not caused it, and is probably switched off. */
 const partitionAgeMsMax = 15_000
 
 export class BrokerDirectory {
-  private readonly roster: RosterView
+  private readonly roster: Roster
   private readonly peers: Pick<PeerList, 'all' | 'joining'>
   /** The last client URL of each broker of the cluster, up or not. */
   private readonly urls = new Map<NodeId, string>()
@@ -18,7 +19,7 @@ export class BrokerDirectory {
   private lostAt = new Map<NodeId, number>()
   private readonly ports: NodePorts
 
-  constructor(roster: RosterView, peers: Pick<PeerList, 'all' | 'joining'>, ports: NodePorts) {
+  constructor(roster: Roster, peers: Pick<PeerList, 'all' | 'joining'>, ports: NodePorts) {
     this.ports = ports
     this.roster = roster
     this.peers = peers

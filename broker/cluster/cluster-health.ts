@@ -166,7 +166,7 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
       .some(({ servers }) => servers.some(server => server.node === node))
   const describeDown = ({ node, peerUrl, condition = 'down' }: ClusterNodeStatus): string => {
     if (condition !== 'down') {
-      return `repair the link from ${view.self} to ${node} (${peerUrl}): that node is running, but unreachable from here`
+      return `repair the link from ${view.self} to ${node} (${peerUrl}): ${node} is running, but unreachable from here`
     }
     if (view.isIsolated === true) {
       return (

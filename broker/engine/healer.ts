@@ -69,6 +69,7 @@ export class Healer {
 
   /** Handles an unavailable segment. Resolves once the log is reconfigured or a retry is due. Never rejects. */
   heal(index: number, reason: string): Promise<void> {
+    if (this.hasMoved(index)) return Promise.resolve()
     this.healing ??= this.run(index, reason).finally(() => {
       this.healing = undefined
     })
@@ -95,7 +96,6 @@ export class Healer {
     const { log, clock, random, onError } = this.options
     if (clock.now() - this.lastAttemptAt > backoffResetMs) this.attempts = 0
     try {
-      if (this.hasMoved(index)) return
       const waitMs = this.attempts === 0 ? 0 : backoffMs(backoff, this.attempts - 1)
       await clock.sleep((waitMs + jitterMs) * random.next(), this.stopping.signal)
       await log.refresh()

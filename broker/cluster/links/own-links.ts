@@ -7,7 +7,7 @@ import { nativeLeaves } from '../repair/leaves.ts'
 import type { Roster } from '../roster.ts'
 import { isImpaired } from './link-view.ts'
 
-export type RosterView = Pick<Roster, 'view' | 'members' | 'lastSeen'>
+type RosterView = Pick<Roster, 'view' | 'connected'>
 
 export interface OwnLinks {
   /** `cut-off`: it lacks a link to a sequencer, so its readers would miss new records even if it can still append. */
@@ -31,7 +31,7 @@ export function shouldAvoid(roster: RosterView, node: NodeId): boolean {
   const { view } = roster
   // A node that cannot dial has no other members, but still gets their heartbeats.
   const isAlternative = (other: NodeId): boolean => {
-    const description = other === view.self ? roster.members()[0] : roster.lastSeen(other)
+    const description = roster.connected(other)
     return description !== undefined && isServing(description) && !isImpaired(view.condition(other))
   }
   return isImpaired(view.condition(node)) && [...view.reports.keys()].some(isAlternative)

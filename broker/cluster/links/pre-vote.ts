@@ -1,6 +1,6 @@
 // Asks the other nodes before this one replaces the open segment, like the pre-vote of Raft. A failed request proves
-// little: it may be from before this node was reconnected, or it may have waited behind data. Each node reports which of
-// its sequencers can commit, and the link view tells whose fault it is if a sequencer is unreachable.
+// little: it may be from before this node was reconnected, or it may have waited behind data. Each node reports which
+// of its sequencers can commit, and the link view tells whose fault it is if a sequencer is unreachable.
 
 import type { Segment } from '../../../loglets/chain.ts'
 import type { SequencerState } from '../../../loglets/native/quorum.ts'
