@@ -162,6 +162,8 @@ export class LinkView {
       if (node === this.self) probation.onAway(now)
       return
     }
+    // So do those that it has not reached again yet.
+    if (condition !== 'healthy' && node !== this.self && this.healthyMs < confirmMs.broken) return
     if (condition === 'healthy') probation.onHealthy(now)
     else if (!state.isStopping) probation.onFailed(now)
     if (!viable.includes(node)) probation.onAway(now)

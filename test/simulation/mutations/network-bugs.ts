@@ -16,12 +16,13 @@ export const networkBugs: readonly PlantedBug[] = [
     find: `state === 'up' || state === 'slow'`,
     replace: `state !== undefined && state !== 'down'`,
     scenario: 'network',
+    test: 'test/unit/broker/cluster/links/link-view.test.ts',
   },
   {
     name: 'network: a flapping node has no probation',
     file: 'broker/cluster/links/probation.ts',
     find: `this.failures++`,
-    replace: `this.failures = 1`,
+    replace: `0`,
     scenario: 'network',
   },
   {
@@ -65,5 +66,13 @@ export const networkBugs: readonly PlantedBug[] = [
     find: `ignoredStallsMax = 4`,
     replace: `ignoredStallsMax = 4000`,
     scenario: 'network',
+  },
+  {
+    name: 'network: a link that has not returned yet counts as a failure of the other node',
+    file: 'broker/cluster/links/link-view.ts',
+    find: `this.healthyMs < confirmMs.broken`,
+    replace: `false`,
+    scenario: 'network',
+    test: 'test/unit/broker/cluster/links/link-view.test.ts',
   },
 ]

@@ -44,6 +44,13 @@ class Cluster {
     return nodes.map(node => this.views.get(observer)?.condition(node)).join(' ')
   }
 
+  /** `c` has reconnected to `b` alone, and has no report from it yet. */
+  reconnectFirstLink(): void {
+    const report = parseLinkReport({ network: { links: [{ to: 'b', state: 'up' }] } }, nodes)
+    const reports = new Map([['c', report]])
+    this.views.get('c')?.update({ nodes, servers: nodes, reports, now: this.now })
+  }
+
   /** Cuts `c` off, and returns the seconds until it is healthy again. */
   flap(): number {
     this.run(5, isolateC)
@@ -80,6 +87,15 @@ it('the probation grows with each failure, up to a limit, and is forgotten', () 
   expect(Array.from({ length: 6 }, () => cluster.flap())).toEqual([0, 20, 60, 180, 540, 540])
   cluster.run(610)
   expect(cluster.flap()).toBe(0)
+})
+
+it('a returning node counts no failure of a node that it has not reached yet', () => {
+  const cluster = new Cluster()
+  for (const expected of ['healthy healthy healthy', 'healthy healthy suspect']) {
+    cluster.run(5, isolateC)
+    cluster.reconnectFirstLink()
+    expect(cluster.run(2)).toBe(expected)
+  }
 })
 
 it('without a majority, prefers the node that can still send to a quorum', () => {
