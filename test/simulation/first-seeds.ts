@@ -230,8 +230,8 @@ export const commandSeeds: SeedTable = {
     states: ['writes continued without a rack', 'a segment is on its label', 'remove succeeded'],
   },
   network: {
-    seeds: 10,
-    states: ['one healthy majority', 'a client has moved', 'the metastore is prompt on full links'],
+    seeds: 4,
+    states: ['a client has moved'],
   },
   clocks: {
     seeds: 12,

@@ -25,6 +25,7 @@ export class NetworkCluster {
   readonly deployment: SimDeployment
   readonly nodes: readonly string[]
   readonly clients: readonly FailoverClient[]
+  private readonly stripesMin: number
   /** The newest segment that any node has seen. */
   private newest: Segment | undefined
   /** The longest operation before the first fault. */
@@ -47,6 +48,7 @@ export class NetworkCluster {
       flags: {},
       diskBytes: 48 << 20,
     })
+    this.stripesMin = spec.includes(':auto:') ? size - Number(hasLabel) : 1
     this.nodes = this.deployment.operator.nodes
     this.clients = this.nodes.map((node, i) => new FailoverClient(this.deployment, node, i))
     this.deployment.print(`${size} nodes${hasRacks ? ' in racks' : ''} on ${spec}`)
@@ -80,6 +82,8 @@ export class NetworkCluster {
     const working = Promise.all(clients.map(client => client.run()))
     Promise.all([working, this.poll()]).catch(error => world.fail(error))
     await clock.sleep(1500)
+    // The first segment may have been opened before all links were up.
+    await strict.until('all stripes', 5000, () => this.sequencers.length >= this.stripesMin)
     this.baselineMs = Math.max(...clients.flatMap(client => this.durations(client, 0)))
     await plan()
     for (const client of clients) client.isStopped = true

@@ -134,7 +134,7 @@ async function returningNode(cluster: NetworkCluster): Promise<void> {
   const since = clock.now()
   // A spare node replaces a replica that is away, which takes a segment.
   const hasSpare = nodes.length > 2 * cluster.faultTolerance + 1
-  for (let flaps = rng.pick([1, 1, 5]); flaps > 0; flaps--) {
+  for (let flaps = followers.length > 0 ? rng.pick([1, 1, 5]) : 5; flaps > 0; flaps--) {
     const end = startFault(fault, cluster.target(node))
     await clock.sleep(2500 + rng.int(4000))
     end()
