@@ -140,7 +140,7 @@ export class World {
     }
   }
 
-  /** Ends the world. Node keeps a signal from `AbortSignal.any` alive while it has a listener, and with it the world. */
+  /** Frees the world. Node keeps a signal from `AbortSignal.any` alive while it has a listener. */
   release(): void {
     for (const [listener, signal] of this.abortListeners)
       signal.removeEventListener('abort', listener)

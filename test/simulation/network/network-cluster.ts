@@ -98,7 +98,7 @@ export class NetworkCluster {
     check(ms <= msMax, `${describe(client)} waited ${ms} ms, the limit is ${msMax}`)
   }
 
-  /** Checks that the client's median write and read after `since` took at most about twice as long as without faults. */
+  /** Checks that the client's median write and read after `since` took at most about twice the usual time. */
   checkSpeed(client: FailoverClient, since: number): void {
     const msMax = Math.round(2 * this.baselineMs + latencySlackMs)
     for (const kind of ['write', 'read'] as const) {

@@ -216,7 +216,7 @@ async function fullLinks(cluster: NetworkCluster): Promise<void> {
   check(load.acked > 0, 'no large record was acknowledged')
 }
 
-/** Each node reads the metastore. Its messages may wait in the queues of the links, but not behind a connection's data. */
+/** Each node reads the metastore. Its messages may wait in the queues of the links, but not behind data. */
 async function checkControlLatency(cluster: NetworkCluster, { queueMs }: Bandwidth): Promise<void> {
   const { deployment, nodes } = cluster
   const reads = nodes.map(async node => deployment.machine(node).log?.refresh())
