@@ -16,7 +16,11 @@ export async function startLogloom(
   const cluster = await startLabCluster(network, checkouts)
   const withClient = async <T>(node: string, use: (client: Client) => Promise<T>): Promise<T> => {
     const client = await cluster.connect(node)
-    return use(client).finally(() => client.close())
+    try {
+      return await use(client)
+    } finally {
+      await client.close()
+    }
   }
   await cluster.untilHealthy()
   await withClient('n1', async client => {

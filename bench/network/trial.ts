@@ -80,9 +80,12 @@ export async function runTrials(
   const results = sandboxes.map(async (sandbox, index) => {
     await sleep(index * staggerMs)
     sandbox.writeLine('begin')
-    // This also reports a sandbox that has failed to start.
-    const line = await sandbox.line().finally(() => sandbox.stop('SIGKILL'))
-    return JSON.parse(line) as TrialResult
+    try {
+      // This also reports a sandbox that has failed to start.
+      return JSON.parse(await sandbox.line()) as TrialResult
+    } finally {
+      await sandbox.stop('SIGKILL')
+    }
   })
   return Promise.allSettled(results)
 }
