@@ -58,6 +58,7 @@ async function measure(): Promise<TrialResult> {
   await fault.inject(context)
   if (trial.fault === 'full-links') for (const writer of writers) void writer.saturate()
   await sleep(1000 * (trial.seconds ?? fault.seconds))
+  for (let left = trial.graceSeconds ?? 0; left > 0 && !isWriting(from); left--) await sleep(1000)
   for (const writer of writers) writer.stop()
   const to = performance.now()
   const seconds = (to - from) / 1000
@@ -122,6 +123,12 @@ async function inspect(
     lost: acked.filter(({ key, position }) => positions.get(key) !== position).length,
     duplicates: stored.length - positions.size,
   }
+}
+
+/** Whether each client has had an ack so recently that it will count as writing. */
+function isWriting(from: number): boolean {
+  const now = performance.now()
+  return writers.every(writer => (writer.gapsMs(from, now).at(-1) as number) < afterMs / 2)
 }
 
 function ackedBytes(): number {

@@ -17,6 +17,8 @@ export interface Trial {
   readonly role: (typeof roles)[number]
   /** Overrides the fault's duration. */
   readonly seconds?: number | undefined
+  /** How much longer the trial may continue while a client gets no acks, for tests on a busy machine. Default 0. */
+  readonly graceSeconds?: number
   /** Built checkouts, which the nodes use in turn. Default: this one. */
   readonly checkouts?: readonly string[] | undefined
   /** An absolute path for the nodes' logs. */

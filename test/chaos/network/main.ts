@@ -36,6 +36,7 @@ function caseName(each: Case): string {
 function toTrial(each: Case): Trial {
   return {
     ...each,
+    graceSeconds: 20,
     checkouts: each.isMixed && [scriptOf('../..'), buildRelease(lastRelease)],
     logDirectory: logs && resolve(logs, caseName(each)),
   }
