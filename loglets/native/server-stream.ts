@@ -25,6 +25,7 @@ import {
   openStreamLink,
   type ReplicaLink,
 } from './replica-link.ts'
+import { messageBytes, messagesInFlightMax, type SentMessage, StoreWindow } from './store-window.ts'
 
 /** What a stream needs from its sequencer. */
 export interface StreamSource extends OriginSource {
@@ -42,18 +43,10 @@ export interface StreamSource extends OriginSource {
   onSealed(): void
 }
 
-/**
- * A message has the usual size, unless the server's throughput suggests another. A fast server gets what it stores in
- * `messageMs.min`, and then syncs more at a time. A slow link gets what it carries in `messageMs.max`, so that commits
- * keep advancing, and little is queued ahead of the connection's other messages.
- */
-const messageBytes = { min: 64 << 10, usual: 1 << 20, max: 4 << 20 }
-const messageMs = { min: 50, max: 125 }
-const messagesInFlightMax = 4
-/** The time without an ack after which a link is replaced, in addition to the transfer time at the lowest rate. */
+/** The time without an ack after which a link is replaced, in addition to the oldest message's transfer time. */
 const storeTimeoutMs = 5000
-/** A link that is faster than this never times out, so a timeout cannot add much load to a full link. */
-const bytesPerMsMin = 16
+/** The transfer time assumes a low rate, because a timeout adds load to a link that may be full. */
+const transfer = { bytesPerMs: 16, maxMs: 30_000 }
 const backoff = { baseMs: 10, maxMs: 500 }
 
 export interface ServerStreamPorts {
@@ -63,12 +56,8 @@ export interface ServerStreamPorts {
   readonly localServer: LocalServer | undefined
 }
 
-interface InFlightMessage {
+interface InFlightMessage extends SentMessage {
   readonly end: number
-  readonly sentAt: number
-  readonly bytes: number
-  /** Its bytes, and those that were in flight before it. */
-  readonly queuedBytes: number
 }
 
 export class ServerStream implements LinkListener {
@@ -88,11 +77,7 @@ export class ServerStream implements LinkListener {
   private sent = 0
   /** The messages with entries that are not acked yet, oldest first. */
   private inFlight: InFlightMessage[] = []
-  /** The throughput up to the link's latest ack. */
-  private bytesPerMs = 0
-  /** The shortest time from a message to its ack on this link. */
-  private latencyMsMin: number | undefined
-  private ackedAt = -Infinity
+  private readonly window = new StoreWindow()
   private cancelTimeout: CancelTimer | undefined
   /** It waits for a retry, or has stopped. */
   private isPaused = false
@@ -114,13 +99,15 @@ export class ServerStream implements LinkListener {
       if (link === undefined) return
       const at = Math.max(this.sent, source.base)
       const { knownTail } = source
-      const entries = source.take(at, this.messageBytesMax)
+      const bytesMax = this.messageBytesMax
+      const entries = source.take(at, bytesMax)
       this.sent = at + entries.length
       this.sentKnownTail = knownTail
       if (entries.length > 0) {
         const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0)
-        const queuedBytes = this.inFlightBytes + bytes
-        this.inFlight.push({ end: this.sent, sentAt: this.ports.clock.now(), bytes, queuedBytes })
+        const queuedBytes = this.inFlight.reduce((sum, message) => sum + message.bytes, bytes)
+        const sentAt = this.ports.clock.now()
+        this.inFlight.push({ end: this.sent, sentAt, bytes, queuedBytes, bytesMax })
         this.cancelTimeout ??= this.startTimeout(this.timeoutMs())
       }
       link.store({ at, knownTail, entries })
@@ -137,10 +124,7 @@ export class ServerStream implements LinkListener {
     this.acked = Math.max(this.acked, Math.min(tail, this.sent))
     for (let first = inFlight[0]; first !== undefined && first.end <= tail; first = inFlight[0]) {
       this.ports.timeouts.observe(this.server.node, first.sentAt)
-      this.ackedAt = this.ports.clock.now()
-      const latencyMs = Math.max(1, this.ackedAt - first.sentAt)
-      this.latencyMsMin = Math.min(latencyMs, this.latencyMsMin ?? latencyMs)
-      this.bytesPerMs = first.queuedBytes / latencyMs
+      this.window.onAck(first, this.ports.clock.now())
       inFlight.shift()
     }
     this.full = false
@@ -152,6 +136,7 @@ export class ServerStream implements LinkListener {
     const { code } = error as { code?: unknown }
     this.pause()
     this.full = code === 'full'
+    if (code === 'TIMEOUT') this.window.onTimeout()
     if (code === 'sealed') this.source.onSealed()
     else if (code === 'foreign') this.stop()
     else void this.retry(code === nativeErrors.unknownLoglet)
@@ -173,17 +158,9 @@ export class ServerStream implements LinkListener {
   }
 
   private get messageBytesMax(): number {
-    const { bytesPerMs, latencyMsMin = 0 } = this
-    const { min, usual, max } = messageBytes
-    // The window must cover two round trips, or else it would limit the throughput that determines its size.
-    const longestMs = Math.max(messageMs.max, (2 * latencyMsMin) / messagesInFlightMax)
-    const bytes = Math.max(min, bytesPerMs * messageMs.min, Math.min(usual, bytesPerMs * longestMs))
+    const { usual, max } = messageBytes
     // A request has a limit on its elements too.
-    return Math.min(bytes, this.isRequestLink ? usual : max)
-  }
-
-  private get inFlightBytes(): number {
-    return this.inFlight.reduce((sum, message) => sum + message.bytes, 0)
+    return Math.min(this.window.messageBytesMax, this.isRequestLink ? usual : max)
   }
 
   /** Undefined after a failure. */
@@ -212,8 +189,6 @@ export class ServerStream implements LinkListener {
     this.link?.close()
     this.link = undefined
     this.inFlight = []
-    this.bytesPerMs = 0
-    this.latencyMsMin = undefined
     this.sent = this.acked
     this.sentKnownTail = 0
   }
@@ -226,7 +201,8 @@ export class ServerStream implements LinkListener {
   }
 
   private timeoutMs(): number {
-    const transferMs = Math.floor(this.inFlightBytes / bytesPerMsMin)
+    const bytes = this.inFlight[0]?.bytes ?? 0
+    const transferMs = Math.min(transfer.maxMs, Math.floor(bytes / transfer.bytesPerMs))
     return this.ports.timeouts.forNode(this.server.node, storeTimeoutMs) + transferMs
   }
 
@@ -237,7 +213,7 @@ export class ServerStream implements LinkListener {
       this.cancelTimeout = undefined
       const [oldest] = this.inFlight
       if (oldest === undefined) return
-      const leftMs = Math.max(oldest.sentAt, this.ackedAt) + this.timeoutMs() - clock.now()
+      const leftMs = Math.max(oldest.sentAt, this.window.ackedAt) + this.timeoutMs() - clock.now()
       if (leftMs >= 1) this.cancelTimeout = this.startTimeout(leftMs)
       else this.onFailure(new NetError('TIMEOUT', `${this.server.node} has not acked entries`))
     }

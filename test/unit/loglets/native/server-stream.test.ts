@@ -20,20 +20,28 @@ afterEach(() => void vi.useRealTimers())
 interface Link {
   readonly bytesPerMs: number
   readonly roundTripMs?: number
+  /** The duration of a group commit that starts at this time since the first append. */
+  readonly syncMs?: (elapsedMs: number) => number
   /** How many of the first messages get no ack. */
   readonly lost?: number
 }
 
 /** Replicates `count` entries of `bytes`, and returns the number of entries in each message. */
 async function replicate(count: number, bytes: number, link: Link): Promise<readonly number[]> {
-  const { bytesPerMs, roundTripMs = 0, lost = 0 } = link
+  const { bytesPerMs, roundTripMs = 0, lost = 0, syncMs = () => 0 } = link
+  const startedAt = performance.now()
+  let sync = { from: -Infinity, to: 0 }
   const sizes: number[] = []
   let idleAt = 0
   const transmit = ({ at, entries }: StoreMessage, listener: LinkListener): void => {
     if (entries.length === 0 || sizes.push(entries.length) <= lost) return
     const now = performance.now()
     idleAt = Math.max(idleAt, now) + (entries.length * bytes) / bytesPerMs
-    setTimeout(() => listener.onStored(at + entries.length), Math.ceil(idleAt - now) + roundTripMs)
+    if (idleAt > sync.from) {
+      const from = Math.max(idleAt, sync.to)
+      sync = { from, to: from + syncMs(from - startedAt) }
+    }
+    setTimeout(() => listener.onStored(at + entries.length), Math.ceil(sync.to - now) + roundTripMs)
   }
   const localServer: LocalServer = {
     sentEntries: undefined,
@@ -62,8 +70,6 @@ async function replicate(count: number, bytes: number, link: Link): Promise<read
 }
 
 it.each([
-  { megabytesPerSecond: 0.1, entries: 1 },
-  { megabytesPerSecond: 2, entries: 2 },
   { megabytesPerSecond: 10, entries: 10 },
   { megabytesPerSecond: 45, entries: 23 },
   { megabytesPerSecond: 500, entries: 41 },
@@ -75,9 +81,26 @@ it.each([
   },
 )
 
-it('does not mistake a long round trip for a low bandwidth', async () => {
-  const sizes = await replicate(3000, 10_000, { bytesPerMs: 100_000, roundTripMs: 800 })
-  expect(Math.max(...sizes)).toBe(102)
+it.each([
+  { megabytesPerSecond: 0.1, entries: 1 },
+  { megabytesPerSecond: 2, entries: 2 },
+])(
+  'shrinks to $entries entries of 100 kB at $megabytesPerSecond MB/s',
+  async ({ megabytesPerSecond, entries }) => {
+    const sizes = await replicate(300, 100_000, { bytesPerMs: megabytesPerSecond * 1000 })
+    expect(Math.max(...sizes.slice(-20))).toBe(entries)
+  },
+)
+
+it.each<[string, Partial<Link>]>([
+  ['a round trip of 300 ms', { roundTripMs: 300 }],
+  ['a round trip of 800 ms', { roundTripMs: 800 }],
+  ['syncs of 130 ms', { syncMs: () => 130 }],
+  ['syncs of 900 ms', { syncMs: () => 900 }],
+  ['syncs that become slower', { syncMs: elapsedMs => (elapsedMs < 500 ? 130 : 900) }],
+])('keeps the usual size with %s', async (_, link) => {
+  const sizes = await replicate(400, 100_000, { bytesPerMs: 100_000, ...link })
+  expect(Math.min(...sizes.slice(1, -1))).toBe(10)
 })
 
 it('has no more entries than a log server accepts', async () => {
@@ -88,6 +111,9 @@ it('sends each entry once, even if its transfer takes 20 s', async () => {
   expect(await replicate(6, 1_000_000, { bytesPerMs: 50 })).toEqual([1, 1, 1, 1, 1, 1])
 })
 
-it('repeats a message that is never acked', async () => {
-  expect(await replicate(1, 1_000_000, { bytesPerMs: 50, lost: 1 })).toEqual([1, 1])
+it('repeats a message that is never acked within 35 s', async () => {
+  const startedAt = performance.now()
+  expect(await replicate(1, 4_000_000, { bytesPerMs: 100_000, lost: 1 })).toEqual([1, 1])
+  // The time is virtual, and includes the last check of the timeout.
+  expect(performance.now() - startedAt).toBeLessThan(41_000)
 })
