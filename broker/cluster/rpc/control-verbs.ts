@@ -11,6 +11,7 @@ const controlVerbs: ReadonlySet<string> = new Set([
   'log.seal',
   'log.tail',
   'log.trim',
+  'log.inventory',
   'register.read',
   'register.prepare',
   'register.accept',

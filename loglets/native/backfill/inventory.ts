@@ -15,7 +15,8 @@ interface Revised {
 
 /** These keep a page within the limits of a frame. Ranges beyond the limit count as missing. */
 const rangesMax = 10_000
-const pageItemsMax = new Knob('inventory.pageItems', 20_000)
+/** A page is small, because it shares the control connection with heartbeats. */
+const pageItemsMax = new Knob('inventory.pageItems', 4000)
 const itemsPerStatus = 10
 /** Removed replicas that are remembered. A caller that has missed one that was forgotten starts over. */
 const removedMax = new Knob('inventory.removed', 1000)

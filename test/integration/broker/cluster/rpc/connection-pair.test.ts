@@ -4,12 +4,14 @@ import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../../../bench/free-port.ts'
 import type { PeerNet, PeerStatus } from '../../../../../broker/cluster/rpc/peer-net.ts'
 import { paxosVerbs } from '../../../../../loglets/metastore/paxos/acceptor.ts'
+import { repairVerbs } from '../../../../../loglets/native/backfill/repair-messages.ts'
 import { verbs } from '../../../../../loglets/native/messages.ts'
 import type { Message } from '../../../../../loglets/ports/net.ts'
 import { until } from '../../../../support/until.ts'
 import { type NodeOverrides, openNode, SilentProxy, urlOf } from '../nodes.ts'
 
 const controlVerbs = [
+  repairVerbs.inventory,
   verbs.seal,
   verbs.tail,
   verbs.create,
