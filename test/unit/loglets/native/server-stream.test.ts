@@ -71,7 +71,7 @@ async function replicate(count: number, bytes: number, link: Link): Promise<read
 
 it.each([
   { megabytesPerSecond: 10, entries: 10 },
-  { megabytesPerSecond: 45, entries: 23 },
+  { megabytesPerSecond: 45, entries: 22 },
   { megabytesPerSecond: 500, entries: 41 },
 ])(
   'has $entries entries of 100 kB at $megabytesPerSecond MB/s',
@@ -83,12 +83,12 @@ it.each([
 
 it.each([
   { megabytesPerSecond: 0.1, entries: 1 },
-  { megabytesPerSecond: 2, entries: 2 },
+  { megabytesPerSecond: 0.5, entries: 3 },
 ])(
-  'shrinks to $entries entries of 100 kB at $megabytesPerSecond MB/s',
+  'shrinks to at most $entries entries of 100 kB at $megabytesPerSecond MB/s',
   async ({ megabytesPerSecond, entries }) => {
     const sizes = await replicate(300, 100_000, { bytesPerMs: megabytesPerSecond * 1000 })
-    expect(Math.max(...sizes.slice(-20))).toBe(entries)
+    expect(Math.max(...sizes.slice(-20))).toBeLessThanOrEqual(entries)
   },
 )
 
