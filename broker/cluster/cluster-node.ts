@@ -66,6 +66,8 @@ export interface ClusterNodeOptions extends MembershipOptions {
   readonly version: string
   /** Called when a sequencer on this node has replicated an entry to a quorum, with the time it took, ms. */
   readonly onReplicated?: (ms: number) => void
+  /** Whether the data directory is a copy, or the operator has said that it was rolled back. */
+  readonly isRestored?: boolean
 }
 
 /** Directory of the state checkpoints, relative to the data directory. */
@@ -218,6 +220,7 @@ export class ClusterNode {
       random,
       sequencers: this.sequencers,
       members: () => membership.placeable(),
+      isUp: name => members().some(member => member.node === name),
       absentServers: () => this.absentServers(),
       serversTotal: label =>
         this.roster
@@ -307,13 +310,16 @@ export class ClusterNode {
     return this.roster.members()
   }
 
-  /** The log servers that are down, except those that are draining or have not joined. */
+  /** The log servers that are down and can be backfilled later, except those that are draining or have not joined. */
   private absentServers(): readonly Candidate[] {
     const { membership, metaStore, roster } = this
     const up = new Set(this.members().map(({ node }) => node))
     const isAbsent = (node: NodeId): boolean =>
       !up.has(node) && !membership.isDraining(node) && !membership.peers.joining.has(node)
-    return identifyServers(roster.logServerNodes().filter(isAbsent), {
+    const absent = roster.logServerNodes().filter(isAbsent)
+    const levels = absent.map(node => roster.lastSeen(node)?.level ?? 0)
+    if (!this.replication.canRepairOnReturn(levels)) return []
+    return identifyServers(absent, {
       lastSeen: node => roster.lastSeen(node),
       segments: membership.log?.chain.segments ?? [],
       voters: metaStore.members,

@@ -28,6 +28,7 @@ export interface NodeLogServerOptions {
   readonly net: Net
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store'>
+  readonly isRestored?: boolean
   readonly dirs: ReplicaDirs
   readonly incarnation: string
   readonly sequencers: () => Sequencers
@@ -60,6 +61,7 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     disk,
     clock: ports.clock,
     store: directory.store,
+    isRestored: options.isRestored,
     root: logletsRoot,
     files: dirs.dataFiles,
     dirs,

@@ -163,6 +163,7 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     config,
     directory,
     disk,
+    isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),
     openStorage: storage => openDetachedMetaStore(storage, backends),

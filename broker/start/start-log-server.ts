@@ -79,6 +79,7 @@ export async function startLogServer({
       openStorage: storage => openDetachedMetaStore(storage, engines),
       disk: logDirs.dirs.data.disk,
       directory,
+      isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
       logDirs: logDirs.dirs,
       version: packageVersion(),
       logger,

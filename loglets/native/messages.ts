@@ -87,6 +87,8 @@ export interface ReplicaState {
   readonly trimmed: number
   /** A power failure may have destroyed entries past this replica's tail. Such a replica is sealed. */
   readonly cut: boolean
+  /** The replica is sealed, and nothing indicates that its data directory was copied or restored. */
+  readonly original?: boolean
   /**
    * Where the chain has ended the loglet, if a backfill has told this replica. It is sealed then, and its `tail` does
    * not include the backfilled entries.
@@ -107,6 +109,7 @@ export function parseState(message: Message): ReplicaState {
     knownTail: countField(message, 'knownTail'),
     trimmed: countField(message, 'trimmed'),
     cut: message.cut === true,
+    original: message.original === true,
     end: message.end === undefined ? undefined : countField(message, 'end'),
   }
 }
@@ -117,6 +120,7 @@ export function stateMessage({
   knownTail,
   trimmed,
   cut,
+  original,
   end,
 }: ReplicaState): Message {
   return {
@@ -125,6 +129,7 @@ export function stateMessage({
     knownTail,
     trimmed,
     ...(cut ? { cut } : {}),
+    ...(original ? { original } : {}),
     ...(end === undefined ? {} : { end }),
   }
 }

@@ -66,6 +66,8 @@ export interface NativeProviderOptions {
   readonly sequencers: Sequencers
   /** The nodes that are up now, including this one. */
   readonly members: () => readonly ClusterMember[]
+  /** Whether a node is up, if `members` omits some that are, such as draining ones. */
+  readonly isUp?: (node: NodeId) => boolean
   /** The log servers that are down, but are expected to return. `serversTotal` must count them. */
   readonly absentServers?: () => readonly Candidate[]
   /**
@@ -147,21 +149,20 @@ export class NativeLogletProvider implements LogletProvider {
     const problem = this.options.sealProblem?.()
     if (problem !== undefined) throw new LogletUnavailableError(problem)
     const absent = this.options.absentServers?.().filter(each => matchesLabel(each, label)) ?? []
-    // While the cluster can fail over without another server, each leaf must survive that too.
-    const spare = Math.min(1, hosts.length - needed)
+    const policy = { replicas, acksEarly: syncIntervalOf(params) !== undefined }
     if (servers === 'rotating') {
       const preferred = preferHealthy(hosts)
       const first = preferred[leaf % preferred.length] as ClusterMember
       const ordered = new Set([...rotateTo(preferred, first.node), ...hosts])
-      return placementOf(first, chooseReplicas({ live: [...ordered], absent }, replicas, spare))
+      return placementOf(first, chooseReplicas({ live: [...ordered], absent }, policy))
     }
     const groups = servers === 'disjoint' ? leaves : 1
     if (hosts.length < groups)
       throw new LogletUnavailableError(
         `${leaves} stripes on disjoint servers need ${leaves} ${logServers}, ${hosts.length} are up`,
       )
-    const group = disjointCandidates({ live: hosts, absent }, leaf % groups, groups, replicas)
-    const chosen = chooseReplicas(group, replicas, spare)
+    const group = disjointCandidates({ live: hosts, absent }, leaf % groups, groups, policy)
+    const chosen = chooseReplicas(group, policy)
     const chosenHosts = chosen.flatMap(({ node }) => hosts.find(host => host.node === node) ?? [])
     const sequencers = preferHealthy(groups > 1 ? chosenHosts : live)
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
@@ -230,6 +231,7 @@ export class NativeLogletProvider implements LogletProvider {
       random,
       readOrder: new ReadOrder(placement, net.self, this.suspected, isLocal),
       timeouts: sequencers.timeouts,
+      isUp: node => this.isUp(node),
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       localServer: sequencers.localServer,
       sequencerState: () =>
@@ -253,6 +255,11 @@ export class NativeLogletProvider implements LogletProvider {
     })
   }
 
+  private isUp(node: NodeId): boolean {
+    const { isUp, members } = this.options
+    return isUp?.(node) ?? members().some(member => member.node === node)
+  }
+
   private contextOf(id: string, params: LogletParams): LogletContext {
     const { net, clock, random } = this.options
     const placement = decodePlacement(params.placement)
@@ -268,6 +275,7 @@ export class NativeLogletProvider implements LogletProvider {
       random,
       readOrder,
       timeouts,
+      isUp: node => this.isUp(node),
       knownTail: () => 0,
       closing,
       undecided,

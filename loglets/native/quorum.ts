@@ -8,9 +8,9 @@
 import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import { LogletUnavailableError } from '../contract.ts'
 import { majority } from '../majority.ts'
-import type { Message, Net } from '../ports/net.ts'
+import type { Message, Net, NodeId } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
-import { stateMessage, verbs } from './messages.ts'
+import { isUnknownLoglet, stateMessage, verbs } from './messages.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { ReadOrder } from './read-order.ts'
 import type { Replica } from './replica.ts'
@@ -24,6 +24,8 @@ export interface LogletContext {
   readonly random: Random
   readonly readOrder: ReadOrder
   readonly timeouts: AdaptiveTimeouts
+  /** Whether the node is up in this node's membership view. */
+  readonly isUp: (node: NodeId) => boolean
   /** Lower bound on the global tail that this client knows. */
   readonly knownTail: () => number
   /** The replica in this process, if there is one and it is open. */
@@ -45,7 +47,7 @@ export interface QuorumOptions {
   readonly signal?: AbortSignal | undefined
   /** Number of responses to wait for. Default: a quorum. */
   readonly minResponses?: number
-  /** This smaller number of responses is enough once all other servers have failed. */
+  /** This smaller number of responses is enough once each other server has failed, and is down or has no replica. */
   readonly fallbackResponses?: number
   /** How long to wait for the remaining servers once enough have responded, ms. */
   readonly graceMs?: number
@@ -128,7 +130,8 @@ export async function callQuorum<T>(
   const needed = options.minResponses ?? majority(context.placement.servers.length)
   const responses: ServerResponse<T>[] = []
   const failures: string[] = []
-  const { signal = context.closing, fallbackResponses = needed } = options
+  const { signal = context.closing } = options
+  let { fallbackResponses = needed } = options
   await new Promise<void>((resolve, reject) => {
     if (signal.aborted) {
       reject(signal.reason as Error)
@@ -159,11 +162,15 @@ export async function callQuorum<T>(
           try {
             responses.push({ server, value: parse(reply) })
           } catch (error) {
+            fallbackResponses = needed
             failures.push(`${server.node}: ${(error as Error).message}`)
           }
           settled()
         },
         error => {
+          if (fallbackResponses < needed && !isUnknownLoglet(error) && context.isUp(server.node)) {
+            fallbackResponses = needed
+          }
           failures.push(`${server.node}: ${(error as Error).message}`)
           settled()
         },

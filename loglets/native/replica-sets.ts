@@ -17,30 +17,40 @@ export interface Candidates {
   readonly absent: readonly Candidate[]
 }
 
-/**
- * Chooses up to `replicas` servers. An absent one is chosen if no live one is left, or for its rack. For its rack it is
- * chosen only if the set still has a live quorum and `spare` more live servers.
- */
+export interface ReplicaPolicy {
+  readonly replicas: number
+  /** Whether the servers ack before they sync, so that a power failure can cut a replica (sealed-end.ts). */
+  readonly acksEarly: boolean
+}
+
+/** Chooses up to `replicas` servers. An absent one is chosen if no live one is left, or for its rack. */
 export function chooseReplicas(
   { live, absent }: Candidates,
-  replicas: number,
-  spare: number,
+  policy: ReplicaPolicy,
 ): readonly Candidate[] {
-  const size = Math.min(replicas, live.length + absent.length)
-  const required = chooseAcrossRacks(live, size).slice(0, majority(size) + spare)
+  const size = Math.min(policy.replicas, live.length + absent.length)
+  const required = chooseAcrossRacks(live, size).slice(0, liveTarget(size, policy))
   const others = [...live, ...absent].filter(server => !required.includes(server))
-  return [...required, ...chooseAcrossRacks(others, size, required)]
+  const added = chooseAcrossRacks(others, size, required)
+  // Without one absent server, an odd set has the same majority, and needs one intact replica fewer to find its end.
+  const omitsOne = policy.acksEarly && size % 2 === 1
+  return [...required, ...(omitsOne ? added.slice(0, -1) : added)]
+}
+
+/** How many live servers a set takes before any absent one: at least enough to survive the failure of one. */
+function liveTarget(size: number, { acksEarly }: ReplicaPolicy): number {
+  return acksEarly ? size : Math.min(size, majority(size) + 1)
 }
 
 /**
  * The candidates for leaf `index` of `count` on disjoint servers. Each gets an even share of the live servers and of
- * all servers. If that gives it no live quorum, it shares servers with other leaves instead of having fewer replicas.
+ * all servers. If that gives it too few live ones, it shares servers with other leaves.
  */
 export function disjointCandidates(
   all: Candidates,
   index: number,
   count: number,
-  replicas: number,
+  policy: ReplicaPolicy,
 ): Candidates {
   const share = (leaf: number): number =>
     Math.ceil((all.live.length + all.absent.length - leaf) / count)
@@ -51,7 +61,7 @@ export function disjointCandidates(
   }
   const own = disjointGroup(all.live, index, count)
   const others = all.live.filter(server => !own.includes(server))
-  const quorum = majority(Math.min(replicas, share(index)))
-  const live = [...own, ...chooseAcrossRacks(others, quorum, own)]
+  const target = liveTarget(Math.min(policy.replicas, share(index)), policy)
+  const live = [...own, ...chooseAcrossRacks(others, target, own)]
   return { live, absent: chooseAcrossRacks(left, share(index), live) }
 }

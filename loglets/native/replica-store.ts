@@ -43,6 +43,8 @@ export interface ReplicaStoreOptions {
   readonly files: FileLogletProvider
   /** Without it, all segment files are in `root`. */
   readonly dirs?: ReplicaDirs
+  /** The data directory is a copy or was rolled back, so its replicas may lack entries that they have acked. */
+  readonly isRestored?: boolean | undefined
 }
 
 /** What is known about a replica that has no tombstone. With neither `replica` nor `error`, it is not open yet. */
@@ -303,7 +305,7 @@ export class ReplicaStore {
     }
     if ('dir' in location) await makeDir(disk, `${root}/${id}`)
     const metadata = { placement, options, ...location }
-    await this.install(id, metadata, await openReplica(loglet, metadata))
+    await this.install(id, metadata, await openReplica(loglet, metadata, this.options))
   }
 
   private async createEmpty(id: string, metadata: ReplicaMetadata): Promise<Replica> {
@@ -312,7 +314,7 @@ export class ReplicaStore {
       paramsOf(metadata),
       metadataFileName,
     )
-    const replica = await openReplica(loglet, metadata)
+    const replica = await openReplica(loglet, metadata, this.options)
     await closeOnError(replica, replica.seal())
     return replica
   }
@@ -380,7 +382,8 @@ export class ReplicaStore {
   }
 
   private async openFiles(id: string, metadata: ReplicaMetadata): Promise<Replica> {
-    return openReplica(await this.filesOf(id, metadata).openCopy(id, paramsOf(metadata)), metadata)
+    const loglet = await this.filesOf(id, metadata).openCopy(id, paramsOf(metadata))
+    return openReplica(loglet, metadata, this.options)
   }
 
   /** Corrupt metadata is empty, like that of a lost replica. */
@@ -450,10 +453,18 @@ class KeyedQueue {
   }
 }
 
-async function openReplica(loglet: FileLoglet, metadata: ReplicaMetadata): Promise<Replica> {
+async function openReplica(
+  loglet: FileLoglet,
+  metadata: ReplicaMetadata,
+  { isRestored = false }: ReplicaStoreOptions,
+): Promise<Replica> {
   const { incarnation } = decodePlacement(metadata.placement).sequencer
   const acksEarly = syncIntervalOf(paramsOf(metadata)) !== undefined
-  const replica = await Replica.open(loglet, incarnation, { acksEarly, cut: metadata.cut === true })
+  const replica = await Replica.open(loglet, incarnation, {
+    acksEarly,
+    cut: metadata.cut === true,
+    isRestored,
+  })
   replica.end = metadata.end
   return replica
 }

@@ -46,6 +46,8 @@ export interface ReplicaOptions {
   readonly acksEarly: boolean
   /** A power failure may have destroyed entries past its tail. */
   readonly cut: boolean
+  /** See `ReplicaStoreOptions`. */
+  readonly isRestored?: boolean
 }
 
 export class Replica {
@@ -110,6 +112,7 @@ export class Replica {
       knownTail: this.known.tail,
       trimmed: this.loglet.trimPoint,
       cut: this.options.cut,
+      original: this.local.sealed && this.options.isRestored !== true,
       end: this.end,
     }
   }

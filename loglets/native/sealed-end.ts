@@ -12,6 +12,7 @@
 
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { unsyncedPositionsMax } from '../file/sync-interval.ts'
+import { majority } from '../majority.ts'
 import { isUnknownLoglet, parseState, type ReplicaState, verbs } from './messages.ts'
 import { encodePlacement, type LogServerId } from './placement.ts'
 import { callRequired, type LogletContext, type ServerResponse, sealQuorum } from './quorum.ts'
@@ -29,6 +30,7 @@ export async function sealedEnd(
 ): Promise<TailState> {
   const decided = decidedEnd(responses)
   if (decided !== undefined) return decided
+  requireOriginals(context, responses)
   if (!responses.some(({ value }) => value.cut)) return repairIntact(context, responses, signal)
   const { clock, id, placement, undecided } = context
   const needed = sealQuorum(placement.servers.length)
@@ -43,12 +45,27 @@ export async function sealedEnd(
   const silent = all.filter(response => response === 'silent').length
   undecided.since ??= clock.now()
   const isFinal = intact + silent < needed || clock.now() - undecided.since >= unreachableTimeoutMs
-  if (!isFinal || found.length < needed)
+  const foundMin = silent > 0 ? majority(placement.servers.length) : needed
+  if (!isFinal || found.length < foundMin)
     throw new LogletUnavailableError(
       `log servers of loglet ${id} lost power, and ${silent} that may have its last entries do not respond`,
     )
   const lostFrom = position(await repair(context, found, signal))
   return { tail: position(lostFrom + unsyncedPositionsMax), sealed: true, lostFrom }
+}
+
+/** A restored replica may lack entries that it has acked, so it counts only as part of a majority. */
+function requireOriginals(
+  { id, placement }: LogletContext,
+  responses: readonly ServerResponse<ReplicaState>[],
+): void {
+  const needed = majority(placement.servers.length)
+  const doubtful = responses.find(({ value }) => value.original !== true)
+  if (responses.length >= needed || doubtful === undefined) return
+  throw new LogletUnavailableError(
+    `the end of loglet ${id} needs ${needed} of its ${placement.servers.length} log servers, because ` +
+      `${doubtful.server.node} has a restored data directory or a release before 0.18.0: start the others`,
+  )
 }
 
 /** A server with a full disk may always be in the first quorum, so a failed repair is repeated with all servers. */

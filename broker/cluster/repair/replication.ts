@@ -84,6 +84,11 @@ export class Replication {
     return this.options.members().some(({ finalized = 0 }) => finalized >= operationsLevel)
   }
 
+  /** Whether `canRepair` will hold once the absent nodes, which support these feature levels, have returned. */
+  canRepairOnReturn(levels: readonly number[]): boolean {
+    return this.canRepair || (this.isTracking && levels.every(level => level >= operationsLevel))
+  }
+
   /** Whether a server cannot fetch the entries that it should, typically for lack of space. */
   get isRejected(): boolean {
     const { plans = [] } = this.last ?? {}

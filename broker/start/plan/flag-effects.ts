@@ -84,6 +84,7 @@ function explainPromote({ plan }: PlannedStart): Effect {
 
 function explainAssumeLoss(start: PlannedStart): Effect {
   const { plan, settings, directory } = start
+  if (plan.kind === 'logServer') return ['applies', 'marks the replicas of this node as restored']
   if (plan.kind === 'detachCopy' || ('promotion' in plan && plan.promotion)) {
     return ['applies', 'makes offsets jump']
   }

@@ -41,7 +41,7 @@ it('prints the plan for the directory of a running broker, and fails as the star
   await send(running, 'a')
 })
 
-it('explains that a log server recovers nothing', async () => {
+it('explains that a log server only marks its replicas as restored', async () => {
   const { root: data } = await storageBrokers()
   const node = { node: 'n1', peers: ['n1=ws://127.0.0.1:1'], clusterSecret, roles: ['logserver'] }
   expect(
@@ -49,7 +49,7 @@ it('explains that a log server recovers nothing', async () => {
   ).toMatchObject({
     plan: 'logServer',
     flags: [
-      { setting: 'assumeLoss', effect: 'none' },
+      { setting: 'assumeLoss', effect: 'applies' },
       { setting: 'join', effect: 'applies' },
     ],
   })

@@ -115,8 +115,7 @@ describe('a new loglet', () => {
             return
           }
           const size = Math.min(replicas, allowed.length)
-          const canLoseAnother = 2 * (live.length - 1) > quorumOf
-          const liveMin = Math.min(size, Math.floor(size / 2) + (canLoseAnother ? 2 : 1))
+          const liveMin = Math.min(size, live.length, Math.floor(size / 2) + 2)
           const least = Math.min(
             ...subsets(allowed, size)
               .filter(set => countLive(set) >= liveMin)
@@ -162,7 +161,7 @@ describe('a new loglet', () => {
     expect(possible).toBeGreaterThan(100)
   })
 
-  it('on disjoint servers has the same replica counts while nodes are down, and live quorums', () => {
+  it('on disjoint servers has the same replica counts while nodes are down, and a spare live server', () => {
     fc.assert(
       fc.property(clusters, fc.constantFrom(2, 3), replicaCounts, (nodes, stripes, replicas) => {
         fc.pre(2 * countLive(nodes) > nodes.length && countLive(nodes) >= stripes)
@@ -174,7 +173,12 @@ describe('a new loglet', () => {
         )
         for (const [i, { sequencer, servers }] of place(nodes, 'n1', spec).entries()) {
           expect(servers.length).toBe(usual[i]?.servers.length)
-          expect(2 * countLive(servers)).toBeGreaterThan(servers.length)
+          const liveMin = Math.min(
+            servers.length,
+            countLive(nodes),
+            Math.floor(servers.length / 2) + 2,
+          )
+          expect(countLive(servers)).toBeGreaterThanOrEqual(liveMin)
           expect(sequencer.isUp && servers.includes(sequencer)).toBe(true)
         }
       }),
@@ -192,6 +196,18 @@ describe('a new loglet', () => {
     const leaves = place(nodes, 'n2', 'native')
     expect(leaves.map(({ sequencer }) => sequencer.node)).toEqual(['n3'])
     expect(leaves.map(({ servers }) => namesOf(servers).join(' '))).toEqual(['n3 n5 n4 n2 n1'])
+  })
+
+  it.each([
+    { racks: '---', up: 2, size: 2 },
+    { racks: '-----', up: 3, size: 4 },
+    { racks: '-----', up: 4, size: 4 },
+    { racks: '-----', up: 5, size: 5 },
+    { racks: 'aaabbbccc', up: 6, size: 5 },
+  ])('with sync= has $size replicas while $up nodes of $racks are up', ({ racks, up, size }) => {
+    const nodes = inRacks(racks).map((node, i) => ({ ...node, isUp: i < up }))
+    const servers = place(nodes, 'n1', 'native,sync=100ms').flatMap(leaf => leaf.servers)
+    expect([servers.length, countLive(servers)]).toEqual([size, Math.min(up, size)])
   })
 
   it('takes the next nodes by name if none has a rack', () => {

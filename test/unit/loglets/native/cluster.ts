@@ -44,14 +44,14 @@ export class TestCluster {
     const node = this.at(i)
     node.disk.crash(() => 'none')
     this.boots++
-    node.server = serverOf(node.net, node.disk, `boot ${this.boots}`)
+    node.server = serverOf(node.net, node.disk, { boot: `boot ${this.boots}` })
   }
 
   /** Restarts the log server's process. Its sequencer keeps running, as if it were on another node. */
-  async restartServer(i: number): Promise<void> {
+  async restartServer(i: number, { isRestored = false } = {}): Promise<void> {
     const node = this.at(i)
     await node.server.close()
-    node.server = serverOf(node.net, node.disk)
+    node.server = serverOf(node.net, node.disk, { isRestored })
   }
 
   async close(): Promise<void> {
@@ -79,6 +79,7 @@ export class TestCluster {
       sequencers,
       members: () =>
         this.nodes.map(n => ({ node: n.node, incarnation: `${n.node}-inc`, store: 'disk' })),
+      isUp: other => this.net.isConnected(node, other),
       serversTotal: () => this.nodes.length,
     })
     const made: TestNode = {
@@ -96,8 +97,12 @@ export class TestCluster {
 
 let servers = 0
 
-function serverOf(net: Net, disk: SimDisk, boot = 'first boot'): LogServer {
+function serverOf(
+  net: Net,
+  disk: SimDisk,
+  { boot = 'first boot', isRestored = false } = {},
+): LogServer {
   const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot })
-  const storage = { disk, store: 'disk', root: 'loglets', files }
+  const storage = { disk, store: 'disk', root: 'loglets', files, isRestored }
   return new LogServer({ net, clock: nodeClock, incarnation: `server-${servers++}`, ...storage })
 }

@@ -1,6 +1,6 @@
 // Half of an even number of log servers can seal a loglet, but cannot commit or report an open tail.
 
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import {
   type Loglet,
   LogletSealedError,
@@ -51,6 +51,25 @@ it.each([
   await expect(second.seal()).rejects.toThrow(`${needed} are needed`)
 })
 
+it('does not seal on one half while a server of the other fails, but is up', async () => {
+  const { cluster, second } = await withEntries(2)
+  await cluster.at(0).server.close()
+  await expect(second.seal()).rejects.toThrow('2 of 2 are needed')
+  await expect(second.checkTail()).rejects.toThrow('2 of 2 are needed')
+})
+
+it('takes the tail from a restored directory only as part of a majority', async () => {
+  const { cluster, second } = await withEntries(2)
+  cluster.net.cut('n1')
+  await cluster.restartServer(1, { isRestored: true })
+  await second.seal()
+  await expect(second.checkTail()).rejects.toThrow('n2 has a restored data directory')
+  // This call cannot reuse the responses to the seal.
+  await expect(second.checkTail()).rejects.toThrow('n2 has a restored data directory')
+  cluster.net.heal('n1')
+  expect(await second.checkTail()).toEqual({ tail: 3, sealed: true })
+})
+
 it('reports no open tail from one half, because the other may be sealed', async () => {
   const { cluster, first, second } = await withEntries(2)
   cluster.net.cut('n1')
@@ -88,6 +107,10 @@ it('does not take the tail from a half that has lost power while the other may r
   const { cluster, second } = await withEntries(2, 'native,sync=60000ms')
   cluster.net.cut('n1')
   cluster.cutPower(1)
+  vi.useFakeTimers({ toFake: ['performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  await expect(second.checkTail()).rejects.toThrow('lost power')
+  vi.advanceTimersByTime(60_000)
   await expect(second.checkTail()).rejects.toThrow(LogletUnavailableError)
   cluster.net.heal('n1')
   expect(await second.checkTail()).toEqual({ tail: 3, sealed: true })

@@ -34,6 +34,10 @@ export class LocalNet {
     this.hung.add(node)
   }
 
+  isConnected(from: NodeId, to: NodeId): boolean {
+    return from === to || !(this.down.has(from) || this.down.has(to))
+  }
+
   heal(node: NodeId): void {
     this.down.delete(node)
   }
