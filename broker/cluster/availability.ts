@@ -23,11 +23,13 @@ export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 export interface AvailabilityOptions {
   readonly clock: Clock
   readonly logger: BrokerLogger
-  readonly broker: Pick<BrokerCore, 'stalledMs' | 'setWithdrawal'> &
+  readonly broker: Pick<BrokerCore, 'applied' | 'stalledMs' | 'setWithdrawal'> &
     Partial<Pick<BrokerCore, 'isBlockedByMirror'>>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
   readonly links: () => OwnLinks
+  /** Whether the open segment's sequencers are reachable, and report that they can commit. */
+  readonly isLogWorking: () => boolean
   readonly hasQuorum: () => boolean
   /** Whether the other nodes say that this one is not a member. */
   readonly isRejected: () => boolean
@@ -43,6 +45,7 @@ export interface AvailabilityOptions {
 const checkIntervalMs = 250
 /** Longer than the failover from a hung sequencer takes. */
 const stallMs = 3000
+const queuedMsMax = 20_000
 /** No failover can help without a quorum. */
 const noQuorumStallMs = 1000
 /** The evidence must last this long, since brokers notice the start and the end of an outage at different times. */
@@ -68,6 +71,8 @@ export class Availability {
   private readonly options: AvailabilityOptions
   private stall: Stall | undefined
   private isStopping = false
+  /** When the applied position last advanced. */
+  private progress = { applied: 0, at: 0 }
   private linksUsableAt: number
   private removalDeadline = Number.NEGATIVE_INFINITY
 
@@ -133,16 +138,11 @@ export class Availability {
   }
 
   private check(): void {
-    const { broker, clients, clock, hasQuorum, isInMinority, isRejected } = this.options
+    const { clients, clock, isInMinority, isRejected } = this.options
     const links = this.confirmedLinks()
     const isCutOff = links.state === 'cut-off'
     clients.shed(links.state === 'slow' ? links.latencyMs : undefined)
-    const waitedMs = broker.stalledMs
-    // On full links, an append waits in two queues: to the sequencer, and from there to the replicas.
-    const isStalled =
-      isCutOff ||
-      waitedMs >= stallMs + 2 * links.latencyMs ||
-      (waitedMs >= noQuorumStallMs && !hasQuorum())
+    const isStalled = isCutOff || this.isStalled(links)
     if (!isStalled && !isRejected()) {
       this.stall = undefined
       if (!this.isBeingRemoved) this.enter('serving')
@@ -156,6 +156,19 @@ export class Availability {
     this.enter(isReplaced ? 'withdrawn' : 'stalled')
     if (this.state === 'withdrawn') clients.evict('this broker cannot reach the log')
     if (this.state === 'withdrawn' || isInMinority()) clients.suggest()
+  }
+
+  private isStalled({ latencyMs }: OwnLinks): boolean {
+    const { broker, clock, hasQuorum, isLogWorking } = this.options
+    const { applied, stalledMs } = broker
+    if (applied !== this.progress.applied) this.progress = { applied, at: clock.now() }
+    if (stalledMs >= noQuorumStallMs && !hasQuorum()) return true
+    // On full links, an append waits in two queues: to the sequencer, and from there to the replicas.
+    const limitMs = stallMs + 2 * latencyMs
+    if (stalledMs < limitMs) return false
+    // It may also wait in the sequencer, behind the entries of other brokers. Those would serve the clients no sooner.
+    const isQueued = clock.now() - this.progress.at < limitMs && isLogWorking()
+    return !isQueued || stalledMs >= queuedMsMax
   }
 
   /** A node that starts or returns has incomplete links for a moment. */

@@ -412,6 +412,7 @@ export class ClusterNode {
       broker,
       isInMinority: () => brokers.isInMinority,
       links: () => judgeOwnLinks(roster, membership.openSegment),
+      isLogWorking: () => this.preVote.isWorking(membership.openSegment),
       isRejected: () => membership.notMemberError !== undefined,
       positions: () => this.appliedPositions(serving()),
       hasQuorum: () => canWrite(membership),

@@ -39,14 +39,22 @@ export class PreVote {
     const sequencers = [...new Set(leaves.map(({ sequencer }) => sequencer.node))]
     // About a sequencer that is unreachable, the other nodes report by themselves as soon as they lose it too.
     if (sequencers.every(node => roster.view.isLinked(node))) await roster.broadcast(sequencers)
+    if (this.isWorking(segment)) return this.isStuck ? 'replace' : 'retry'
     const states = leaves.map(({ id, sequencer }) => this.sequencerState(id, sequencer.node))
-    if (states.length > 0 && states.every(state => state === 'working'))
-      return this.isStuck ? 'replace' : 'retry'
     if (!this.isAnotherBrokerServing) return 'replace'
     if (!states.includes('failed') && !states.includes('unreachable'))
       return this.retryOnce(segment.index)
     if (isImpaired(roster.view.condition(self))) return 'isolated'
     return states.includes('failed') ? 'replace' : 'undecided'
+  }
+
+  /** False for a segment without sequencers, about which the reports say nothing. */
+  isWorking(segment: Segment | undefined): boolean {
+    const leaves = segment === undefined ? [] : nativeLeaves(segment)
+    return (
+      leaves.length > 0 &&
+      leaves.every(({ id, sequencer }) => this.sequencerState(id, sequencer.node) === 'working')
+    )
   }
 
   sequencerState(id: string, node: NodeId): SequencerState {

@@ -53,7 +53,8 @@ it.each([
 )
 
 it('serves control requests while the data connection is stalled, and replaces it later', async () => {
-  const { a, proxy, changes, call } = await setUp({ peerTimeoutMs: 400 })
+  // With equal timeouts, either node could end the connections first.
+  const { a, proxy, changes, call } = await setUp({ peerTimeoutMs: 400 }, { peerTimeoutMs: 60_000 })
   await call(verbs.store)
   proxy.stalled.add(0)
   const store = call(verbs.store)
