@@ -22,6 +22,7 @@ export interface PreVoteOptions {
 
 /** A segment that is said to work, but has failed this broker for this long, has a fault that no report shows. */
 const overruleMs = 20_000
+const turn = { afterStallMs: 1000, msPerStripe: 60, maxMs: 500 }
 /** Failures that are further apart are unrelated. */
 const failureGapMs = 60_000
 
@@ -45,7 +46,9 @@ export class PreVote {
     if (!states.includes('failed') && !states.includes('unreachable'))
       return this.retryOnce(segment.index)
     if (isImpaired(roster.view.condition(self))) return 'isolated'
-    return states.includes('failed') ? 'replace' : 'undecided'
+    if (!states.includes('failed')) return 'undecided'
+    await this.awaitTurn(leaves.length)
+    return 'replace'
   }
 
   /** False for a segment without sequencers, about which the reports say nothing. */
@@ -79,6 +82,19 @@ export class PreVote {
         node !== self && (member ? isServing(member) : !isImpaired(roster.view.condition(node)))
       )
     })
+  }
+
+  /**
+   * After a timeout, all brokers are waiting, and get their verdict at once. Each would create all stripes, which slows
+   * the one that wins. After a crash, the first broker may be idle, so none waits for it.
+   */
+  private async awaitTurn(stripes: number): Promise<void> {
+    const { clock, roster, self, stalledMs } = this.options
+    const earlier = roster
+      .members()
+      .filter(member => member.node < self && isServing(member) && !member.penalty)
+    if (earlier.length === 0 || stalledMs() < turn.afterStallMs) return
+    await clock.sleep(Math.min(turn.maxMs, earlier.length * stripes * turn.msPerStripe))
   }
 
   private get isStuck(): boolean {
