@@ -119,13 +119,12 @@ export class Availability {
     // So does the mirror, which an operator must be able to pause through a load balancer.
     if (this.options.broker.isBlockedByMirror && this.state !== 'withdrawn') return []
     const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
-    return [
-      finding(
-        'BROKER_STALLED',
-        `check this node's disks, and its connections to the other nodes and the storage: ` +
-          `its writes or reads make no progress${action}`,
-      ),
-    ]
+    const problem =
+      this.options.links().state === 'cut-off'
+        ? "repair this node's links: it has no two-way link to a sequencer"
+        : "check this node's disks, and its connections to the other nodes and the storage: " +
+          'its writes or reads make no progress'
+    return [finding('BROKER_STALLED', problem + action)]
   }
 
   private get isBeingRemoved(): boolean {

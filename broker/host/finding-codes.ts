@@ -28,7 +28,8 @@ export const findingCodes = {
   BROKER_STALLED: {
     level: 'unavailable',
     runbook:
-      "Writes, reads or apply make no progress. Check this broker's disks, and its connections to the other nodes " +
+      'Writes, reads or apply make no progress, or the broker has no two-way link to a sequencer. ' +
+      "Check this broker's disks, and its connections to the other nodes " +
       'and the storage. It recovers by itself. Meanwhile, a cluster [sends clients to other ' +
       'brokers](cluster.md#client-failover).',
   },
@@ -252,8 +253,8 @@ export const findingCodes = {
   NODE_UNREACHABLE: {
     level: 'degraded',
     runbook:
-      'A node is down, or cannot connect to this one. Start it, repair the connection, or [replace ' +
-      'it](cluster.md#add-replace-and-remove-nodes). Stop no other node until then.',
+      'A node is down, or this one cannot connect to it. Start it or repair the link, and [replace ' +
+      'it](cluster.md#add-replace-and-remove-nodes) only if it is lost. Stop no other node until then.',
   },
   LINK_BROKEN: {
     level: 'degraded',

@@ -62,7 +62,7 @@ export function linkMetrics(families: Families, sources: LinkSources): void {
   )
   families.gauge(
     'logloom_peer_latency_seconds',
-    'Round trip of requests that wait behind data',
+    'Round trip of requests that wait behind data, minus event loop delays',
     labels,
     seconds('latencyMs'),
   )

@@ -144,7 +144,12 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     })
     const header = ['NODE', 'STATE', 'CLIENT URL', 'VERSION', 'SEQUENCERS', 'REPLICAS']
     if (hasTopology) header.push('RACK', 'LABELS')
-    await writeText(formatTable(header, rows) + formatLogDirsByNode(nodes) + formatBadLinks(nodes))
+    await writeText(
+      formatTable(header, rows) +
+        formatLogDirsByNode(nodes) +
+        formatConditions(nodes) +
+        formatBadLinks(nodes),
+    )
     const behind = lagging.map(segment => [segment.index, segment.nodes.join(', ')])
     if (behind.length > 0)
       await writeText(`\n${formatTable(['SEGMENT', 'NOT IN SYNC ON'], behind)}`)
@@ -162,6 +167,14 @@ function formatState({ joining, up, draining, condition = 'down' }: ClusterNodeS
   if (joining) return 'joining'
   if (!up) return condition === 'down' ? 'down' : 'unreachable'
   return draining ? 'draining' : 'up'
+}
+
+/** The running nodes that are not healthy; empty if there are none. */
+function formatConditions(nodes: readonly ClusterNodeStatus[]): string {
+  const rows = nodes.flatMap(({ node, condition = 'healthy' }) =>
+    condition === 'healthy' || condition === 'down' ? [] : [[node, condition]],
+  )
+  return rows.length === 0 ? '' : `\n${formatTable(['NODE', 'CONDITION'], rows)}`
 }
 
 /** The slow and broken links between running nodes; empty if there are none. */

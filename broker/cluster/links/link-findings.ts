@@ -52,7 +52,7 @@ function brokenLink(
   if (problems.length === 0) return undefined
   return finding(
     'LINK_BROKEN',
-    `check the firewall, DNS and MTU of the link between ${a} and ${b}: ` +
+    `check the link between ${a} and ${b} (firewall, DNS, --peer-host and MTU): ` +
       `both nodes are running, but ${problems.join(', and ')}`,
   )
 }

@@ -21,7 +21,7 @@ export function linksCard(): LinksCard {
       textColumn('To', link => link.to),
       { title: 'State', value: link => link.state, cell: linkState },
       numberColumn('Round trip', link => link.roundTripMs, milliseconds),
-      numberColumn('Behind data', link => link.latencyMs, milliseconds),
+      numberColumn('Latency', link => link.latencyMs, milliseconds),
       numberColumn('Failures', link => link.failures ?? 0),
     ],
     'No links.',

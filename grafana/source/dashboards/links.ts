@@ -34,7 +34,7 @@ export const linksRow = collapsedRow('Links between nodes')
           unit: 's',
           expr: withState(perLink('logloom_peer_round_trip_seconds')),
         },
-        { header: 'Behind data', unit: 's', expr: withState(latency) },
+        { header: 'Latency', unit: 's', expr: withState(latency) },
         { header: 'Queued', unit: 'bytes', expr: withState(perLink('logloom_peer_queued_bytes')) },
       ],
     ).noValue('–'),

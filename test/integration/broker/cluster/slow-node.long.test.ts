@@ -33,9 +33,8 @@ function hasLeft({ currentStatus: status }: Client, { port }: RunningBroker): bo
 async function countKafkaLeaders({ port }: RunningBroker): Promise<number> {
   const admin = new Kafka({ brokers: [`127.0.0.1:${port}`], logLevel: logLevel.NOTHING }).admin()
   await admin.connect()
-  const { topics } = await admin
-    .fetchTopicMetadata({ topics: ['t'] })
-    .finally(() => admin.disconnect())
+  const { topics } = await admin.fetchTopicMetadata({ topics: ['t'] })
+  await admin.disconnect()
   return new Set(topics[0]?.partitions.map(({ leader }) => leader)).size
 }
 
