@@ -30,9 +30,14 @@ async function respond(
     await lagging.broker.fresh()
     const log = cluster.machines.nodes.find(({ id }) => id === lagging.name)?.log as VirtualLog
     const readHeads = log.readHeads.bind(log)
-    const lag = cluster.clock.sleep(400)
+    const sendMissed = async (): Promise<void> => {
+      for (const each of missed) await connection.request(...each)
+    }
+    const sent = sendMissed()
+    const lag = sent.then(() => cluster.clock.sleep(400))
+    log.peekHead = () => undefined
     log.readHeads = (...args) => lag.then(() => readHeads(...args))
-    for (const each of missed) await connection.request(...each)
+    await sent
     response = await (await client.open(lagging)).request(...request)
   }
   await simulateServices(1, {
