@@ -97,7 +97,9 @@ it('switches to the nodes with a label, fails over among them, and switches back
   // It runs the sequencer.
   await nodes.stop('n3')
   await send(at('n1'), 'failed over')
-  expect(nodesInUse()).toEqual(['n4', 'n5'])
+  // The stopped node keeps its replica.
+  expect(nodesInUse()).toEqual(labeled)
+  expect(nativePlacements(openSegment()).map(({ sequencer }) => sequencer.node)).not.toContain('n3')
   await nodes.start('n3', settingsOf('n3'))
   await untilOk()
   expect(nodesInUse()).toEqual(labeled)
