@@ -44,19 +44,43 @@ export const linksRow = collapsedRow('Links between nodes')
       [legend]: perLink('logloom_peer_link_state', 'state!="up"'),
     })
       .noValue(noValue)
-      .span(8),
+      .span(12),
   )
   .withPanel(
     graph('Link latency', 'Round trip of requests that wait behind data.', 's', {
       [legend]: latency,
     })
       .noValue(noValue)
-      .span(8),
+      .span(12),
   )
   .withPanel(
-    graph('Link traffic', 'Bytes sent to each peer.', 'Bps', { [legend]: sent })
+    graph(
+      'Link traffic',
+      'Bytes that each node sends to its peers, and receives from them.',
+      'Bps',
+      {
+        [legend]: sent,
+        '{{node}} ← {{peer}}': rate(ofCluster('logloom_peer_received_bytes_total'), by),
+      },
+    )
       .noValue(noValue)
-      .span(8),
+      .span(12),
+  )
+  .withPanel(
+    graph(
+      'Unhealthy nodes',
+      'How many brokers see the node as suspect, partitioned, slow, isolated or down.',
+      'short',
+      {
+        '{{peer}}': aggregate(
+          'sum',
+          ofCluster('logloom_peer_condition', 'condition!="healthy"'),
+          'peer',
+        ),
+      },
+    )
+      .noValue(noValue)
+      .span(12),
   )
 
 /** The table merges the columns that have the same labels. */
