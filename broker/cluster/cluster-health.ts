@@ -171,7 +171,7 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     if (view.isIsolated === true) {
       return (
         `start node ${node} (${peerUrl}) with its data directory, or repair the network of ${view.self}: ` +
-        `${node} is down or unreachable, and too few nodes are up to tell which`
+        `${node} is down or unreachable, and too few nodes are up to remove it`
       )
     }
     const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
