@@ -15,9 +15,11 @@ beforeAll(async () => {
   client = await nodes.connect('n1')
   await client.admin().createTopic('t')
   await client.admin().sealLog()
+  await client.admin().switchLog('native,replicas=1')
   await produceNumbers(client, records)
+  await client.admin().switchLog('native')
   await client.close()
-  // The records are in a segment on n1 and n2 only. Without a cache, the third node must read them from the log.
+  // The records are in a segment on n1 only. Without a cache, the third node must read them from the log.
   await nodes.start('n3', { tailCacheBytes: 0 })
   const late = await nodes.connect('n3')
   await late.admin().sealLog()
