@@ -112,3 +112,8 @@ it('closes a sealed loglet whose file was released, and then removed by another 
   const { failure } = await runSeeds('log', 710_049, { seeds: 1, limits: { 'file.openFiles': 1 } })
   expect(failure).toBeUndefined()
 })
+
+it('moves the clients of a node that has one broken link and one slow link', async () => {
+  const { failure } = await runSeeds('network', 210_128, { seeds: 1 })
+  expect(failure).toBeUndefined()
+})

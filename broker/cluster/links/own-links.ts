@@ -23,7 +23,10 @@ export function judgeOwnLinks(roster: RosterView, open: Segment | undefined): Ow
   if (view.condition(view.self) === 'slow') return { state: 'slow', latencyMs }
   const isCutOff =
     open && nativeLeaves(open).some(({ sequencer }) => !view.isLinked(sequencer.node))
-  return { state: isCutOff ? 'cut-off' : 'usable', latencyMs }
+  if (isCutOff) return { state: 'cut-off', latencyMs }
+  // A node with very little bandwidth loses some of its links, and the others are slow.
+  const isSlow = [...view.reports.keys()].some(peer => view.link(peer, view.self)?.state === 'slow')
+  return { state: isSlow ? 'slow' : 'usable', latencyMs }
 }
 
 /** Whether the node's links are slow or incomplete, and a broker with good ones can take its clients. */
