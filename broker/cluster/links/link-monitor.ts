@@ -47,6 +47,8 @@ const pingTimeoutMs = 5000
 /** A link is much slower than another if it takes this many times as long, plus the margin. */
 const slowFactor = 3
 export const slowMarginMs = 80
+/** The margin for a node whose link to a third node exceeds the full one. */
+const confirmedMarginMs = 20
 /** A request can wait for two iterations of each event loop: one to be read, and one to be written. */
 const iterationsPerNode = 2
 /** Work alone delays an event loop by less. A node whose delay is far above that and this node's is starved of CPU. */
@@ -109,13 +111,10 @@ export class LinkMonitor {
       .sort((a, b) => a.latencyMs - b.latencyMs)
     const needed = majority(servers.length) - Number(servers.includes(net.self))
     const reference = links.filter(({ node }) => servers.includes(node))[needed - 1]
-    const limitMs = slowFactor * (reference?.latencyMs ?? Number.POSITIVE_INFINITY) + slowMarginMs
+    const delayed = reference === undefined ? [] : findDelayed(links, reference, reports)
     for (const { node, hasOutgoing } of peers) {
-      const link = links.find(each => each.node === node)
-      const isDue = this.meterOf(node).onRound(
-        link !== undefined && link.latencyMs > limitMs,
-        clock.now(),
-      )
+      const link = delayed.find(each => each.node === node)
+      const isDue = this.meterOf(node).onRound(link !== undefined, clock.now())
       if (isDue && link && reference && !this.isChecking) void this.check(link, reference)
       if (hasOutgoing && reports.get(node)?.isLegacy === false) void this.ping(node)
     }
@@ -141,11 +140,10 @@ export class LinkMonitor {
     const meter = this.meterOf(node)
     const ownMs = meter.latencyMs(clock.now())
     if (ownMs === undefined || report === undefined) return undefined
-    const { latencyMs = 0 } = report.links.find(({ to }) => to === net.self) ?? {}
     return {
       node,
       meter,
-      latencyMs: Math.max(ownMs, latencyMs),
+      latencyMs: Math.max(ownMs, reportedLatencyMs(report, net.self)),
       bytesPerSecond: report.bytesPerSecond,
     }
   }
@@ -200,4 +198,29 @@ export class LinkMonitor {
       throw error
     }
   }
+}
+
+/**
+ * The links of a slow node differ. If only the slowest exceeded the limit, the view would blame both of its ends, and
+ * the node would keep its clients. So once one exceeds it, a smaller margin applies to the others.
+ */
+export function findDelayed<Link extends Pick<MeasuredLink, 'node' | 'latencyMs'>>(
+  links: readonly Link[],
+  reference: Link,
+  reports: ReadonlyMap<NodeId, LinkReport>,
+): readonly Link[] {
+  const baseMs = slowFactor * reference.latencyMs
+  const fast = links.filter(({ latencyMs }) => latencyMs <= baseMs + confirmedMarginMs)
+  return links.filter(link => {
+    if (fast.includes(link)) return false
+    const reported = fast.flatMap(({ node }) => [
+      reportedLatencyMs(reports.get(node), link.node),
+      reportedLatencyMs(reports.get(link.node), node),
+    ])
+    return Math.max(link.latencyMs, ...reported) > baseMs + slowMarginMs
+  })
+}
+
+function reportedLatencyMs(report: LinkReport | undefined, to: NodeId): number {
+  return report?.links.find(link => link.to === to)?.latencyMs ?? 0
 }
