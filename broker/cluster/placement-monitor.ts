@@ -9,7 +9,7 @@
 
 import type { Segment } from '../../loglets/chain.ts'
 import { preferHealthy } from '../../loglets/native/native-provider.ts'
-import { decodePlacement, nativePlacements } from '../../loglets/native/placement.ts'
+import { decodePlacement } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
@@ -22,6 +22,7 @@ import {
   overlappingStripes,
   type PlacementView,
   possibleLiveServers,
+  possibleServers,
   unevenRacks,
 } from './placement-rules.ts'
 import type { NodeDescription } from './roster.ts'
@@ -225,16 +226,4 @@ function tooFewReplicas(segment: Segment, possible: readonly number[]): string |
   return hasFewerReplicas(segment, possible)
     ? `segment ${segment.index} has fewer replicas than it could have`
     : undefined
-}
-
-/** The replica count of each leaf of a new loglet with the segment's spec; empty if it cannot be placed now. */
-export function possibleServers(
-  place: PlacementMonitorOptions['place'],
-  { spec }: Segment,
-): readonly number[] {
-  try {
-    return nativePlacements({ spec, placement: place(spec) ?? [] }).map(leaf => leaf.servers.length)
-  } catch {
-    return []
-  }
 }

@@ -3,7 +3,7 @@
 import type { Segment } from '../../loglets/chain.ts'
 import { LogletError } from '../../loglets/contract.ts'
 import { type ClusterMember, preferHealthy } from '../../loglets/native/native-provider.ts'
-import { type NativePlacement, nativePlacements } from '../../loglets/native/placement.ts'
+import { isNative, type NativePlacement, nativePlacements } from '../../loglets/native/placement.ts'
 import { rackExcess } from '../../loglets/native/racks.ts'
 import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
@@ -22,6 +22,14 @@ export interface PlacementView {
 
 type LiveView = Pick<PlacementView, 'place' | 'members'>
 
+/** The replica count of each leaf of a new loglet with the segment's spec; empty if it cannot be placed now. */
+export function possibleServers(
+  place: PlacementView['place'],
+  segment: Segment,
+): readonly number[] {
+  return placeAgain(place, segment).map(({ servers }) => servers.length)
+}
+
 /**
  * The number of live servers in each leaf of a new loglet. A server with a penalty counts only if the segment has it
  * already, so that a flapping node does not cause a new segment each time that it returns.
@@ -29,12 +37,12 @@ type LiveView = Pick<PlacementView, 'place' | 'members'>
 export function possibleLiveServers(view: LiveView, segment: Segment): readonly number[] {
   const avoided = penalizedOutside(view, segment)
   const counted = view.members().filter(({ node }) => !avoided.includes(node))
-  return countServers(placeAgain(view, segment), counted)
+  return countServers(placeAgain(view.place, segment), counted)
 }
 
 /** Whether a new placement would add a server that has a penalty. */
 export function addsPenalizedServer(view: LiveView, segment: Segment): boolean {
-  const next = serverNodes(placeAgain(view, segment))
+  const next = serverNodes(placeAgain(view.place, segment))
   return penalizedOutside(view, segment).some(node => next.includes(node))
 }
 
@@ -79,9 +87,9 @@ export function unlabeledNodes({ topologyOf }: PlacementView, segment: Segment):
 }
 
 /** The leaves of a new loglet with the segment's spec; empty if it cannot be placed now. */
-function placeAgain({ place }: LiveView, segment: Segment): readonly NativePlacement[] {
+function placeAgain(place: PlacementView['place'], segment: Segment): readonly NativePlacement[] {
   const { spec } = segment
-  if (nativeLeaves(segment).length === 0) return []
+  if (!isNative(spec)) return []
   try {
     return nativePlacements({ spec, placement: place(spec) ?? [] })
   } catch (error) {
@@ -98,7 +106,7 @@ export function findReplacement(
   view: LiveView,
   segment: Segment,
 ): readonly NativePlacement[] | undefined {
-  const [current, next] = [nativeLeaves(segment), placeAgain(view, segment)]
+  const [current, next] = [nativeLeaves(segment), placeAgain(view.place, segment)]
   const fewest = (leaves: readonly NativePlacement[]): number =>
     Math.min(...leaves.map(({ servers }) => servers.length))
   const fewestLive = (leaves: readonly NativePlacement[]): number =>

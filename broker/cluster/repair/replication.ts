@@ -16,8 +16,8 @@ import {
   isPlacementLeader,
   monitorPlacement,
   type PlacementMonitorOptions,
-  possibleServers,
 } from '../placement-monitor.ts'
+import { possibleServers } from '../placement-rules.ts'
 import {
   hasFewerReplicas,
   type MembershipView,
