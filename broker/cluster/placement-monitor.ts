@@ -17,7 +17,8 @@ import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { unhealthyNode } from './links/unhealthy-node.ts'
 import {
-  addsPenalizedServer,
+  addedPenalizedServers,
+  isIsolated,
   lostLabel,
   overlappingStripes,
   type PlacementView,
@@ -50,11 +51,15 @@ export interface PlacementMonitorOptions extends MembershipView, Omit<PlacementV
 interface PlacementProblem {
   readonly segment: Segment
   readonly reason: string
+  /** Set if the problem must last for more than `checksNeeded` checks. */
+  readonly checksMin?: number
 }
 
 const checkIntervalMs = 500
 /** Consecutive checks that must find the same problem before the node acts. */
 const checksNeeded = 4
+/** A server with a penalty may soon fail again, so it must stay up for a minute before replicas are spread to it. */
+const penalizedChecksNeeded = 120
 /** Delay before the next sealed segment is copied: losing one node may affect hundreds of segments. */
 const nextCopyMs = 10
 /** Backoff between attempts to relocate one segment. */
@@ -83,7 +88,9 @@ export async function monitorPlacement(
     const problem = findProblem(options, isBackingOff)
     checks = problem === undefined || problem.reason !== seen ? 1 : checks + 1
     seen = problem?.reason ?? ''
-    const isPersistent = checks >= checksNeeded || (hasCopied && problem?.segment.end !== undefined)
+    const isPersistent =
+      checks >= (problem?.checksMin ?? checksNeeded) ||
+      (hasCopied && problem?.segment.end !== undefined)
     hasCopied = false
     if (problem === undefined || !isPersistent || signal.aborted) continue
     checks = 0
@@ -133,10 +140,10 @@ function findProblem(
     changedWidth(options, last) ??
     drainingNodes(options, last) ??
     lostLabel(options, last) ??
-    poorSpread(options, last) ??
     (options.isRepaired() ? unusableReplicas(options, last) : corruptReplicas(options, last))
   if (reason !== undefined) return { segment: last, reason }
-  if (options.isRepaired()) return undefined
+  const spread = poorSpread(options, last)
+  if (spread !== undefined || options.isRepaired()) return spread
   for (const segment of segments.slice(0, -1)) {
     if (isBackingOff(segment)) continue
     const reason =
@@ -158,10 +165,16 @@ function missingServers(options: PlacementMonitorOptions, segment: Segment): str
   )
 }
 
-/** Reports replicas that could be spread better, unless that takes a server that may soon fail again. */
-function poorSpread(options: PlacementMonitorOptions, segment: Segment): string | undefined {
+/** Reports replicas that could be spread better. */
+function poorSpread(
+  options: PlacementMonitorOptions,
+  segment: Segment,
+): PlacementProblem | undefined {
   const reason = unevenRacks(options, segment) ?? overlappingStripes(options, segment)
-  return reason === undefined || addsPenalizedServer(options, segment) ? undefined : reason
+  if (reason === undefined) return undefined
+  const penalized = addedPenalizedServers(options, segment)
+  if (penalized.some(isIsolated)) return undefined
+  return { segment, reason, ...(penalized.length > 0 && { checksMin: penalizedChecksNeeded }) }
 }
 
 /** Reports a draining sequencer or log server that a new placement would avoid. */

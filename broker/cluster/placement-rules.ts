@@ -9,6 +9,7 @@ import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.t
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { serversOf } from '../../loglets/registry.ts'
 import { parseSpec } from '../../loglets/spec.ts'
+import { nodeConditions } from '../../wire/responses/links.ts'
 import { nativeLeaves } from './repair/leaves.ts'
 
 export interface PlacementView {
@@ -30,20 +31,29 @@ export function possibleServers(
   return placeAgain(place, segment).map(({ servers }) => servers.length)
 }
 
-/**
- * The number of live servers in each leaf of a new loglet. A server with a penalty counts only if the segment has it
- * already, so that a flapping node does not cause a new segment each time that it returns.
- */
+/** The number of live servers in each leaf of a new loglet. An isolated one counts only if the segment has it. */
 export function possibleLiveServers(view: LiveView, segment: Segment): readonly number[] {
-  const avoided = penalizedOutside(view, segment)
-  const counted = view.members().filter(({ node }) => !avoided.includes(node))
+  const placed = serverNodes(nativeLeaves(segment))
+  const counted = view
+    .members()
+    .filter(member => !isIsolated(member) || placed.includes(member.node))
   return countServers(placeAgain(view.place, segment), counted)
 }
 
-/** Whether a new placement would add a server that has a penalty. */
-export function addsPenalizedServer(view: LiveView, segment: Segment): boolean {
+/** The live servers that a new placement would add, and that have a higher penalty than others. */
+export function addedPenalizedServers(view: LiveView, segment: Segment): readonly ClusterMember[] {
+  const servers = view.members().filter(({ store }) => store !== undefined)
+  const healthy = preferHealthy(servers)
+  const placed = serverNodes(nativeLeaves(segment))
   const next = serverNodes(placeAgain(view.place, segment))
-  return penalizedOutside(view, segment).some(node => next.includes(node))
+  return servers.filter(
+    server =>
+      !healthy.includes(server) && next.includes(server.node) && !placed.includes(server.node),
+  )
+}
+
+export function isIsolated({ penalty = 0 }: ClusterMember): boolean {
+  return penalty >= nodeConditions.indexOf('isolated')
 }
 
 /** Reports disjoint stripes that have had to share a server, once they no longer have to. */
@@ -113,16 +123,6 @@ export function findReplacement(
     Math.min(...countServers(leaves, view.members()))
   const isWorse = fewest(next) < fewest(current) || fewestLive(next) < fewestLive(current)
   return next.length === 0 || isWorse ? undefined : next
-}
-
-/** The live nodes that have no replica of the segment, and a higher penalty than others. */
-function penalizedOutside(view: LiveView, segment: Segment): readonly NodeId[] {
-  const servers = view.members().filter(({ store }) => store !== undefined)
-  const healthy = preferHealthy(servers)
-  const placed = serverNodes(nativeLeaves(segment))
-  return servers
-    .filter(server => !healthy.includes(server) && !placed.includes(server.node))
-    .map(({ node }) => node)
 }
 
 /** How many of the `members` each leaf has. */

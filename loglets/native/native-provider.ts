@@ -151,10 +151,9 @@ export class NativeLogletProvider implements LogletProvider {
     const absent = this.options.absentServers?.().filter(each => matchesLabel(each, label)) ?? []
     const policy = { replicas, acksEarly: syncIntervalOf(params) !== undefined }
     if (servers === 'rotating') {
-      const preferred = preferHealthy(hosts)
-      const first = preferred[leaf % preferred.length] as ClusterMember
-      const ordered = new Set([...rotateTo(preferred, first.node), ...hosts])
-      return placementOf(first, chooseReplicas({ live: [...ordered], absent }, policy))
+      const ordered = rotateByPenalty(hosts, leaf)
+      const candidates = { live: ordered, absent: rotate(absent, leaf) }
+      return placementOf(ordered[0] as ClusterMember, chooseReplicas(candidates, policy))
     }
     const groups = servers === 'disjoint' ? leaves : 1
     if (hosts.length < groups)
@@ -328,7 +327,22 @@ function rotateTo<T extends ClusterMember>(members: readonly T[], first: NodeId)
     0,
     members.findIndex(member => member.node === first),
   )
-  return [...members.slice(at), ...members.slice(0, at)]
+  return rotate(members, at)
+}
+
+/** Rotates the members of each penalty separately, so that the nodes of a slow rack share its replicas too. */
+function rotateByPenalty<T extends ClusterMember>(
+  members: readonly T[],
+  steps: number,
+): readonly T[] {
+  if (members.length === 0) return []
+  const preferred = preferHealthy(members)
+  const others = members.filter(member => !preferred.includes(member))
+  return [...rotate(preferred, steps), ...rotateByPenalty(others, steps)]
+}
+
+function rotate<T>(items: readonly T[], steps: number): readonly T[] {
+  return items.map((_, i) => items[(i + steps) % items.length] as T)
 }
 
 /** The members with the lowest penalty. */

@@ -210,6 +210,15 @@ describe('a new loglet', () => {
     expect([servers.length, countLive(servers)]).toEqual([size, Math.min(up, size)])
   })
 
+  it('with a stripe per node balances the replicas in a slow rack too', () => {
+    const nodes = inRacks('aaabbbccc').map(node => ({
+      ...node,
+      penalty: Number(node.rack === 'c'),
+    }))
+    const used = place(nodes, 'n2', 'striped:auto:native').flatMap(({ servers }) => servers)
+    expect(nodes.map(node => used.filter(each => each === node).length)).toEqual(nodes.map(() => 2))
+  })
+
   it('takes the next nodes by name if none has a rack', () => {
     const nodes = inRacks('-------')
     const layout = (spec: string) =>

@@ -7,6 +7,7 @@ import type { NodeDescription } from '../../../../broker/cluster/roster.ts'
 import { type BrokerLogger, silentLogger } from '../../../../broker/host/logger.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
+import { nodeConditions } from '../../../../wire/responses/links.ts'
 
 const sealed = 100
 const old = 'n1@i1;n1@d1,n2@d2,n3@d3'
@@ -130,26 +131,30 @@ it('leaves the placement to a broker that reaches all nodes', async () => {
 })
 
 it.each([
-  ['replaces a server that is down with a healthy one', 'abc', 'abd', 'abd', '', true],
-  ['does not replace it with one that has a penalty', 'abc', 'abd', 'abd', 'd', false],
-  ['does not replace it with another that is down', 'abc', 'abd', 'ab', '', false],
-  ['completes a replica set with a server that is down', 'ab', 'abc', 'ab', '', true],
-  ['moves a replica to a healthy server in another rack', 'aAb', 'abc', 'aAbc', '', true],
-  ['does not move it to one that has a penalty', 'aAb', 'abc', 'aAbc', 'c', false],
-  ['does not move it to one that is down', 'aAb', 'abc', 'aAb', '', false],
-])('%s', async (_, placed, next, up, penalized, isReconfigured) => {
+  ['replaces a server that is down with a healthy one', 'abc', 'abd', 'abd', 'healthy', 2],
+  ['replaces it with a suspect one', 'abc', 'abd', 'abd', 'suspect', 2],
+  ['replaces it with a slow one', 'abc', 'abd', 'abd', 'slow', 2],
+  ['does not replace it with an isolated one', 'abc', 'abd', 'abd', 'isolated', undefined],
+  ['does not replace it with another that is down', 'abc', 'abd', 'ab', 'down', undefined],
+  ['completes a replica set with a server that is down', 'ab', 'abd', 'ab', 'down', 2],
+  ['moves a replica to a healthy server in another rack', 'aAb', 'abd', 'aAbd', 'healthy', 2],
+  ['waits before it moves it to a suspect one', 'aAb', 'abd', 'aAbd', 'suspect', 60],
+  ['waits before it moves it to a slow one', 'aAb', 'abd', 'aAbd', 'slow', 60],
+  ['does not move it to an isolated one', 'aAb', 'abd', 'aAbd', 'isolated', undefined],
+  ['does not move it to one that is down', 'aAb', 'abd', 'aAb', 'down', undefined],
+] as const)('%s', async (_, placed, next, up, conditionOfD, seconds) => {
   // `A` is a second node in the rack of `a`.
   const nodesOf = (letters: string): readonly string[] =>
     letters.split('').map(letter => letter.replace('A', 'a2'))
   const placementOf = (letters: string): readonly string[] => rotation(nodesOf(letters)).slice(0, 1)
   const segments = [{ index: 0, id: 's0', spec: 'native', placement: placementOf(placed) }]
-  let reconfigurations = 0
-  const log = { chain: { segments }, reconfigure: async () => reconfigurations++ }
+  const reconfiguredAt: number[] = []
+  const log = { chain: { segments }, reconfigure: async () => reconfiguredAt.push(time / 1000) }
   const stop = new AbortController()
   let time = 0
   const sleep = async (ms: number): Promise<void> => {
     time += ms
-    if (time > 10_000) stop.abort()
+    if (time > 100_000) stop.abort()
   }
   const members = nodesOf(up).map(node => ({
     node,
@@ -157,7 +162,7 @@ it.each([
     version: '',
     store: 'd',
     url: 'ws://x',
-    penalty: Number(node === penalized),
+    penalty: node === 'd' ? nodeConditions.indexOf(conditionOfD) : 0,
   }))
   await monitorPlacement(
     {
@@ -174,5 +179,5 @@ it.each([
     },
     stop.signal,
   )
-  expect(reconfigurations > 0).toBe(isReconfigured)
+  expect(reconfiguredAt[0]).toBe(seconds)
 })
