@@ -34,7 +34,7 @@ export interface ClusterView {
   readonly segments: readonly Segment[]
   /** For each leaf, the number of log servers that the segment could have now; empty if it has no placement. */
   readonly possible: (segment: Segment) => readonly number[]
-  /** Like `possible`, but only the live servers that are worth a new segment. */
+  /** Like `possible`, but only the live servers. */
   readonly possibleLive: (segment: Segment) => readonly number[]
   /** The replicas that are not in sync; undefined before feature level 21. */
   readonly lagging?: readonly LaggingReplicas[] | undefined
@@ -304,13 +304,15 @@ function stateFindings({ isReplayable, members, self }: ClusterView): readonly F
 
 /** Sealed segments that were created while log servers were unreachable, or by a standalone broker. */
 function underReplicatedFindings(
-  { possible, segments }: ClusterView,
+  { possibleLive, segments }: ClusterView,
   lost: readonly UnderReplicatedSegment[],
 ): readonly Finding[] {
   const isLost = new Set(lost.map(({ index }) => index))
   const underReplicated = segments
     .slice(0, -1)
-    .filter(segment => !isLost.has(segment.index) && hasFewerReplicas(segment, possible(segment)))
+    .filter(
+      segment => !isLost.has(segment.index) && hasFewerReplicas(segment, possibleLive(segment)),
+    )
   if (underReplicated.length === 0) return []
   return [
     finding(

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../loglets/ports/net.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { type Finding, finding } from '../../host/health.ts'
-import { slowMarginMs } from './link-monitor.ts'
+import { confirmedMarginMs } from './link-monitor.ts'
 import type { LinkView } from './link-view.ts'
 
 /** The links of a node that starts or fails are incomplete for a moment. */
@@ -67,7 +67,7 @@ function slowLink(view: LinkView, a: NodeId, b: NodeId): Finding | undefined {
   const slow = [a, b].find(node => view.condition(node) === 'slow')
   const effect = slow === undefined ? '' : `, so sequencers and clients avoid ${slow}`
   // A node in another region is not a fault that the operator could repair.
-  if (bestMs >= slowMarginMs && latencyMs < 2 * bestMs) {
+  if (bestMs >= confirmedMarginMs && latencyMs < 2 * bestMs) {
     const text = `the link between ${a} and ${b} has always been slower than the others: ${latencyMs} ms`
     return finding('LINK_DISTANT', text + effect)
   }

@@ -46,9 +46,9 @@ export const pingVerb = 'cluster.ping'
 const pingTimeoutMs = 5000
 /** A link is much slower than another if it takes this many times as long, plus the margin. */
 const slowFactor = 3
-export const slowMarginMs = 80
+const slowMarginMs = 80
 /** The margin for a node whose link to a third node exceeds the full one. */
-const confirmedMarginMs = 20
+export const confirmedMarginMs = 20
 /** A request can wait for two iterations of each event loop: one to be read, and one to be written. */
 const iterationsPerNode = 2
 /** Work alone delays an event loop by less. A node whose delay is far above that and this node's is starved of CPU. */

@@ -60,7 +60,8 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
   const segments = log?.chain.segments ?? []
   // A log has few specs, but may have thousands of segments.
   const bySpec = new Map(segments.map(segment => [segment.spec, segment]))
-  const possible = new Map([...bySpec].map(([spec, s]) => [spec, possibleServers(place, s)]))
+  const view = { place, members: membership.members }
+  const live = new Map([...bySpec].map(([spec, s]) => [spec, possibleLiveServers(view, s)]))
   return clusterFindings({
     self: config.self,
     // Discovery reports the brokers that are not connected.
@@ -71,8 +72,8 @@ export function membershipFindings(sources: HealthSources): readonly Finding[] {
     isIsolated: !links.hasMajority || links.condition(config.self) === 'isolated',
     members: membership.members(),
     segments,
-    possible: ({ spec }) => possible.get(spec) ?? [],
-    possibleLive: segment => possibleLiveServers({ place, members: membership.members }, segment),
+    possible: segment => possibleServers(place, segment),
+    possibleLive: ({ spec }) => live.get(spec) ?? [],
     lagging: replication.canRepair ? replication.laggingSegments() : undefined,
     isReplayable,
     voters: metaStore.isVoted ? metaStore.members : undefined,

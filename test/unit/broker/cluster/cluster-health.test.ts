@@ -85,6 +85,12 @@ it('under-replicated sealed segments degrade it', () => {
   expect(problems).toEqual([expect.stringMatching(/1 sealed segment is being replicated/)])
 })
 
+it('reports no repair while the node that could take a replica is down', () => {
+  const segments = [segment(0, ['n1@d-n1', 'n2@d-n2'], true), ...view(all).segments]
+  const { problems } = healthOf(view(['n1', 'n2'], { segments, possible: () => [3] }))
+  expect(problems).toEqual([expect.stringContaining('n3')])
+})
+
 it('a joining node that is not up is only a notice', () => {
   const { nodes } = view(all)
   const joining = {
