@@ -97,7 +97,7 @@ class Removal {
     if (target !== undefined && !target.joining) requireLossCheck(nodes, target)
     this.wasMember ||= target !== undefined && !target.joining
     if (force) return admin.removeNode(node, { force })
-    const isRunning = target?.up || target?.links !== undefined
+    const isRunning = target?.up || (target?.condition ?? 'down') !== 'down'
     if (this.status !== undefined || isRunning || target?.draining) await this.drain(admin)
     await admin.removeNode(node).catch(async (error: LogloomError) => {
       // The others have all entries of this node, which is down, so a drain can replace it.

@@ -35,7 +35,7 @@ export interface DecommissionOptions extends Membership {
   readonly net: Net
   readonly log: VirtualLog
   readonly broker: Pick<BrokerCore, 'levels' | 'endSessions'>
-  readonly roster: Pick<Roster, 'connected' | 'logServerNodes' | 'brokerNodes'>
+  readonly roster: Pick<Roster, 'view' | 'logServerNodes' | 'brokerNodes'>
   readonly replication: Pick<Replication, 'survey' | 'progress' | 'isTracking'>
   /** False if the state cannot be rebuilt from the log alone. */
   readonly isReplayable: () => boolean
@@ -90,7 +90,7 @@ export class Decommission {
       throw new LogloomError('INVALID_REQUEST', message, { node })
     }
     await this.check(await this.refreshForRemoval(node), node, force)
-    const isUp = this.options.roster.connected(node) !== undefined
+    const isUp = this.options.roster.view.condition(node) !== 'down'
     if (isUp && !force) this.checkRemaining(node, this.options.log.chain.draining ?? [])
     const wasDraining = this.isDraining(node)
     let losses: readonly SegmentLoss[]
