@@ -66,6 +66,7 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     files: dirs.dataFiles,
     dirs,
     incarnation: options.incarnation,
+    onSeal: id => options.sequencers().find(id)?.onSealed(),
     onRemove: id => options.sequencers().release(id),
     onFirstIndex: index => options.sequencers().releaseBefore(index),
     onScrubError: (loglet, { message }) =>

@@ -30,6 +30,8 @@ export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOpti
   readonly onFull?: (isFull: boolean) => void
   /** Called once for each replica in which a read finds a corrupt entry. */
   readonly onCorrupt?: (id: string) => void
+  /** Called when a replica has been sealed. A sequencer that is idle would not notice that. */
+  readonly onSeal?: (id: string) => void
   /** Called when a loglet is removed from all its servers. */
   readonly onRemove?: (id: string) => void
 }
@@ -131,12 +133,15 @@ export class LogServer implements LocalServer {
   }
 
   private async seal(request: Message): Promise<Message> {
-    const isAbsent = await this.replicas.isAbsent(this.replicas.validatedId(request))
+    const id = this.replicas.validatedId(request)
+    const isAbsent = await this.replicas.isAbsent(id)
     // A loglet with two replicas was created on both, so a missing one is lost. Alone, it would end the loglet at 0.
     if (isAbsent && decodePlacement(stringField(request, 'placement')).servers.length !== 2) {
       await this.create({ ...request, options: {} })
     }
-    return stateMessage(await (await this.replica(request)).seal())
+    const state = await (await this.replica(request)).seal()
+    this.options.onSeal?.(id)
+    return stateMessage(state)
   }
 
   private async storeEntries(request: Message): Promise<Message> {
