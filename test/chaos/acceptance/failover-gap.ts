@@ -90,14 +90,13 @@ async function sequencerNode(cluster: ClusterOfProcesses): Promise<number> {
   return cluster.names.indexOf((await lastPlacement(cluster)).split('@')[0] as string)
 }
 
-/** Waits until the last segment is on all three log servers again. */
+/** Waits until all three log servers have the whole log again. */
 async function settled(cluster: ClusterOfProcesses): Promise<void> {
-  for (let tries = 0; tries < 100; tries++) {
-    const servers = (await lastPlacement(cluster)).split(';')[1]?.split(',') ?? []
-    if (servers.length === cluster.names.length) return
+  for (let tries = 0; tries < 300; tries++) {
+    if (await cluster.isHealthy()) return
     await sleep(100)
   }
-  throw new Error('the log was not placed on all nodes again within 10 s')
+  throw new Error('the cluster was not healthy again within 30 s')
 }
 
 function summary(values: readonly number[]): { p50: number; max: number } {
