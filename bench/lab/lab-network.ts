@@ -116,6 +116,16 @@ export class LabNetwork {
     return Number(new RegExp(`peer-${host}: *(\\d+)`).exec(counters)?.[1])
   }
 
+  /** The local port of the connection from `host` to `peer` and `port` that has sent the most. */
+  busiestLocalPort(host: string, peer: string, port: number): number {
+    const sockets = run(`ss --net ${host} -tinO dst ${this.address(peer, 'peer')}:${port}`)
+    const [busiest] = [...sockets.matchAll(/:(\d+) .* bytes_sent:(\d+)/g)]
+      .map(([, localPort, bytes]) => ({ localPort: Number(localPort), bytes: Number(bytes) }))
+      .sort((a, b) => b.bytes - a.bytes)
+    if (busiest === undefined) throw new Error(`${host} has no connection to ${peer}:${port}`)
+    return busiest.localPort
+  }
+
   private addHost(host: string): void {
     const links = subnets.map(
       subnet =>

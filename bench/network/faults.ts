@@ -69,6 +69,18 @@ const table = {
     recordBytes: 4000,
     inject: ({ network, victim }) => network.drop(bothWays(victim, 'ip length > 1400')),
   },
+  'dropped-flow': {
+    description: "the packets of one peer's data connection to it are dropped",
+    seconds: 12,
+    recordBytes: 4000,
+    inject: ({ network, victim, neighbor }) => {
+      const port = network.busiestLocalPort(neighbor, victim, peerPort)
+      network.drop([
+        { from: neighbor, to: victim, match: `tcp sport ${port}` },
+        { from: victim, to: neighbor, match: `tcp dport ${port}` },
+      ])
+    },
+  },
   lossy: {
     description: 'its peer link drops 20% of the packets',
     seconds: 20,

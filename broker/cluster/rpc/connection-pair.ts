@@ -5,6 +5,9 @@
 // show that the peer is reachable. An MTU black hole looks the same at first: the data connection stops at its first
 // large packet, while the small control messages pass. Requesting padding on the other connection distinguishes the
 // two, because the black hole then stops that connection too.
+//
+// A firewall can also drop a single flow for good. So while one connection is silent, the other measures congestion.
+// The backoff doubles, so a connection that congestion has silenced for some time resumes within that time again.
 
 import type { Peer } from './handshake.ts'
 import type { PeerConnection } from './peer-connection.ts'
@@ -16,15 +19,20 @@ export class ConnectionPair {
   onEnd: (reason: string, isTimeout: boolean) => void = () => {}
   private readonly members: PeerConnection[] = []
   private readonly peerTimeoutMs: number
+  /** After this silence, a ping is late by half its interval. */
+  private readonly overdueMs: number
   private isEnded = false
   /** Why the first connection has ended. The other has `closeGraceMs` to deliver what was sent before that. */
   private closeReason: string | undefined
   private closedAt: number | undefined
   private hasProbed = false
+  /** How long the quieter connection had been silent when the path was last congested, or not measured. */
+  private congestedMs = 0
 
   constructor(data: PeerConnection, peerTimeoutMs: number) {
     this.data = data
     this.peerTimeoutMs = peerTimeoutMs
+    this.overdueMs = (3 / 8) * peerTimeoutMs
     this.add(data)
   }
 
@@ -61,7 +69,7 @@ export class ConnectionPair {
       return
     }
     for (const connection of this.members) connection.tick(now, stalledMs)
-    this.checkSilence()
+    this.checkSilence(now)
   }
 
   /** Ends both connections, and sends the reason to the peer if possible. */
@@ -72,22 +80,42 @@ export class ConnectionPair {
     this.onEnd(reason, false)
   }
 
+  /** Times out early if each connection has missed a ping. The dialer sends none until the pair is complete. */
+  timeOutIfOverdue(reason: string): void {
+    const isOverdue = this.members.every(({ silentMs }) => silentMs >= this.overdueMs)
+    if (this.isComplete && isOverdue) this.timeOut(reason)
+  }
+
   private timeOut(reason: string): void {
     this.isEnded = true
     for (const connection of this.members) connection.abandon(reason)
     this.onEnd(reason, true)
   }
 
-  private checkSilence(): void {
+  /** How long one connection may be silent. `overdueMs` allows for TCP's first retransmission timeout. */
+  private get stallMsMax(): number {
+    const resumedMs = 2 * this.congestedMs + this.overdueMs
+    return Math.min(resumedMs, stalledConnectionTimeouts * this.peerTimeoutMs)
+  }
+
+  private measureCongestion(now: number, active: PeerConnection, quiet: PeerConnection): void {
+    const isStalled = quiet.silentMs >= this.overdueMs
+    active.congestion.tick(now, isStalled)
+    quiet.congestion.tick(now, false)
+    if (!isStalled || active.congestion.mayBeCongested(now)) this.congestedMs = quiet.silentMs
+  }
+
+  private checkSilence(now: number): void {
     const { peerTimeoutMs } = this
     const [active, quiet] = this.members
       .filter(connection => !connection.isPaused)
       .sort((a, b) => a.silentMs - b.silentMs)
     if (active === undefined) return
+    if (quiet !== undefined) this.measureCongestion(now, active, quiet)
     const quietMs = quiet?.silentMs ?? 0
     if (active.silentMs >= peerTimeoutMs) {
       this.timeOut(`silent for ${Math.round(active.silentMs)} ms (peerTimeoutMs)`)
-    } else if (quietMs >= stalledConnectionTimeouts * peerTimeoutMs) {
+    } else if (quietMs >= this.stallMsMax) {
       const channel = quiet === this.data ? 'data' : 'control'
       this.timeOut(`the ${channel} connection was silent for ${Math.round(quietMs)} ms`)
     } else if (quietMs < peerTimeoutMs / 2) {

@@ -8,6 +8,7 @@ import { joinChunks } from '../../../loglets/ports/chunk-reader.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
+import { CongestionProbe } from './congestion-probe.ts'
 import { controlProtocol, type Peer, streamProtocol } from './handshake.ts'
 import { streamHeaderBytes, streamIdOf } from './messages.ts'
 import {
@@ -15,6 +16,7 @@ import {
   corkedBytesMax,
   peerFrameBytesMax,
   peerGuardLimits,
+  peerOutputBytesMax,
   probeBytes,
 } from './peer-limits.ts'
 
@@ -24,6 +26,8 @@ const padding = new Uint8Array(probeBytes)
 
 export class PeerConnection {
   readonly peer: Peer
+  /** Requires {@link isPaired}. */
+  readonly congestion = new CongestionProbe(() => this.send(packFrame({ op: 'peer-echo' })))
   receivedBytes = 0
   /** For how long nothing had arrived at the last tick. */
   silentMs = 0
@@ -34,6 +38,7 @@ export class PeerConnection {
   onDrain: () => void = () => {}
   private readonly socket: ServerSocket
   private readonly peerTimeoutMs: number
+  private readonly now: () => number
   private corkedBytes: number | undefined
   private acceptedBytes = 0
   private takenBytes = 0
@@ -50,6 +55,7 @@ export class PeerConnection {
     this.socket = socket
     this.peer = peer
     this.peerTimeoutMs = peerTimeoutMs
+    this.now = now
     this.receivedAt = now()
     this.pingedAt = this.receivedAt
     socket.watchBytes(bytes => {
@@ -207,7 +213,10 @@ export class PeerConnection {
     if (frame.op === 'peer-probe') {
       // Buffered output fills packets too, and must stay bounded.
       if (this.outputBytes < corkedBytesMax) this.send(packFrame({ op: 'peer-probed', padding }))
-    } else if (frame.op === 'peer-probed') this.onProbeReply?.()
+    } else if (frame.op === 'peer-echo') {
+      if (this.outputBytes < peerOutputBytesMax) this.send(packFrame({ op: 'peer-echoed' }))
+    } else if (frame.op === 'peer-echoed') this.congestion.onResponse(this.now())
+    else if (frame.op === 'peer-probed') this.onProbeReply?.()
     else this.onFrame(frame, bytes)
   }
 

@@ -65,6 +65,8 @@ export class RemoteNode {
       onDown: (pair, reason, isTimeout) => {
         if (isTimeout) options.onTimeout('outgoing', reason)
         this.onDown(pair, reason)
+        // A node that receives nothing keeps sending for a while, and can reset only the connections that it accepted.
+        this.incoming?.timeOutIfOverdue(reason)
       },
       onFailure: error => {
         this.failures.add(error)

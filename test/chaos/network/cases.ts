@@ -24,6 +24,8 @@ export const cases: readonly Case[] = [
   { fault: 'firewall', system: 'native', nodes: 5, role: 'leader', segmentsMax: 2 },
   { fault: 'no-dial', system: 'striped', nodes: 3, role: 'leader', segmentsMax: 2 },
   { fault: 'mtu', system: 'native', nodes: 3, role: 'leader', segmentsMax: 2 },
+  { fault: 'dropped-flow', system: 'native', nodes: 3, role: 'leader', segmentsMax: 2 },
+  { fault: 'dropped-flow', system: 'striped', nodes: 3, role: 'leader', segmentsMax: 2 },
   { fault: 'returns', system: 'native', nodes: 3, role: 'follower', segmentsMax: 0 },
   { fault: 'silent', system: 'native', nodes: 3, role: 'leader', segmentsMax: 3, isMixed: true },
   { fault: 'returns-and-dies', system: 'native', nodes: 3, role: 'follower', segmentsMax: 0 },
@@ -39,7 +41,7 @@ export const cases: readonly Case[] = [
 ]
 
 /** After these faults, the victim may rightly have a sequencer. */
-const tolerable: readonly Trial['fault'][] = ['returns', 'lossy']
+const tolerable: readonly Trial['fault'][] = ['returns', 'dropped-flow', 'lossy']
 
 /** The expectations that the result does not meet. */
 export function findViolations(

@@ -108,7 +108,8 @@ it('docs/reference/limits.md has the values that the broker enforces', () => {
     'each step of connecting to a node, and therefore the round trip (`handshakeMsMax`)':
       peers.handshakeMsMax,
     'silence on both connections of one direction (`peerTimeoutMs`)': peers.peerTimeoutMsDefault,
-    'silence on only one of them': peers.stalledConnectionTimeouts * peers.peerTimeoutMsDefault,
+    'silence on only one of them, on a congested link':
+      peers.stalledConnectionTimeouts * peers.peerTimeoutMsDefault,
     'unauthenticated WebSockets on the peer port (`unauthenticatedMax`)': peers.unauthenticatedMax,
     'unsent bytes per peer connection (`peerOutputBytesMax`)': peers.peerOutputBytesMax,
   })

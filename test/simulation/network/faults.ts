@@ -51,6 +51,10 @@ const intermittent = {
   },
   'MTU black hole': target =>
     impair(target, pickDirection(target), { filter: 'drop large packets' }),
+  'dropped flow': ({ deployment, node, peers }) => {
+    const sockets = peers.flatMap(peer => deployment.peers.dialedSockets(node, peer))
+    return sockets.length === 0 ? () => {} : deployment.rng.pick(sockets).dropPackets()
+  },
   'no new connections': (target): EndFault => {
     const { rng } = target.deployment
     const filter = rng.pick(['drop SYN', 'reject SYN'] as const)

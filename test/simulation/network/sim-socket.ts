@@ -53,6 +53,7 @@ export class SimSocket {
   private isWaiting = false
   /** When the last full burst leaves the queues of its links. */
   private windowOpensAt = 0
+  private isDropped = false
   private isAckLost = false
   private retransmissions = 0
 
@@ -105,6 +106,15 @@ export class SimSocket {
     world.at(path.delayMs + jitterMs, () => remote.owner.process.enter(remote.onRemoteClose))
   }
 
+  /** Drops this connection's packets until the result is called, like a firewall that has lost its state. */
+  dropPackets(): () => void {
+    const set = (isDropped: boolean): void => {
+      for (const socket of [this, this.remote]) socket.isDropped = isDropped
+    }
+    set(true)
+    return () => set(false)
+  }
+
   private readonly onRemoteClose = (): void => {
     if (!this.isOpen) return
     this.isOpen = false
@@ -132,6 +142,7 @@ export class SimSocket {
   }
 
   private isFiltered({ filters }: Path, bytes: number): boolean {
+    if (this.isDropped) return true
     return filters.some(
       filter =>
         filter === 'drop all' ||

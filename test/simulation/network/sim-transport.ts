@@ -74,6 +74,13 @@ export class SimTransport implements PeerTransport {
     return () => socket.close()
   }
 
+  /** The open connections that this process has dialed to the node, oldest first. */
+  dialedSockets(to: NodeId): readonly SimSocket[] {
+    return [...this.sockets].filter(
+      ({ isOpen, isDialer, remote }) => isOpen && isDialer && remote.owner.node === to,
+    )
+  }
+
   /** A paused process runs one tick when it resumes. */
   scheduleTick(): void {
     if (this.isTickDue) return

@@ -4,6 +4,7 @@ import { tickMs } from '../../../broker/cluster/rpc/peer-limits.ts'
 import { PeerNet, type PeerNetOptions } from '../../../broker/cluster/rpc/peer-net.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { SimLinks } from '../network/sim-links.ts'
+import type { SimSocket } from '../network/sim-socket.ts'
 import { SimTransport } from '../network/sim-transport.ts'
 import type { Process, World } from '../world.ts'
 
@@ -26,6 +27,11 @@ export class SimPeers {
   /** Drops the node's packets until the result is called. */
   isolate(node: NodeId): () => void {
     return this.links.impairBoth(node, [...this.transports.keys()], { filter: 'drop all' })
+  }
+
+  /** See `SimTransport`. */
+  dialedSockets(from: NodeId, to: NodeId): readonly SimSocket[] {
+    return this.transports.get(from)?.dialedSockets(to) ?? []
   }
 
   /** Call it when the node's process has ended. */
