@@ -73,6 +73,15 @@ export class NetworkCluster {
     return { deployment: this.deployment, node, peers: this.nodes.filter(peer => peer !== node) }
   }
 
+  /** Whether one of these nodes reports a slow link to another. */
+  hasSlowLink(nodes: readonly string[]): boolean {
+    return nodes.some(node => {
+      const { links } =
+        this.deployment.machine(node).node?.context.cluster?.links.describe(node) ?? {}
+      return links?.some(({ to, state }) => state === 'slow' && nodes.includes(to))
+    })
+  }
+
   /** Runs `plan` while the clients work. Then they read all their records, with the faults that `plan` has left. */
   async run(plan: () => Promise<void>): Promise<void> {
     const { clients, deployment } = this

@@ -38,6 +38,10 @@ const plans: readonly Plan[] = [
 const pauseMsMax = { others: 3000, own: 6000 }
 /** After this time, the cluster must have moved away from a slow node. */
 const settleMs = 15_000
+/** A link stays slow for 28 heartbeats after its last delay, which take this long on seven nodes. */
+const recoveryMsMax = 20_000
+/** After that, its node's other bad links count only against itself for 6 s, and the placement takes 3 s to follow. */
+const returnMs = 10_000
 /** The messages and disk writes of a failover that follow each other. */
 const failoverDelaysMax = 25
 const measureMs = 8000
@@ -75,7 +79,15 @@ async function healthyMajority(cluster: NetworkCluster): Promise<void> {
   )
   deployment.print(`all nodes but ${faulty.join(', ')} are healthy`)
   const { segment } = cluster
-  await clock.sleep(settleMs)
+  const healedAt = clock.now()
+  await clock.sleep(settleMs - returnMs)
+  const healthy = nodes.filter(node => !faulty.includes(node))
+  await deployment.strict.until(
+    'the recovery of slow links',
+    recoveryMsMax,
+    () => !cluster.hasSlowLink(healthy),
+  )
+  await clock.sleep(returnMs)
   // If a faulty node still has good links to a majority, the cluster may prefer that majority.
   const isOnlyMajority = lasting.every(
     ({ peers }) => nodes.length - peers.length < majority(nodes.length),
@@ -85,7 +97,7 @@ async function healthyMajority(cluster: NetworkCluster): Promise<void> {
   for (const client of pinned) client.pin()
   const since = clock.now()
   await clock.sleep(measureMs)
-  for (const client of clients) cluster.checkPause(client, since, pauseMsMax.own)
+  for (const client of clients) cluster.checkPause(client, healedAt + settleMs, pauseMsMax.own)
   for (const client of clients) cluster.checkSpeed(client, since)
   for (const client of pinned) cluster.checkNoHint(client, since)
   // Each fault may cost a failover and a return.

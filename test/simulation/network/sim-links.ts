@@ -44,6 +44,8 @@ interface Rule extends Impairment {
 }
 
 export const packetBytesMax = 1448
+/** Each sender may add a packet to a full queue, until it is this much longer than its limit. */
+const overflowMsMax = 1000
 
 export class SimLinks {
   readonly world: World
@@ -100,7 +102,7 @@ export class SimLinks {
   }
 }
 
-/** The FIFO queue of a link. In place of tail drops and congestion control, each busy sender gets an equal share. */
+/** The FIFO queue of a link. In place of congestion control, each busy sender gets an equal share. */
 export class LinkQueue {
   private readonly bandwidth: Bandwidth
   /** When the last packet of each sender leaves the queue. */
@@ -118,6 +120,11 @@ export class LinkQueue {
     const freeMs = queueMs - Math.max(0, this.emptyAt - now)
     const shareMs = Math.min(freeMs, queueMs / (this.senders.size + 1))
     return Math.max(packetBytesMax, Math.floor(shareMs * bytesPerMs))
+  }
+
+  /** Without tail drops, small packets would build a backlog that outlasts the fault. */
+  isDropping(now: number): boolean {
+    return this.emptyAt - now > this.bandwidth.queueMs + overflowMsMax
   }
 
   /** @returns when the bytes have left the queue */

@@ -133,7 +133,10 @@ export class SimSocket {
       let bytes = Math.min(this.unsentBytes, path.loss > 0 ? lossyWindowBytes : Infinity)
       for (const queue of path.queues) bytes = Math.min(bytes, queue.window(now))
       const dropsAcks = remote.isFiltered(remote.path, 0)
-      const isLost = this.isFiltered(path, bytes) || (path.loss > 0 && rng.chance(path.loss))
+      const isLost =
+        this.isFiltered(path, bytes) ||
+        path.queues.some(queue => queue.isDropping(now)) ||
+        (path.loss > 0 && rng.chance(path.loss))
       if (isLost || (this.isAckLost && dropsAcks)) return this.retransmitLater()
       this.isAckLost = dropsAcks
       this.retransmissions = 0
