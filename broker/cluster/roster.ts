@@ -257,7 +257,7 @@ export class Roster implements PeerClockSource {
     const { isStopping, monitor, options, view } = this
     return {
       links: monitor.links(),
-      bytesPerSecond: monitor.bytesPerSecond,
+      ...monitor.traffic,
       ...view.describeProbations(options.clock.now()),
       sequencing: options.sequencing(),
       ...(isStopping && { isStopping }),

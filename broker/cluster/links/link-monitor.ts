@@ -15,9 +15,9 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'
 import type { PeerNetwork } from '../node-ports.ts'
-import type { PeerStatus } from '../rpc/peer-net.ts'
-import { LinkMeter, type Ping, samplesMax } from './link-meter.ts'
-import type { LinkReport } from './link-report.ts'
+import { LinkMeter, type Ping } from './link-meter.ts'
+import type { LinkReport, Traffic } from './link-report.ts'
+import { TrafficMeter } from './traffic-meter.ts'
 
 export type MonitoredNet = Pick<
   PeerNetwork,
@@ -59,17 +59,12 @@ const burstMs = 500
 const probeBytesMax = 8 << 20
 /** A larger probe follows a small one, so that a full link is spared most of it. */
 const smallProbeBytesMax = 128 << 10
-/** Traffic is remembered for longer than the pings that it has delayed. */
-const ratesMax = samplesMax + 4
 
 export class LinkMonitor {
   readonly close: () => void
   private readonly options: LinkMonitorOptions
   private readonly meters = new Map<NodeId, LinkMeter>()
-  private totals:
-    | { readonly at: number; readonly sent: number; readonly received: number }
-    | undefined
-  private rates: readonly number[] = []
+  private readonly trafficMeter = new TrafficMeter()
   private isChecking = false
 
   constructor(options: LinkMonitorOptions) {
@@ -78,9 +73,8 @@ export class LinkMonitor {
     this.close = net.handle(pingVerb, async () => ({ delayMs: Math.round(net.eventLoopDelayMs()) }))
   }
 
-  /** See `LinkReport`. */
-  get bytesPerSecond(): number {
-    return Math.round(Math.max(0, ...this.rates))
+  get traffic(): Traffic {
+    return this.trafficMeter.traffic
   }
 
   links(): readonly LinkStatus[] {
@@ -105,9 +99,9 @@ export class LinkMonitor {
     const { clock, net } = this.options
     const servers = this.options.servers()
     const peers = net.peers()
-    this.measureTraffic(peers)
+    this.trafficMeter.onRound(peers, this.options.fetchedBytes(), clock.now())
     const links = peers
-      .flatMap(({ node }) => this.measureLink(node, reports.get(node)) ?? [])
+      .flatMap(({ node }) => this.measureLink(node, reports) ?? [])
       .sort((a, b) => a.latencyMs - b.latencyMs)
     const needed = majority(servers.length) - Number(servers.includes(net.self))
     const reference = links.filter(({ node }) => servers.includes(node))[needed - 1]
@@ -124,18 +118,11 @@ export class LinkMonitor {
     return getOrInsert(this.meters, node, () => new LinkMeter())
   }
 
-  private measureTraffic(peers: readonly PeerStatus[]): void {
-    const at = this.options.clock.now()
-    const sent = peers.reduce((sum, { sentBytes }) => sum + sentBytes, this.options.fetchedBytes())
-    const received = peers.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
-    const last = this.totals
-    this.totals = { at, sent, received }
-    if (last === undefined) return
-    const bytes = Math.max(sent - last.sent, received - last.received)
-    this.rates = [...this.rates, (1000 * bytes) / Math.max(1, at - last.at)].slice(-ratesMax)
-  }
-
-  private measureLink(node: NodeId, report: LinkReport | undefined): MeasuredLink | undefined {
+  private measureLink(
+    node: NodeId,
+    reports: ReadonlyMap<NodeId, LinkReport>,
+  ): MeasuredLink | undefined {
+    const report = reports.get(node)
     const { clock, net } = this.options
     const meter = this.meterOf(node)
     const ownMs = meter.latencyMs(clock.now())
@@ -144,7 +131,7 @@ export class LinkMonitor {
       node,
       meter,
       latencyMs: Math.max(ownMs, reportedLatencyMs(report, net.self)),
-      bytesPerSecond: report.bytesPerSecond,
+      bytesPerSecond: this.trafficMeter.estimate(node, reports),
     }
   }
 

@@ -11,10 +11,15 @@ export type Suspicion = {
   readonly remainingMs: number
 }
 
-export type LinkReport = {
-  readonly links: readonly LinkStatus[]
-  /** The node's recent peak of traffic, in its busier direction. */
+export type Traffic = {
+  /** The node's recent peak, in its busier direction. */
   readonly bytesPerSecond: number
+  /** The recent mean of what it has received from each other node. */
+  readonly bytesPerSecondFrom: Readonly<Record<NodeId, number>>
+}
+
+export type LinkReport = Traffic & {
+  readonly links: readonly LinkStatus[]
   /** See probation.ts for these two. */
   readonly suspects: readonly Suspicion[]
   readonly returning: readonly NodeId[]
@@ -33,18 +38,26 @@ export function isTwoWay(state: LinkState | undefined): boolean {
 /** Reads the report in a heartbeat. Releases up to 0.4.0 send none, and are assumed to reach all `nodes`. */
 export function parseLinkReport(heartbeat: Message, nodes: readonly NodeId[]): LinkReport {
   const { network, reaches = nodes } = heartbeat
-  const { links, bytesPerSecond, suspects, returning, sequencing, isStopping } = asMap(network)
+  const { links, suspects, returning, sequencing, isStopping } = asMap(network)
   const isLegacy = network === undefined
   return {
     links: isLegacy
       ? strings(reaches).map(to => ({ to, state: 'up' }))
       : asList(links).flatMap(parseLink),
-    bytesPerSecond: typeof bytesPerSecond === 'number' ? bytesPerSecond : 0,
+    ...parseTraffic(asMap(network)),
     suspects: asList(suspects).flatMap(parseSuspicion),
     returning: strings(returning),
     sequencing: strings(sequencing),
     isStopping: isStopping === true,
     isLegacy,
+  }
+}
+
+function parseTraffic({ bytesPerSecond, bytesPerSecondFrom }: Message): Traffic {
+  const rates = Object.entries(asMap(bytesPerSecondFrom))
+  return {
+    bytesPerSecond: asNumber(bytesPerSecond),
+    bytesPerSecondFrom: Object.fromEntries(rates.map(([node, rate]) => [node, asNumber(rate)])),
   }
 }
 
@@ -70,6 +83,10 @@ function parseSuspicion(value: MessageValue): readonly Suspicion[] {
   const isValid =
     typeof node === 'string' && typeof failures === 'number' && typeof remainingMs === 'number'
   return isValid ? [{ node, failures, remainingMs }] : []
+}
+
+function asNumber(value: MessageValue | undefined): number {
+  return typeof value === 'number' ? value : 0
 }
 
 function asMap(value: MessageValue | undefined): Message {
