@@ -6,13 +6,14 @@
 //                                                    with `wait: false`, only if the state has already reached `past`;
 //                                                    with `store: true`, the state store counts if no checkpoint fits
 //   state.list   {}              → { checkpoints }   applied positions, newest last; a running broker adds its
-//                                                    `applied` and `logBytes`
+//                                                    `applied` and `logBytes`, and a starting one its `stored` position
 //   state.read   { applied, at } → { bytes, size }   a chunk of the checkpoint file or manifest
 //   state.data   { name, at }    → { bytes, size }   a chunk of a data file that a manifest names
 //
 // A fetched file is verified before it gets its final name, and again when it is used. A manifest gets its name last.
 // If the other node removes a file during the download, its newer checkpoint is fetched, which shares most files.
 
+import type { AdaptiveTimeouts } from '../../loglets/adaptive-timeouts.ts'
 import type { Message, Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -26,6 +27,7 @@ import {
   isDataFileName,
   readFile,
 } from '../state/checkpoints/files.ts'
+import { isCallError } from './repair/inventories.ts'
 
 const verbs = {
   make: 'state.make',
@@ -44,6 +46,8 @@ export interface CheckpointExchangeOptions {
   readonly net: Net
   readonly disk: Disk
   readonly dir: string
+  /** The position of the stored state when this node started. */
+  readonly storedPosition?: number | undefined
   /** The other nodes that are up. */
   readonly others: () => readonly NodeId[]
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
@@ -62,10 +66,7 @@ export class CheckpointExchange {
     this.options = options
     const { net } = options
     this.unregisters = [
-      net.handle(verbs.list, async () => ({
-        checkpoints: [...(await this.listLocal())],
-        ...this.ownProgress?.(),
-      })),
+      net.handle(verbs.list, () => this.describe()),
       net.handle(verbs.read, (_, { applied, at }) =>
         this.serve(checkpointName(Number(applied)), at),
       ),
@@ -110,6 +111,22 @@ export class CheckpointExchange {
     const { applied, logBytes } = await this.options.net.call(node, verbs.list, {}, options)
     if (typeof applied === 'number' && typeof logBytes === 'number') return { applied, logBytes }
     throw new Error(`node ${node} has no running broker`)
+  }
+
+  /** The position that the state of each node has reached, even if its broker is still starting. Omits silent nodes. */
+  async positions(timeouts: AdaptiveTimeouts): Promise<ReadonlyMap<NodeId, number>> {
+    const { net, others } = this.options
+    const found = new Map([[net.self, reachedPosition(await this.describe())]])
+    const options = { timeoutMs: progressTimeoutMs }
+    const ask = async (node: NodeId): Promise<void> => {
+      try {
+        found.set(node, reachedPosition(await timeouts.call(net, node, verbs.list, {}, options)))
+      } catch (error) {
+        if (!isCallError(error)) throw error
+      }
+    }
+    await Promise.all(others().map(ask))
+    return found
   }
 
   /** Has a node whose state has reached `past` write a checkpoint. Returns its position, if there is such a node. */
@@ -188,6 +205,13 @@ export class CheckpointExchange {
     return undefined
   }
 
+  private async describe(): Promise<Message> {
+    return {
+      checkpoints: [...(await this.listLocal())],
+      ...(this.ownProgress?.() ?? { stored: this.options.storedPosition ?? 0 }),
+    }
+  }
+
   private listLocal(): Promise<readonly number[]> {
     return checkpointsIn(this.options.disk, this.options.dir)
   }
@@ -232,4 +256,10 @@ export class CheckpointExchange {
       size = Number(response.size)
     }
   }
+}
+
+/** Releases before 0.18.0 do not send `stored`. */
+function reachedPosition({ applied, stored = 0, checkpoints }: Message): number {
+  const newest = Array.isArray(checkpoints) ? Number(checkpoints.at(-1) ?? 0) : 0
+  return Number(applied ?? Math.max(Number(stored), newest))
 }

@@ -24,6 +24,7 @@ import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
 import { disasterRecoveryLevel, featureLevel } from '../state/feature-level.ts'
 import { identifyServers } from './absent-servers.ts'
+import { findApplier } from './applied-entries.ts'
 import { Availability } from './availability.ts'
 import { awaitLog } from './await-log.ts'
 import { BrokerDirectory } from './broker-directory.ts'
@@ -52,6 +53,7 @@ import { type MembershipOptions, NodeMembership } from './node/node-membership.t
 import { isServing } from './node-description.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs } from './node-replicas.ts'
+import { findLastSegmentId } from './repair/excluded-entries.ts'
 import { Replication } from './repair/replication.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
@@ -68,6 +70,10 @@ export interface ClusterNodeOptions extends MembershipOptions {
   readonly onReplicated?: (ms: number) => void
   /** Whether the data directory is a copy, or the operator has said that it was rolled back. */
   readonly isRestored?: boolean
+  /** The setting of this name. */
+  readonly acceptLoss?: string
+  /** The position of the stored state at this start. */
+  readonly storedPosition?: number
 }
 
 /** Directory of the state checkpoints, relative to the data directory. */
@@ -116,6 +122,7 @@ export class ClusterNode {
     checkDirectory: () => void,
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
+    storedSegmentId: string | undefined,
   ) {
     // Each call in flight to a log server listens to it.
     setMaxListeners(0, this.stopping.signal)
@@ -162,6 +169,7 @@ export class ClusterNode {
       clock,
       logger,
       signal: this.stopping.signal,
+      stored: { segmentId: storedSegmentId, applied: options.storedPosition ?? 0 },
       logServers: () =>
         this.roster
           .logServerNodes()
@@ -228,6 +236,13 @@ export class ClusterNode {
           .filter(node => !membership.isDraining(node) && matchesLabel(topologyOf(node), label))
           .length,
       labelLevel: disasterRecoveryLevel,
+      acceptLoss: options.acceptLoss,
+      findApplier: (id, position) => {
+        const positions = (): Promise<ReadonlyMap<NodeId, number>> =>
+          this.checkpoints.positions(this.sequencers.timeouts)
+        const { openSegment } = membership
+        return findApplier({ openSegment, metaStore, positions }, id, position)
+      },
       sealProblem: () => sealProblem(membership),
       sequencerState: (id, node) =>
         segmentIdOf(id) === membership.openSegment?.id
@@ -239,6 +254,7 @@ export class ClusterNode {
       net,
       disk,
       dir: checkpointsDir,
+      storedPosition: options.storedPosition,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       logger,
@@ -255,7 +271,8 @@ export class ClusterNode {
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
     const stored = config.peerSource === 'registry' ? undefined : await loadPeers(disk)
     const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
-    const { birth: storedBirth } = await options.metaStoreKind.stored(disk)
+    const { birth: storedBirth, value } = await options.metaStoreKind.stored(disk)
+    const segmentId = findLastSegmentId(value)
     const certificate = openPeerCertificate(config, logger)
     let node: ClusterNode | undefined
     let foreign: LogloomError | undefined
@@ -292,7 +309,16 @@ export class ClusterNode {
     const checkDirectory = (): void => {
       if (foreign !== undefined) throw foreign
     }
-    node = new ClusterNode(options, net, list, incarnation, checkDirectory, certificate, dirs)
+    node = new ClusterNode(
+      options,
+      net,
+      list,
+      incarnation,
+      checkDirectory,
+      certificate,
+      dirs,
+      segmentId,
+    )
     return node
   }
 

@@ -126,10 +126,7 @@ const storage = {
     'directories for `file` loglets and replicas, one per disk; by default the data directory',
   ),
   lostLogDirs: list('ids of log directories that are lost for good, with the records in them'),
-  acceptLoss: text(
-    '',
-    'id of a loss on S3 or etcd to accept, from the `LOG_LOST` error of a start',
-  ),
+  acceptLoss: text('', 'id of a loss to accept, from the error that prevents a start'),
   assumeLoss: flag(
     false,
     'the restored copy or the promoted mirror lacks acknowledged writes, so make offsets jump',

@@ -104,7 +104,15 @@ export const findingCodes = {
     level: 'degraded',
     runbook:
       'A segment of the log is gone, and consumers see a gap. Restore a [backup](operations.md#backup-and-restore), ' +
-      'or accept the gap. The finding ends when the log is trimmed past the segment.',
+      'or accept the gap. The finding ends when the log is trimmed past the segment. If it reports a rollback, ' +
+      '[offsets were reused](cluster.md#a-restored-replica-cannot-end-the-segment).',
+  },
+  SEGMENT_TRUNCATED: {
+    level: 'note',
+    runbook:
+      'Half of the replicas of a segment have ended it, and the others have later entries. Those were never ' +
+      'acknowledged, unless a [disk was rolled back](cluster.md#a-restored-replica-cannot-end-the-segment). The ' +
+      'finding ends when the segment is trimmed or moved.',
   },
   LOG_CORRUPT: {
     level: 'degraded',

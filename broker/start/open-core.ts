@@ -164,6 +164,8 @@ async function openHost(steps: CoreSteps, options: CoreOptions): Promise<Host> {
     directory,
     disk,
     isRestored: settings.assumeLoss || directory.origin.copyId !== undefined,
+    acceptLoss: settings.acceptLoss,
+    storedPosition: await statePosition(logDirs.dirs.data),
     logDirs: logDirs.dirs,
     metaStoreKind: metaStoreKindOf(config.metastore, backends),
     openStorage: storage => openDetachedMetaStore(storage, backends),
@@ -209,7 +211,10 @@ async function openCheckedLog(
   }
   const opened = await openLog(logOptions, backends)
   const log = resources.use(opened.log)
-  options.onFlagChecked?.('acceptLoss', hasAcceptedLoss ? undefined : 'no objects are missing')
+  options.onFlagChecked?.(
+    'acceptLoss',
+    hasAcceptedLoss ? undefined : 'the log does not have that loss',
+  )
   for (const spec of new Set(await log.pendingSpecs())) {
     if (log.registry.knows(spec)) continue
     const hint = 'add its module to logletModules until they are deleted'

@@ -44,6 +44,7 @@ import { type LogObserver, reportEvent } from './log-observer.ts'
 import { createClusterRegistry, createStandaloneRegistry, rejectLocalSpec } from './log-registry.ts'
 import { requireNoOrphans } from './plan/directory-rules.ts'
 import { ownershipOf } from './remote-ownership.ts'
+import { planTailLoss } from './tail-loss.ts'
 
 export interface OpenLogOptions {
   readonly settings: Settings
@@ -190,7 +191,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
         if (opened !== undefined) cluster.chainNotifier.onLogEvent(event, opened.chain)
       },
     },
-    check,
+    async () => (await check()) ?? planTailLoss(options, metastore, registry),
     logger,
     metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
     () => {

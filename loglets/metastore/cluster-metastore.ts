@@ -57,6 +57,8 @@ export interface KnownMetaStoreState {
 export interface StoredMetaStoreState {
   readonly birth: string | undefined
   readonly version: number
+  /** Absent unless the directory stores it. */
+  readonly value?: Uint8Array | undefined
 }
 
 /** A node, or its data directory, belongs to a different cluster with the same name. */

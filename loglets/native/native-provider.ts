@@ -35,6 +35,7 @@ import {
   callQuorum,
   callServer,
   type LogletContext,
+  type RestoreChecks,
   type SequencerState,
   sealQuorum,
 } from './quorum.ts'
@@ -59,7 +60,7 @@ export interface ClusterMember extends NodeTopology {
   readonly penalty?: number
 }
 
-export interface NativeProviderOptions {
+export interface NativeProviderOptions extends RestoreChecks {
   readonly net: Net
   readonly clock: Clock
   readonly random: Random
@@ -218,7 +219,7 @@ export class NativeLogletProvider implements LogletProvider {
   }
 
   private handle(id: string, params: LogletParams): Loglet {
-    const { sequencers, net, clock, random } = this.options
+    const { sequencers, net, clock, random, findApplier, acceptLoss } = this.options
     const placement = decodePlacement(params.placement)
     const isLocal = ({ node, store }: LogServerId): boolean =>
       node === net.self && sequencers.localServer?.findReplica(id, store) !== undefined
@@ -231,6 +232,8 @@ export class NativeLogletProvider implements LogletProvider {
       readOrder: new ReadOrder(placement, net.self, this.suspected, isLocal),
       timeouts: sequencers.timeouts,
       isUp: node => this.isUp(node),
+      findApplier,
+      acceptLoss,
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       localServer: sequencers.localServer,
       sequencerState: () =>

@@ -15,8 +15,16 @@ import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { ReadOrder } from './read-order.ts'
 import type { Replica } from './replica.ts'
 
+/** What decides whether half of the servers may end a loglet; see sealed-end.ts. */
+export interface RestoreChecks {
+  /** A node whose state includes that position of the open loglet `id`. @throws {LogletUnavailableError} */
+  readonly findApplier?: ((id: string, position: number) => Promise<NodeId | undefined>) | undefined
+  /** The setting of this name. The caller must record the loss that it names before it uses the log. */
+  readonly acceptLoss?: string | undefined
+}
+
 /** One client's state for one loglet, shared by the steps of the protocol. */
-export interface LogletContext {
+export interface LogletContext extends RestoreChecks {
   readonly id: string
   readonly placement: NativePlacement
   readonly net: Net

@@ -13,6 +13,7 @@
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { unsyncedPositionsMax } from '../file/sync-interval.ts'
 import { majority } from '../majority.ts'
+import { segmentIdOf } from '../registry.ts'
 import { isUnknownLoglet, parseState, type ReplicaState, verbs } from './messages.ts'
 import { encodePlacement, type LogServerId } from './placement.ts'
 import { callRequired, type LogletContext, type ServerResponse, sealQuorum } from './quorum.ts'
@@ -30,9 +31,11 @@ export async function sealedEnd(
 ): Promise<TailState> {
   const decided = decidedEnd(responses)
   if (decided !== undefined) return decided
-  requireOriginals(context, responses)
-  if (!responses.some(({ value }) => value.cut)) return repairIntact(context, responses, signal)
   const { clock, id, placement, undecided } = context
+  if (responses.length < majority(placement.servers.length)) {
+    await requireComplete(context, responses)
+  }
+  if (!responses.some(({ value }) => value.cut)) return repairIntact(context, responses, signal)
   const needed = sealQuorum(placement.servers.length)
   const all = await Promise.all(placement.servers.map(server => sealOne(context, server, signal)))
   signal?.throwIfAborted()
@@ -54,18 +57,47 @@ export async function sealedEnd(
   return { tail: position(lostFrom + unsyncedPositionsMax), sealed: true, lostFrom }
 }
 
+/** The value of `--accept-loss` that gives up the entries of a segment that its reachable replicas lack. */
+export function tailLossId(id: string): string {
+  return `loss-${segmentIdOf(id)}`
+}
+
 /** A restored replica may lack entries that it has acked, so it counts only as part of a majority. */
-function requireOriginals(
-  { id, placement }: LogletContext,
+async function requireComplete(
+  context: LogletContext,
   responses: readonly ServerResponse<ReplicaState>[],
-): void {
-  const needed = majority(placement.servers.length)
-  const doubtful = responses.find(({ value }) => value.original !== true)
-  if (responses.length >= needed || doubtful === undefined) return
+): Promise<void> {
+  const { id, placement, acceptLoss } = context
+  if (acceptLoss === tailLossId(id)) return
+  const reason = await findRestoreEvidence(context, responses)
+  if (reason === undefined) return
+  const { length } = placement.servers
   throw new LogletUnavailableError(
-    `the end of loglet ${id} needs ${needed} of its ${placement.servers.length} log servers, because ` +
-      `${doubtful.server.node} has a restored data directory or a release before 0.18.0: start the others`,
+    `the end of loglet ${id} needs ${majority(length)} of its ${length} log servers, because ${reason}: ` +
+      'start the others; if they are lost, give up the records that only they have by restarting the broker ' +
+      `with the newest data directory with --accept-loss ${tailLossId(id)}`,
   )
+}
+
+/** A disk that was rolled back in place looks like the original, but others may know of an entry that it lacks. */
+async function findRestoreEvidence(
+  { id, knownTail, findApplier }: LogletContext,
+  responses: readonly ServerResponse<ReplicaState>[],
+): Promise<string | undefined> {
+  const restored = responses.find(({ value }) => value.original !== true)
+  if (restored !== undefined) {
+    return `${restored.server.node} has a restored data directory or a release before 0.18.0`
+  }
+  // A power failure explains missing entries, and has its own rules.
+  if (responses.some(({ value }) => value.cut)) return undefined
+  const tail = Math.max(...responses.map(({ value }) => value.tail))
+  const nodes = responses.map(({ server }) => server.node).join(', ')
+  const missing = `is missing on ${nodes}, as after the rollback of a disk`
+  if (Math.max(knownTail(), ...responses.map(({ value }) => value.knownTail)) > tail) {
+    return `its committed position ${tail} ${missing}`
+  }
+  const applier = await findApplier?.(id, tail)
+  return applier && `${applier} has applied its position ${tail}, which ${missing}`
 }
 
 /** A server with a full disk may always be in the first quorum, so a failed repair is repeated with all servers. */

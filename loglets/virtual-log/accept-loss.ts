@@ -35,8 +35,10 @@ export interface Loss {
   readonly successors: readonly string[]
 }
 
+type Evidence = Pick<Completeness, 'chain' | 'missing' | 'stateAt' | 'successors'>
+
 /** Without `mayDiscard`, the state must come from another node. */
-export function planLoss(found: Completeness, mayDiscard: boolean): Loss {
+export function planLoss(found: Evidence, mayDiscard: boolean): Loss {
   const { chain, stateAt, successors } = found
   const rangesOf = (segment: Segment): readonly { from: number; to: number }[] => [
     ...(segment.missing ?? []),
@@ -114,7 +116,7 @@ export async function acceptLoss(
 }
 
 /** Offsets jump once for each `lostSpan` of the range, so it has one more for each jump that it may contain. */
-function discardFrom({ chain, successors }: Completeness, from: number): LsnRange {
+function discardFrom({ chain, successors }: Evidence, from: number): LsnRange {
   const holes = chain.segments.flatMap(segment => segment.holes ?? [])
   const spans =
     1 +

@@ -57,10 +57,18 @@ function findLeaves(segment: Segment): readonly Leaf[] {
       id,
       label,
       from: toPosition((segment.isTrimmed === true ? end : segment.trimmedTo) ?? start),
-      to: end === undefined ? undefined : toPosition(lostEndOf(segment)?.from ?? end),
+      to: end === undefined ? undefined : toPosition(lostTailStart(segment) ?? end),
       end: end === undefined ? undefined : toPosition(end),
       toLsn: position => start + globalOf(stripe, position, placement.length),
       toPosition,
     }
   })
+}
+
+/** The LSN from which the chain records the rest of the segment as lost, if it does. */
+function lostTailStart(segment: Segment): number | undefined {
+  const { discarded, missing, start } = segment
+  if (discarded === undefined) return lostEndOf(segment)?.from
+  const { from } = missing?.find(({ to }) => to === discarded.from) ?? discarded
+  return Math.max(start, Math.min(from, lostEndOf(segment)?.from ?? from))
 }

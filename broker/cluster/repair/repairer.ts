@@ -15,6 +15,7 @@ import { segmentIdOf, segmentIndexOf } from '../../../loglets/registry.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import type { BrokerLogger } from '../../host/logger.ts'
+import type { ExcludedEntries } from './excluded-entries.ts'
 import { isCallError, type LeafSurvey, type Reports, type ServerInventory } from './inventories.ts'
 import type { RepairCalls } from './repair-calls.ts'
 import { type Backfill, isComplete, type LeafPlan } from './repair-plan.ts'
@@ -34,6 +35,7 @@ export interface Observation {
   readonly reports: Reports
   readonly leaves: readonly LeafSurvey[]
   readonly plans: readonly LeafPlan[]
+  readonly excluded: readonly ExcludedEntries[]
 }
 
 /** How long a placement must be wrong before it is changed, since the membership view can lag. */
@@ -210,7 +212,7 @@ function urgency({ leaf }: LeafPlan): number {
 /** The ids of the server's replicas that were replaced, were copied in vain, or whose segment has left the chain. */
 function findGarbage(
   server: ServerInventory,
-  { chain, leaves, plans }: Observation,
+  { chain, leaves, plans, excluded }: Observation,
 ): readonly string[] {
   const byId = new Map(leaves.map(leaf => [leaf.id, leaf]))
   const planned = new Set(plans.map(({ leaf }) => leaf.id))
@@ -219,6 +221,8 @@ function findGarbage(
     const leaf = byId.get(id)
     if (leaf !== undefined) {
       if (leaf.end === undefined || planned.has(id)) return false
+      // It may have the only copy of acknowledged entries.
+      if (excluded.some(({ index }) => index === leaf.segment.index)) return false
       return leaf.replicas.every(
         each => each.server.node !== server.node && isComplete(each.status, leaf.required),
       )

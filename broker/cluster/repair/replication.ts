@@ -26,6 +26,11 @@ import {
   replicaCounts,
 } from '../segment-replicas.ts'
 import {
+  describeExcludedEntries,
+  findExcludedEntries,
+  type StoredProgress,
+} from './excluded-entries.ts'
+import {
   Inventories,
   isCallError,
   type LeafSurvey,
@@ -50,6 +55,7 @@ export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions
   readonly topologyOf: PlacementMonitorOptions['topologyOf']
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: () => readonly NodeId[]
+  readonly stored?: StoredProgress
   readonly signal: AbortSignal
 }
 
@@ -142,7 +148,11 @@ export class Replication {
   }
 
   findings(): readonly Finding[] {
-    return this.isTracking ? repairFindings(this.lagging(), this.progress()) : []
+    if (!this.isTracking) return []
+    const { excluded = [] } = this.last ?? {}
+    const worst = excluded.findLast(({ isCommitted }) => isCommitted) ?? excluded.at(-1)
+    const findings = repairFindings(this.lagging(), this.progress())
+    return worst === undefined ? findings : [...findings, describeExcludedEntries(worst)]
   }
 
   /** The segments with replicas that are not in sync although their servers are up. */
@@ -289,6 +299,7 @@ export class Replication {
       if (isRefreshed || !isOutdated)
         this.tracker.observe(leaves, { lastIndex: lastSegment(chain).index, reports, up, at })
       this.measureLoad(observation, at)
+      this.logExcluded(observation)
       this.last = observation
       return observation
     })
@@ -301,6 +312,15 @@ export class Replication {
       return status === 'fulfilled'
     })
     return withTimeout(this.options.clock, pollMs, this.refreshing, () => false)
+  }
+
+  /** The finding ends when the segment is trimmed or moved, which may be before an operator has seen it. */
+  private logExcluded({ excluded }: Observation): void {
+    for (const each of excluded) {
+      if (this.last?.excluded.some(({ index }) => index === each.index) === true) continue
+      const { code, text } = describeExcludedEntries(each)
+      this.options.logger[each.isCommitted ? 'error' : 'warn']({ code }, text)
+    }
   }
 
   private measureLoad({ chain, leaves }: Observation, at: number): void {
@@ -343,7 +363,9 @@ export class Replication {
       draining: chain.draining ?? [],
     }
     const leaves = this.surveyLeaves(chain.segments, reports)
-    return { chain, reports, leaves, plans: leaves.flatMap(leaf => planLeaf(leaf, input) ?? []) }
+    const plans = leaves.flatMap(leaf => planLeaf(leaf, input) ?? [])
+    const excluded = findExcludedEntries(leaves, reports, this.options.stored)
+    return { chain, reports, leaves, plans, excluded }
   }
 
   private surveyLeaves(segments: readonly Segment[], reports: Reports): readonly LeafSurvey[] {

@@ -118,7 +118,9 @@ function explainOffsetJump(start: PlannedStart): Effect {
 function explainAcceptLoss(start: PlannedStart): Effect {
   const { objects } = start
   if (objects.kind === 'accepted') return ['applies', `gives up ${describeLoss(objects.loss)}`]
-  if (objects.kind === 'complete') return none('no objects are missing')
+  // Only the running nodes know whether their replicas are complete.
+  const hasReplicas = start.config !== undefined && start.settings.storage === ''
+  if (objects.kind === 'complete' && !hasReplicas) return none('no objects are missing')
   return explainNoRecovery(start) ?? ['conditional', 'has no effect unless the log has that loss']
 }
 

@@ -73,7 +73,8 @@ export async function readAcceptorState(disk: Disk, dir: string): Promise<Stored
   try {
     if (bytes !== undefined) {
       const { decided } = JSON.parse(new TextDecoder().decode(bytes)) as StoredState
-      return { birth: decided.birth ?? undefined, version: decided.version }
+      const { birth, version, value } = fromPlain(decided)
+      return { birth, version, value }
     }
   } catch {
     // The acceptor state is corrupt; `Acceptor` reports that when it loads the file.

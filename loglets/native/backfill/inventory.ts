@@ -4,6 +4,7 @@
 import { dataDirId } from '../../file/log-dir.ts'
 import { Knob } from '../../knob.ts'
 import type { Clock } from '../../ports/ports.ts'
+import { decodePlacement } from '../placement.ts'
 import type { ReplicaStore } from '../replica-store.ts'
 import { absentStatus, type InventoryPage, type ReplicaStatus } from './repair-messages.ts'
 
@@ -17,7 +18,7 @@ interface Revised {
 const rangesMax = 10_000
 /** A page is small, because it shares the control connection with heartbeats. */
 const pageItemsMax = new Knob('inventory.pageItems', 4000)
-const itemsPerStatus = 10
+const itemsPerStatus = 12
 /** Removed replicas that are remembered. A caller that has missed one that was forgotten starts over. */
 const removedMax = new Knob('inventory.removed', 1000)
 /** Longer than the time between attempts. */
@@ -52,7 +53,7 @@ export class Inventory {
     if (this.replicas.isLost(id)) return { ...listed, condition: 'lost' }
     if (error !== undefined) return { ...listed, condition: 'failed', problem: error.message }
     if (replica === undefined || replica.files.isStale) return { ...listed, condition: 'checking' }
-    const { tail, sealed, trimmed } = replica.state
+    const { tail, knownTail, sealed, trimmed } = replica.state
     const { held, unchecked, bytes } = replica.files
     const condition = unchecked.length > 0 ? 'checking' : 'ready'
     return {
@@ -61,6 +62,8 @@ export class Inventory {
       held: held.slice(0, rangesMax),
       missed: replica.missed,
       tail,
+      knownTail,
+      servers: decodePlacement(metadata.placement).servers.length,
       sealed,
       trimmed,
       bytes,
@@ -102,7 +105,7 @@ export class Inventory {
   private inputsOf(id: string): readonly unknown[] {
     const stored = this.replicas.known.get(id)
     const replica = this.replicas.loaded(id)
-    const { tail, sealed, trimmed } = replica?.state ?? {}
+    const { tail, knownTail, sealed, trimmed } = replica?.state ?? {}
     const problem = this.problems.get(id)?.text
     return [
       stored,
@@ -110,6 +113,7 @@ export class Inventory {
       replica?.files.changes,
       replica?.missed,
       tail,
+      knownTail,
       sealed,
       trimmed,
       problem,

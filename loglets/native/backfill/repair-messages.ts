@@ -29,6 +29,10 @@ export type ReplicaStatus = {
   /** The untrimmed positions that are known to be intact. */
   readonly held: Ranges
   readonly tail: number
+  /** See `ReplicaState.knownTail`. This and `servers` are 0 before release 0.18.0. */
+  readonly knownTail: number
+  /** The size of the replica set that it was created in. */
+  readonly servers: number
   /** See `Replica.missed`. */
   readonly missed: number
   readonly sealed: boolean
@@ -104,7 +108,7 @@ export type VerifyPage = {
 
 export function absentStatus(id: string): ReplicaStatus {
   const empty = { held: [], tail: 0, missed: 0, sealed: false, trimmed: 0, bytes: 0, version: 0 }
-  return { id, condition: 'absent', ...empty, dir: '', problem: '' }
+  return { id, condition: 'absent', ...empty, knownTail: 0, servers: 0, dir: '', problem: '' }
 }
 
 /** @throws {NativeError} */
@@ -114,6 +118,8 @@ export function parseStatus(message: Message): ReplicaStatus {
     condition: conditions.find(known => known === message.condition) ?? 'failed',
     held: rangesField(message, 'held'),
     tail: countField(message, 'tail'),
+    knownTail: message.knownTail === undefined ? 0 : countField(message, 'knownTail'),
+    servers: message.servers === undefined ? 0 : countField(message, 'servers'),
     missed: countField(message, 'missed'),
     sealed: message.sealed === true,
     trimmed: countField(message, 'trimmed'),

@@ -7,6 +7,7 @@ import { ClusterNode, checkpointsDir } from '../../../broker/cluster/cluster-nod
 import { type ClusterConfig, clusterConfigOf } from '../../../broker/cluster/cluster-settings.ts'
 import { metaStoreKindOf } from '../../../broker/cluster/metastore-kind.ts'
 import type { Settings } from '../../../broker/config/settings.ts'
+import { localStatePosition } from '../../../broker/engine/checkpoints/load-state.ts'
 import {
   advanceClockState,
   type ClockState,
@@ -50,13 +51,13 @@ export interface MachineOptions {
   readonly diskBytes?: number | undefined
   readonly flags: Partial<Settings>
   /** Read at each start. */
-  readonly topology?: () => Partial<Pick<Settings, 'rack' | 'label'>>
+  readonly topology?: () => Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss'>>
   /** Whether the broker with this URL would report that it serves. */
   readonly isServing: (url: string) => boolean
 }
 
 export class SimMachine {
-  readonly disk: SimDisk
+  disk: SimDisk
   /** Set while it accepts clients. */
   node: ServiceNode | undefined
   /** The log of its latest process. */
@@ -115,6 +116,15 @@ export class SimMachine {
     if (losesSavedTime) this.savedClock = undefined
   }
 
+  /** Returns a function that rolls the disk back to this moment, once the process has stopped. */
+  snapshot({ keepsState = false } = {}): () => Promise<void> {
+    const disk = this.disk.fork()
+    return async () => {
+      this.disk = disk
+      if (!keepsState) await this.store.clear()
+    }
+  }
+
   /** Like SIGSTOP. @returns a function that resumes the process */
   pause(): () => void {
     const { process } = this
@@ -164,8 +174,11 @@ export class SimMachine {
     const raiseLevel = (level: number): void => {
       this.level = Math.max(this.level, level)
     }
+    const applied = await localStatePosition(this.store, { disk: this.disk, checkpointsDir })
     const cluster = await ClusterNode.start({
       ...host,
+      acceptLoss: settings.acceptLoss,
+      storedPosition: applied,
       ports: {
         ...host,
         bootId: () => `boot ${this.boot}`,
@@ -183,7 +196,7 @@ export class SimMachine {
     })
     const observer = { synced: () => {}, replicated: () => {}, event: () => {} }
     const unused = { directory: undefined, logDirs: undefined, backendLoglets: [], observer }
-    const { log, probe } = await openLog({ ...host, ...unused, settings, cluster })
+    const { log, probe } = await openLog({ ...host, ...unused, settings, cluster, applied })
     this.log = log
     const options = {
       ...host,

@@ -6,6 +6,7 @@ import { storageBrokers } from '../../../support/broker/cluster/storage-brokers.
 import { until } from '../../../support/until.ts'
 import { overHttp, type Provocations } from './provocation.ts'
 import { firstNode, prepareNodes } from './real-brokers.ts'
+import { continueWithoutEntries } from './rollback.ts'
 import { onNodes, type SimNodes } from './sim-nodes.ts'
 import { corrupt } from './simulated.ts'
 
@@ -51,6 +52,8 @@ export const clusterProvocations = {
   UNDER_REPLICATED: onNodes(nodes => replaceDisks(nodes, 'n3')),
 
   REPAIR_RUNNING: onNodes(nodes => replaceDisks(nodes, 'n3')),
+
+  SEGMENT_TRUNCATED: onNodes(nodes => continueWithoutEntries(nodes)),
 
   REPLICA_DAMAGED: onNodes(async nodes => {
     await nodes.write('a damaged record')

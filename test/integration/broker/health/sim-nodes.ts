@@ -3,6 +3,7 @@
 import { expect } from 'vitest'
 import { Broker } from '../../../../broker/broker.ts'
 import { type Settings } from '../../../../broker/config/settings.ts'
+import type { FindingCode } from '../../../../broker/host/finding-codes.ts'
 import { silentLogger } from '../../../../broker/host/logger.ts'
 import { featureLevel } from '../../../../broker/state/feature-level.ts'
 import { type Frame } from '../../../../wire/frames/frame.ts'
@@ -14,7 +15,7 @@ import { Process, World } from '../../../simulation/world.ts'
 import { type Provocation } from './provocation.ts'
 import { type Simulated, simulated } from './simulated.ts'
 
-type Topology = Partial<Pick<Settings, 'rack' | 'label'>>
+type Flags = Partial<Pick<Settings, 'rack' | 'label' | 'acceptLoss'>>
 
 export function onNodes(provoke: (nodes: SimNodes) => unknown, size = 3): Provocation {
   return simulated(world => new SimNodes(world, size), provoke, 120_000)
@@ -27,7 +28,10 @@ export class SimNodes implements Simulated {
   readonly names: readonly string[]
   /** How far each machine's system clock is ahead. */
   readonly clockOffsetsMs = new Map<string, number>()
-  private readonly topologies = new Map<string, Topology>()
+  /** For the next start of each node. */
+  readonly flags = new Map<string, Flags>()
+  /** The errors that the nodes have logged. */
+  readonly errors: string[] = []
   private readonly machines = new Map<string, SimMachine>()
   readonly peers: SimPeers
 
@@ -60,13 +64,17 @@ export class SimNodes implements Simulated {
       world,
       peers,
       strict,
-      logger: silentLogger,
+      logger: {
+        ...silentLogger,
+        error: (fields, message) =>
+          this.errors.push(`${name}: ${message} ${JSON.stringify(fields)}`),
+      },
       flags: {
         peers: names.map(node => `${node}=${peerUrlOf(node)}`),
         loglet: `native,replicas=${Math.min(3, names.length)}`,
       },
       wallMs: () => this.clockOffsetsMs.get(name) ?? 0,
-      topology: () => this.topologies.get(name) ?? {},
+      topology: () => this.flags.get(name) ?? {},
       isServing: url => this.machine(new URL(url).hostname).node?.broker.isReady === true,
     })
     this.machines.set(name, machine)
@@ -77,9 +85,9 @@ export class SimNodes implements Simulated {
     for (const name of names) await this.machine(name).stop('SIGKILL')
   }
 
-  async restart(name: string, topology: Topology): Promise<void> {
+  async restart(name: string, flags: Flags): Promise<void> {
     await this.machine(name).stop('SIGTERM')
-    this.topologies.set(name, topology)
+    this.flags.set(name, flags)
     this.machine(name).start()
     await this.untilHealthy()
   }
@@ -94,7 +102,17 @@ export class SimNodes implements Simulated {
     return this.request('publish', { records: [{ topic: 't', value }] })
   }
 
-  private untilHealthy(): Promise<void> {
+  reports(code: FindingCode, name = 'n1'): boolean {
+    const { findings = [] } = this.machine(name).node?.broker.health() ?? {}
+    return findings.some(each => each.code === code)
+  }
+
+  untilServing(...names: readonly string[]): Promise<void> {
+    const isServing = (name: string): boolean => this.machine(name).node !== undefined
+    return this.strict.until('the start', 60_000, () => names.every(isServing))
+  }
+
+  untilHealthy(): Promise<void> {
     const isHealthy = ({ node }: SimMachine): boolean =>
       node?.broker.health().status === 'ok' && node.broker.levels.has(featureLevel)
     return this.strict.until('health', 60_000, () => [...this.machines.values()].every(isHealthy))

@@ -48,10 +48,13 @@ export class TestCluster {
   }
 
   /** Restarts the log server's process. Its sequencer keeps running, as if it were on another node. */
-  async restartServer(i: number, { isRestored = false } = {}): Promise<void> {
+  async restartServer(
+    i: number,
+    { isRestored = false, disk = this.at(i).disk } = {},
+  ): Promise<void> {
     const node = this.at(i)
     await node.server.close()
-    node.server = serverOf(node.net, node.disk, { isRestored })
+    node.server = serverOf(node.net, disk, { isRestored })
   }
 
   async close(): Promise<void> {

@@ -70,6 +70,18 @@ it('takes the tail from a restored directory only as part of a majority', async 
   expect(await second.checkTail()).toEqual({ tail: 3, sealed: true })
 })
 
+it('takes no tail from one half that is below what the client knows to be committed', async () => {
+  const { cluster, second } = await withEntries(2)
+  const disk = cluster.at(1).disk.fork()
+  await second.append(entry)
+  cluster.net.cut('n1')
+  await cluster.restartServer(1, { disk })
+  await second.seal()
+  await expect(second.checkTail()).rejects.toThrow('committed position 3 is missing on n2')
+  cluster.net.heal('n1')
+  expect(await second.checkTail()).toEqual({ tail: 4, sealed: true })
+})
+
 it('reports no open tail from one half, because the other may be sealed', async () => {
   const { cluster, first, second } = await withEntries(2)
   cluster.net.cut('n1')

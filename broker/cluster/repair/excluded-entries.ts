@@ -1,0 +1,77 @@
+// Finds the segments that half of their servers have ended below the tail of the other half (docs/design/log.md,
+// "Restored replicas"). The entries in between were never acknowledged, unless a disk was rolled back. Pure.
+
+import { ChainInvalidError, decodeChain, lastSegment } from '../../../loglets/chain.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
+import { type Finding, finding } from '../../host/health.ts'
+import type { Reports } from './inventories.ts'
+import type { Leaf } from './leaves.ts'
+
+export interface ExcludedEntries {
+  readonly index: number
+  /** The LSN of the first one. */
+  readonly from: number
+  /** They need not be in the placement any more. */
+  readonly nodes: readonly NodeId[]
+  /** False if that is unknown: after a restart, only a stored state shows it. */
+  readonly isCommitted: boolean
+}
+
+/** What this node had stored when it started. */
+export interface StoredProgress {
+  /** The last segment that it knew. */
+  readonly segmentId: string | undefined
+  readonly applied: number
+}
+
+/** `value` is this node's copy of the metastore's value, if it stores one. */
+export function findLastSegmentId(value: Uint8Array | undefined): string | undefined {
+  try {
+    return value && lastSegment(decodeChain(value)).id
+  } catch (error) {
+    if (!(error instanceof ChainInvalidError)) throw error
+    // It is a handover notice, or corrupt. Opening the log reports that, unless the other nodes have a later value.
+    return undefined
+  }
+}
+
+export function findExcludedEntries(
+  leaves: readonly Leaf[],
+  reports: Reports,
+  stored: StoredProgress | undefined,
+): readonly ExcludedEntries[] {
+  return leaves.flatMap(({ id, end, segment, toLsn }) => {
+    // No entry of another stripe was acknowledged before the first one after the end.
+    if (end === undefined || toLsn(end) !== segment.end) return []
+    const longer = [...reports.values()].flatMap(({ node, replicas }) => {
+      const status = replicas.get(id)
+      return status !== undefined && status.tail > end ? [{ node, ...status }] : []
+    })
+    // A later tail check may have copied the entries to the half that has ended the segment.
+    const isHalf = longer.some(
+      ({ servers }) => servers > 0 && servers % 2 === 0 && longer.length >= servers / 2,
+    )
+    const wasApplied = isHalf && stored?.segmentId === segment.id && stored.applied > toLsn(end)
+    const isCommitted = wasApplied || longer.some(({ knownTail }) => knownTail > end)
+    if (!isCommitted && !isHalf) return []
+    const nodes = longer.map(({ node }) => node).sort()
+    return [{ index: segment.index, from: toLsn(end), nodes, isCommitted }]
+  })
+}
+
+export function describeExcludedEntries(excluded: ExcludedEntries): Finding {
+  const { index, from, isCommitted } = excluded
+  const nodes = excluded.nodes.join(', ')
+  const backUp = `back up the directories of ${nodes}`
+  const ended = `segment ${index} ends at position ${from}, but its replicas have later entries`
+  return isCommitted
+    ? finding(
+        'SEGMENT_LOST',
+        `${backUp}, and rebuild the state of the nodes that were absent: ${ended} that were committed, ` +
+          'so a disk was rolled back, and acknowledged records are lost',
+      )
+    : finding(
+        'SEGMENT_TRUNCATED',
+        `${ended}: if a disk was rolled back, those may be acknowledged records, so ${backUp}`,
+      )
+}

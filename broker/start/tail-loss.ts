@@ -1,0 +1,40 @@
+// `--accept-loss` for an open native segment whose reachable replicas may lack its last entries (docs/design/log.md,
+// "Restored replicas"). The log keeps what they have, and the rest is discarded as in an incomplete object store.
+
+import { decodeChain, lastSegment } from '../../loglets/chain.ts'
+import type { MetaStore } from '../../loglets/metastore/metastore.ts'
+import { isNative } from '../../loglets/native/placement.ts'
+import { tailLossId } from '../../loglets/native/sealed-end.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
+import { type Loss, planLoss } from '../../loglets/virtual-log/accept-loss.ts'
+import { sealAndDrain } from '../../loglets/virtual-log/reconfigure.ts'
+import { describeLoss } from '../engine/check-store.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+
+interface TailLossOptions {
+  readonly settings: { readonly acceptLoss: string }
+  /** The position of this broker's state. Default 0. */
+  readonly applied?: number
+  readonly logger: BrokerLogger
+  readonly onLossAccepted?: () => void
+}
+
+/** Seals the open segment if the setting names it, and returns the loss to record. @throws {LogletUnavailableError} */
+export async function planTailLoss(
+  { settings: { acceptLoss }, applied = 0, logger, onLossAccepted }: TailLossOptions,
+  metaStore: MetaStore,
+  registry: LogletRegistry,
+): Promise<Loss | undefined> {
+  const stored = acceptLoss === '' ? undefined : (await metaStore.read()).value
+  if (stored === undefined) return undefined
+  const chain = decodeChain(stored)
+  const segment = lastSegment(chain)
+  if (!isNative(segment.spec) || tailLossId(segment.id) !== acceptLoss) return undefined
+  const loglet = await registry.open(segment.id, segment.spec, undefined, segment.placement)
+  const { tail, lostFrom = tail } = await sealAndDrain(loglet).finally(() => loglet.close())
+  const missing = [{ segment, from: segment.start + lostFrom, to: Infinity, detail: '' }]
+  const loss = planLoss({ chain, missing, stateAt: applied, successors: [] }, true)
+  logger.warn({ code: 'LOG_LOST', loss: acceptLoss }, `accepting the loss of ${describeLoss(loss)}`)
+  onLossAccepted?.()
+  return { ...loss, id: acceptLoss }
+}
