@@ -15,7 +15,7 @@ import {
 } from './expected-errors.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
-import { SimCluster } from './sim-cluster.ts'
+import { SimCluster, type SimNode } from './sim-cluster.ts'
 import { Strict } from './strict.ts'
 import { Process, World } from './world.ts'
 
@@ -24,9 +24,17 @@ const runMs = 120_000
 const text = new TextEncoder()
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
-export async function clusterScenario(seed: number): Promise<RunResult> {
+export function clusterScenario(seed: number): Promise<RunResult> {
+  return runCluster(seed, options => new SimCluster(options))
+}
+
+/** The same on any cluster. */
+export async function runCluster(
+  seed: number,
+  makeCluster: (options: LogClusterOptions<SimNode>) => LogCluster<SimNode>,
+): Promise<RunResult> {
   const world = new World(seed)
-  const run = new ClusterRun(world, options => new SimCluster(options))
+  const run = new ClusterRun(world, makeCluster)
   await world.run(() => run.main(), runMs + healMs)
   for (const [state, count] of run.model.states) world.trace(`${state} ${count}`)
   return { digest: world.digest(), events: world.events, states: run.model.states }
@@ -82,6 +90,8 @@ export interface LogCluster<N extends LogNode> {
   readonly nodes: readonly N[]
   /** The specs that the log is switched between. */
   readonly specs: readonly string[]
+  /** Some nodes stay down after the faults, and are not in `nodes`. */
+  readonly hasDeadNodes?: boolean
   startAll(): Promise<void>
   /** Injects one fault, and ends it some time later. */
   injectFault(): Promise<void>
@@ -321,6 +331,8 @@ export class ClusterRun<N extends LogNode> {
     const index = log.chain.segments.at(-1)?.index ?? 0
     let tail: Lsn
     try {
+      // While a server is down, only a newer chain shows that a segment was dropped. A broker refreshes it too.
+      if (this.cluster.hasDeadNodes === true) await log.refresh()
       tail = await log.checkTail()
     } catch (error) {
       this.strict.expect('checkTail after the faults', unavailable, error)

@@ -104,6 +104,7 @@ export const otherSeeds: SeedTable = {
       'failed back',
     ],
   },
+  quorums: { seeds: 9, states: ['down: 1 of 4', 'down: 2 of 5'] },
   register: {
     seeds: 100,
     states: [

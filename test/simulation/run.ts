@@ -23,6 +23,7 @@ import { mirrorScenario } from './mirror/mirror-scenario.ts'
 import { networkScenario } from './network/network-scenario.ts'
 import { racksScenario } from './operator/racks-scenario.ts'
 import { clocksScenario, operatorScenario } from './operator/sim-deployment.ts'
+import { quorumsScenario } from './quorums-scenario.ts'
 import { adminScenario } from './service/admin-scenario.ts'
 import { groupsScenario } from './service/groups-scenario.ts'
 import { recordsScenario } from './service/records-scenario.ts'
@@ -59,6 +60,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   'job-controls': jobControlsScenario,
   streams: streamsScenario,
   cluster: clusterScenario,
+  quorums: quorumsScenario,
   operator: operatorScenario,
   clocks: clocksScenario,
   racks: racksScenario,

@@ -223,6 +223,12 @@ export class SimCluster {
     this.start(node)
   }
 
+  /** Crashes these nodes, and starts all others that are down. */
+  keepDown(dead: readonly SimNode[]): void {
+    for (const node of dead) if (node.process.alive) this.crash(node)
+    for (const node of this.nodes) if (!node.process.alive && !dead.includes(node)) this.start(node)
+  }
+
   /** Crashes all nodes for good. */
   stop(): void {
     this.isStopped = true

@@ -53,7 +53,7 @@ export const clusterProvocations = {
 
   REPAIR_RUNNING: onNodes(nodes => replaceDisks(nodes, 'n3')),
 
-  SEGMENT_TRUNCATED: onNodes(nodes => continueWithoutEntries(nodes)),
+  SEGMENT_TRUNCATED: onNodes(nodes => continueWithoutEntries(nodes, { commitMs: 0 })),
 
   REPLICA_DAMAGED: onNodes(async nodes => {
     await nodes.write('a damaged record')

@@ -12,10 +12,9 @@ export interface Rollback {
   readonly keepsState?: boolean
   /** n2 keeps running, without links. */
   readonly isPartitioned?: boolean
+  /** The time before n2 leaves. By default, both brokers have stored their states then. */
+  readonly commitMs?: number
 }
-
-/** Both brokers have stored their states after this time. */
-const commitMs = 31_000
 
 /**
  * n1 and n2 acknowledge records while n3 is down. Then n2 leaves, n1 restarts without them, and n3 returns.
@@ -23,7 +22,7 @@ const commitMs = 31_000
  */
 export async function rollBack(
   nodes: SimNodes,
-  { stripes = '', keepsState = false, isPartitioned = false }: Rollback = {},
+  { stripes = '', keepsState = false, isPartitioned = false, commitMs = 31_000 }: Rollback = {},
 ): Promise<() => void> {
   const [n1, n2, n3] = [nodes.machine('n1'), nodes.machine('n2'), nodes.machine('n3')]
   // This record keeps the first segment in the chain, so that the rollback undoes no vote of the metastore.
