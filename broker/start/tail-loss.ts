@@ -1,7 +1,7 @@
 // `--accept-loss` for an open native segment whose reachable replicas may lack its last entries (docs/design/log.md,
 // "Restored replicas"). The log keeps what they have, and the rest is discarded as in an incomplete object store.
 
-import { decodeChain, lastSegment } from '../../loglets/chain.ts'
+import { decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { isNative } from '../../loglets/native/placement.ts'
 import { tailLossId } from '../../loglets/native/sealed-end.ts'
@@ -30,11 +30,22 @@ export async function planTailLoss(
   const chain = decodeChain(stored)
   const segment = lastSegment(chain)
   if (!isNative(segment.spec) || tailLossId(segment.id) !== acceptLoss) return undefined
-  const loglet = await registry.open(segment.id, segment.spec, undefined, segment.placement)
-  const { tail, lostFrom = tail } = await sealAndDrain(loglet).finally(() => loglet.close())
-  const missing = [{ segment, from: segment.start + lostFrom, to: Infinity, detail: '' }]
+  const missing = [
+    { segment, from: await sealSegment(registry, segment), to: Infinity, detail: '' },
+  ]
   const loss = planLoss({ chain, missing, stateAt: applied, successors: [] }, true)
   logger.warn({ code: 'LOG_LOST', loss: acceptLoss }, `accepting the loss of ${describeLoss(loss)}`)
   onLossAccepted?.()
   return { ...loss, id: acceptLoss }
+}
+
+/** Returns the LSN up to which the reachable replicas have its entries. */
+async function sealSegment(registry: LogletRegistry, segment: Segment): Promise<number> {
+  const loglet = await registry.open(segment.id, segment.spec, undefined, segment.placement)
+  try {
+    const { tail, lostFrom = tail } = await sealAndDrain(loglet)
+    return segment.start + lostFrom
+  } finally {
+    await loglet.close()
+  }
 }
