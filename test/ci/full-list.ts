@@ -71,7 +71,8 @@ const fixedParts: TestList = {
         clock-jump node-removal produce-many security-snapshots stranded-log subscription-sets`,
       'integration/broker/cluster': `add-partitions admin-token decommission first-node foreign handover import-crash
         import-local incremental-checkpoints last-stop log-dir-reports log-dirs majority-start racks
-        remote-checkpoints rotating storage-processes storage-secrets two-disks lost-log-dirs unreachable`,
+        remote-checkpoints restored-replica rotating storage-processes storage-secrets two-disks lost-log-dirs
+        unreachable`,
       'integration/broker/start':
         'backend-outage incomplete-store log-dirs move-cluster move-standalone ownership read-only',
     }),

@@ -99,6 +99,10 @@ export class NetworkCluster {
     await strict.within('the last writes', 30_000, working)
     const reading = Promise.all(clients.map(client => client.readBack(0)))
     await strict.within('reading all records', 30_000, reading)
+    for (const node of this.nodes) {
+      const { findings = [] } = deployment.machine(node).node?.broker.health() ?? {}
+      check(!findings.some(({ code }) => code === 'SEGMENT_LOST'), `${node} reports a loss`)
+    }
   }
 
   /** Checks that no operation of the client has waited longer than `msMax` after `since`. */

@@ -89,7 +89,7 @@ export class TestCluster {
       node,
       net,
       disk,
-      server: serverOf(net, disk),
+      server: serverOf(net, disk, { onSeal: id => sequencers.find(id)?.onSealed() }),
       sequencers,
       provider,
       registry: new LogletRegistry([provider]),
@@ -103,9 +103,9 @@ let servers = 0
 function serverOf(
   net: Net,
   disk: SimDisk,
-  { boot = 'first boot', isRestored = false } = {},
+  { boot = 'first boot', isRestored = false, onSeal = (_id: string): void => {} } = {},
 ): LogServer {
   const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot })
-  const storage = { disk, store: 'disk', root: 'loglets', files, isRestored }
+  const storage = { disk, store: 'disk', root: 'loglets', files, isRestored, onSeal }
   return new LogServer({ net, clock: nodeClock, incarnation: `server-${servers++}`, ...storage })
 }

@@ -214,6 +214,16 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it('has no working sequencer after a seal, even if that is idle and has no local client', async () => {
+    const { cluster, clients } = await threeNodes()
+    const { sequencers } = cluster.at(0)
+    await client(clients, 0).close()
+    expect(sequencers.working(0)).toEqual([id])
+    await client(clients, 1).seal()
+    await expect.poll(() => sequencers.working(0)).toEqual([])
+    await cluster.close()
+  })
+
   it('has no sequencer once its segment is trimmed, and looks sealed to its writers', async () => {
     const { cluster, placement, clients } = await threeNodes()
     const { sequencers } = cluster.at(0)
