@@ -53,7 +53,7 @@ import { type MembershipOptions, NodeMembership } from './node/node-membership.t
 import { isServing } from './node-description.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs } from './node-replicas.ts'
-import { findLastSegmentId } from './repair/excluded-entries.ts'
+import { CommitEvidence } from './repair/commit-evidence.ts'
 import { Replication } from './repair/replication.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
@@ -109,6 +109,7 @@ export class ClusterNode {
   private availability: Availability | undefined
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
+  private readonly commitEvidence: CommitEvidence
   private readonly stopping = new AbortController()
   private watching: Promise<void> = Promise.resolve()
   private readonly reconcilingMembers: Promise<void>
@@ -122,7 +123,7 @@ export class ClusterNode {
     checkDirectory: () => void,
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
-    storedSegmentId: string | undefined,
+    storedChain: Uint8Array | undefined,
   ) {
     // Each call in flight to a log server listens to it.
     setMaxListeners(0, this.stopping.signal)
@@ -135,6 +136,8 @@ export class ClusterNode {
     const { store } = directory
     const members = (): readonly NodeDescription[] => this.members()
     this.ports = options.ports
+    const { storedPosition = 0 } = options
+    this.commitEvidence = new CommitEvidence({ disk, logger, storedChain, storedPosition })
     const { clock, random } = options.ports
     this.net = net
     this.self = config.self
@@ -169,7 +172,7 @@ export class ClusterNode {
       clock,
       logger,
       signal: this.stopping.signal,
-      stored: { segmentId: storedSegmentId, applied: options.storedPosition ?? 0 },
+      commitEvidence: this.commitEvidence,
       logServers: () =>
         this.roster
           .logServerNodes()
@@ -254,7 +257,7 @@ export class ClusterNode {
       net,
       disk,
       dir: checkpointsDir,
-      storedPosition: options.storedPosition,
+      storedPosition,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       logger,
@@ -272,7 +275,6 @@ export class ClusterNode {
     const stored = config.peerSource === 'registry' ? undefined : await loadPeers(disk)
     const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
     const { birth: storedBirth, value } = await options.metaStoreKind.stored(disk)
-    const segmentId = findLastSegmentId(value)
     const certificate = openPeerCertificate(config, logger)
     let node: ClusterNode | undefined
     let foreign: LogloomError | undefined
@@ -317,7 +319,7 @@ export class ClusterNode {
       checkDirectory,
       certificate,
       dirs,
-      segmentId,
+      value,
     )
     return node
   }
@@ -493,6 +495,7 @@ export class ClusterNode {
     log.onChain(({ segments }) => this.sequencers.releaseBefore(segments[0]?.index ?? 0))
     log.onChain(() => this.topology.update())
     await this.pendingImport?.fence(log)
+    await this.commitEvidence.load(log.chain)
     this.watching = this.replication.run(log)
   }
 

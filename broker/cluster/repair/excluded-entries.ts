@@ -1,44 +1,27 @@
 // Finds the segments that half of their servers have ended below the tail of the other half (docs/design/log.md,
 // "Restored replicas"). The entries in between were never acknowledged, unless a disk was rolled back. Pure.
 
-import { ChainInvalidError, decodeChain, lastSegment } from '../../../loglets/chain.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { type Finding, finding } from '../../host/health.ts'
+import type { CommitEvidence } from './commit-evidence.ts'
 import type { Reports } from './inventories.ts'
 import type { Leaf } from './leaves.ts'
 
 export interface ExcludedEntries {
+  readonly segmentId: string
   readonly index: number
   /** The LSN of the first one. */
   readonly from: number
   /** They need not be in the placement any more. */
   readonly nodes: readonly NodeId[]
-  /** False if that is unknown: after a restart, only a stored state shows it. */
+  /** False if that is unknown. */
   readonly isCommitted: boolean
-}
-
-/** What this node had stored when it started. */
-export interface StoredProgress {
-  /** The last segment that it knew. */
-  readonly segmentId: string | undefined
-  readonly applied: number
-}
-
-/** `value` is this node's copy of the metastore's value, if it stores one. */
-export function findLastSegmentId(value: Uint8Array | undefined): string | undefined {
-  try {
-    return value && lastSegment(decodeChain(value)).id
-  } catch (error) {
-    if (!(error instanceof ChainInvalidError)) throw error
-    // It is a handover notice, or corrupt. Opening the log reports that, unless the other nodes have a later value.
-    return undefined
-  }
 }
 
 export function findExcludedEntries(
   leaves: readonly Leaf[],
   reports: Reports,
-  stored: StoredProgress | undefined,
+  evidence: Pick<CommitEvidence, 'has'> | undefined,
 ): readonly ExcludedEntries[] {
   return leaves.flatMap(({ id, end, segment, toLsn }) => {
     // No entry of another stripe was acknowledged before the first one after the end.
@@ -51,11 +34,11 @@ export function findExcludedEntries(
     const isHalf = longer.some(
       ({ servers }) => servers > 0 && servers % 2 === 0 && longer.length >= servers / 2,
     )
-    const wasApplied = isHalf && stored?.segmentId === segment.id && stored.applied > toLsn(end)
-    const isCommitted = wasApplied || longer.some(({ knownTail }) => knownTail > end)
+    const isCommitted =
+      (isHalf && evidence?.has(segment.id)) || longer.some(({ knownTail }) => knownTail > end)
     if (!isCommitted && !isHalf) return []
     const nodes = longer.map(({ node }) => node).sort()
-    return [{ index: segment.index, from: toLsn(end), nodes, isCommitted }]
+    return [{ segmentId: segment.id, index: segment.index, from: toLsn(end), nodes, isCommitted }]
   })
 }
 

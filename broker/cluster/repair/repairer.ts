@@ -216,12 +216,14 @@ function findGarbage(
 ): readonly string[] {
   const byId = new Map(leaves.map(leaf => [leaf.id, leaf]))
   const planned = new Set(plans.map(({ leaf }) => leaf.id))
-  const isGarbage = ({ id, condition, version }: ReplicaStatus): boolean => {
+  const isGarbage = ({ id, condition, version, servers, tail }: ReplicaStatus): boolean => {
     if (condition === 'absent' || version >= chain.version) return false
     const leaf = byId.get(id)
     if (leaf !== undefined) {
       if (leaf.end === undefined || planned.has(id)) return false
-      // It may have the only copy of acknowledged entries.
+      // It may have the only copy of acknowledged entries. Until it has been checked, its tail is unknown.
+      if (condition === 'checking' || (servers > 0 && servers % 2 === 0 && tail > leaf.end))
+        return false
       if (excluded.some(({ index }) => index === leaf.segment.index)) return false
       return leaf.replicas.every(
         each => each.server.node !== server.node && isComplete(each.status, leaf.required),

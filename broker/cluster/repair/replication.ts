@@ -25,11 +25,8 @@ import {
   type ReplicaCount,
   replicaCounts,
 } from '../segment-replicas.ts'
-import {
-  describeExcludedEntries,
-  findExcludedEntries,
-  type StoredProgress,
-} from './excluded-entries.ts'
+import type { CommitEvidence } from './commit-evidence.ts'
+import { describeExcludedEntries, findExcludedEntries } from './excluded-entries.ts'
 import {
   Inventories,
   isCallError,
@@ -55,7 +52,7 @@ export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions
   readonly topologyOf: PlacementMonitorOptions['topologyOf']
   /** The nodes that have joined and run a log server, up or not. */
   readonly logServers: () => readonly NodeId[]
-  readonly stored?: StoredProgress
+  readonly commitEvidence?: CommitEvidence
   readonly signal: AbortSignal
 }
 
@@ -299,7 +296,7 @@ export class Replication {
       if (isRefreshed || !isOutdated)
         this.tracker.observe(leaves, { lastIndex: lastSegment(chain).index, reports, up, at })
       this.measureLoad(observation, at)
-      this.logExcluded(observation)
+      this.reportExcluded(observation)
       this.last = observation
       return observation
     })
@@ -315,9 +312,11 @@ export class Replication {
   }
 
   /** The finding ends when the segment is trimmed or moved, which may be before an operator has seen it. */
-  private logExcluded({ excluded }: Observation): void {
+  private reportExcluded({ excluded }: Observation): void {
     for (const each of excluded) {
-      if (this.last?.excluded.some(({ index }) => index === each.index) === true) continue
+      const before = this.last?.excluded.find(({ index }) => index === each.index)
+      if (before?.isCommitted === each.isCommitted) continue
+      if (each.isCommitted) void this.options.commitEvidence?.add(each.segmentId)
       const { code, text } = describeExcludedEntries(each)
       this.options.logger[each.isCommitted ? 'error' : 'warn']({ code }, text)
     }
@@ -364,7 +363,7 @@ export class Replication {
     }
     const leaves = this.surveyLeaves(chain.segments, reports)
     const plans = leaves.flatMap(leaf => planLeaf(leaf, input) ?? [])
-    const excluded = findExcludedEntries(leaves, reports, this.options.stored)
+    const excluded = findExcludedEntries(leaves, reports, this.options.commitEvidence)
     return { chain, reports, leaves, plans, excluded }
   }
 

@@ -46,6 +46,8 @@ const logLines: LogLines = {
   'replicas could not be repaired': [],
   'a replica could not be repaired': [],
   'cannot store the racks and labels': [],
+  // A broker may lose its links between the apply and this read.
+  'could not read the original of a retried batch': [],
   'cannot reach a node': [undefined, ...peerRejections],
   // BAD_FRAME is for a handshake that times out.
   'rejected a node': ['BAD_FRAME', 'SHUTTING_DOWN', ...peerRejections],

@@ -62,6 +62,10 @@ describe.each(['', 'striped:2:'])('on %snative', stripes => {
       await continueWithoutEntries(nodes, { stripes, ...rest })
       const isReported = (): boolean => nodes.reports(code) && nodes.reports('SEGMENT_LOST', 'n2')
       await nodes.strict.until(code, 30_000, isReported)
+      await nodes.clock.sleep(1000)
+      await nodes.machine('n2').stop('SIGTERM')
+      nodes.machine('n2').start()
+      await nodes.strict.until(`${code} after a restart`, 30_000, isReported)
     }),
   )
 
