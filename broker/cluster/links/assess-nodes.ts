@@ -46,8 +46,10 @@ export function assessNodes(
   const [viable, isGood] = fast.length > 0 ? [fast, isFast] : [connected, isConnected]
   const settled = viable.filter(node => !returning.has(node))
   const established = settled.length > 0 ? settled : viable
-  const central = established.filter(a => established.every(b => isGood(a, b)))
-  const healthy = central.length > 0 ? central : findClique(established, isGood)
+  const isCentral = (a: NodeId): boolean => established.every(b => isGood(a, b))
+  // A returning node that reaches all established ones is better than a guess at which of those is at fault.
+  const central = (established.some(isCentral) ? established : viable).filter(isCentral)
+  const healthy = findClique(central.length > 0 ? central : established, isGood)
 
   const assess = (node: NodeId): NodeCondition => {
     if (healthy.includes(node)) return 'healthy'

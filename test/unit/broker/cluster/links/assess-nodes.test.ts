@@ -83,6 +83,11 @@ it('whatever the links of a returning minority are, the others stay healthy', ()
   fc.assert(property, { seed: 3, numRuns: 500 })
 })
 
+it.each(['slow', 'broken'] as const)('prefers a returning node to both ends of a %s link', bad => {
+  const quality = (a: string, b: string): Quality => (a === 'c' || b === 'c' ? 'good' : bad)
+  expect(healthyNodes({ nodes: ['a', 'b', 'c'], quality }, ['c'])).toEqual(['c'])
+})
+
 it('blames no node if all links are slow', () => {
   expect(healthyNodes({ nodes: ['a', 'b', 'c'], quality: () => 'slow' })).toEqual(['a', 'b', 'c'])
 })
