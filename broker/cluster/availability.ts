@@ -23,7 +23,7 @@ export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 export interface AvailabilityOptions {
   readonly clock: Clock
   readonly logger: BrokerLogger
-  readonly broker: Pick<BrokerCore, 'applied' | 'stalledMs' | 'setWithdrawal'> &
+  readonly broker: Pick<BrokerCore, 'applied' | 'backlogBytes' | 'stalledMs' | 'setWithdrawal'> &
     Partial<Pick<BrokerCore, 'isBlockedByMirror'>>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
@@ -74,6 +74,8 @@ export class Availability {
   /** When the applied position last advanced. */
   private progress = { applied: 0, at: 0 }
   private linksUsableAt: number
+  /** Since when writes have been pending without a quorum. */
+  private blockedSince: number | undefined
   private removalDeadline = Number.NEGATIVE_INFINITY
 
   constructor(options: AvailabilityOptions) {
@@ -158,16 +160,30 @@ export class Availability {
   }
 
   private isStalled({ latencyMs }: OwnLinks): boolean {
-    const { broker, clock, hasQuorum, isLogWorking } = this.options
+    const { broker, clock, isLogWorking } = this.options
     const { applied, stalledMs } = broker
     if (applied !== this.progress.applied) this.progress = { applied, at: clock.now() }
-    if (stalledMs >= noQuorumStallMs && !hasQuorum()) return true
+    if (this.lacksQuorum()) return true
     // On full links, an append waits in two queues: to the sequencer, and from there to the replicas.
     const limitMs = stallMs + 2 * latencyMs
     if (stalledMs < limitMs) return false
     // It may also wait in the sequencer, behind the entries of other brokers. Those would serve the clients no sooner.
     const isQueued = clock.now() - this.progress.at < limitMs && isLogWorking()
     return !isQueued || stalledMs >= queuedMsMax
+  }
+
+  /** `stalledMs` is not enough, because it excludes the usual latency, which is many seconds after an overload. */
+  private lacksQuorum(): boolean {
+    const { broker, clock, hasQuorum } = this.options
+    const { backlogBytes, stalledMs } = broker
+    if ((backlogBytes === 0 && stalledMs === 0) || hasQuorum()) {
+      this.blockedSince = undefined
+      return false
+    }
+    this.blockedSince ??= clock.now()
+    // The open segment may keep committing while the metastore has no quorum.
+    const blockedMs = clock.now() - Math.max(this.blockedSince, this.progress.at)
+    return Math.max(stalledMs, blockedMs) >= noQuorumStallMs
   }
 
   /** A node that starts or returns has incomplete links for a moment. */

@@ -113,7 +113,10 @@ it('closes a sealed loglet whose file was released, and then removed by another 
   expect(failure).toBeUndefined()
 })
 
-it('moves the clients of a node that has one broken link and one slow link', async () => {
-  const { failure } = await runSeeds('network', 210_128, { seeds: 1 })
+it.each([
+  ['has one broken link and one slow link', 210_128],
+  ['loses its quorum after an overload', 400_336],
+])('moves the clients of a node that %s', async (_, seed) => {
+  const { failure } = await runSeeds('network', seed, { seeds: 1 })
   expect(failure).toBeUndefined()
 })
