@@ -68,26 +68,24 @@ async function healthyMajority(cluster: NetworkCluster): Promise<void> {
   }
   const lasting = faulty.map(pickTarget)
   const temporary = nodes.filter(node => !faulty.includes(node) && rng.chance(0.5)).map(pickTarget)
-  await Promise.all(
+  const lastingFaults = await Promise.all(
     [...lasting, ...temporary].map(async target => {
       await clock.latency(4000)
-      const end = startFault(rng.pick(faultNames), target)
-      if (lasting.includes(target)) return
+      const name = rng.pick(faultNames)
+      const end = startFault(name, target)
+      if (lasting.includes(target)) return name
       await clock.latency(8000)
       end()
+      return undefined
     }),
   )
   deployment.print(`all nodes but ${faulty.join(', ')} are healthy`)
   const { segment } = cluster
   const healedAt = clock.now()
-  await clock.sleep(settleMs - returnMs)
-  const healthy = nodes.filter(node => !faulty.includes(node))
-  await deployment.strict.until(
-    'the recovery of slow links',
-    recoveryMsMax,
-    () => !cluster.hasSlowLink(healthy),
+  await awaitRecovery(
+    cluster,
+    nodes.filter(node => !faulty.includes(node)),
   )
-  await clock.sleep(returnMs)
   // If a faulty node still has good links to a majority, the cluster may prefer that majority.
   const isOnlyMajority = lasting.every(
     ({ peers }) => nodes.length - peers.length < majority(nodes.length),
@@ -96,12 +94,23 @@ async function healthyMajority(cluster: NetworkCluster): Promise<void> {
   const pinned = clients.filter(({ home }) => isOnlyMajority && !faulty.includes(home))
   for (const client of pinned) client.pin()
   const since = clock.now()
-  await clock.sleep(measureMs)
+  // A slowdown that begins now may take `settleMs` again, which must not decide the median.
+  await clock.sleep(lastingFaults.includes('changing') ? 2 * settleMs : measureMs)
   for (const client of clients) cluster.checkPause(client, healedAt + settleMs, pauseMsMax.own)
   for (const client of clients) cluster.checkSpeed(client, since)
   for (const client of pinned) cluster.checkNoHint(client, since)
   // Each fault may cost a failover and a return.
   cluster.checkNewSegments(segment, 2 + 2 * (lasting.length + temporary.length))
+}
+
+/** Waits for `settleMs`, and until these nodes have reported no slow link to each other for `returnMs`. */
+async function awaitRecovery(cluster: NetworkCluster, healthy: readonly string[]): Promise<void> {
+  const { clock, strict } = cluster.deployment
+  let endsAt = clock.now() + settleMs
+  await strict.until('the recovery of slow links', settleMs + recoveryMsMax, () => {
+    if (cluster.hasSlowLink(healthy)) endsAt = Math.max(endsAt, clock.now() + returnMs)
+    return clock.now() >= endsAt
+  })
 }
 
 /** One node stops, or is blocked in some direction. */

@@ -90,8 +90,10 @@ function readWithSdk(node: string, topic: string): Promise<string[]> {
 async function readWithKafka(node: string, topic: string): Promise<string[]> {
   const side = sideOf({ broker: running(node) })
   const topics = [{ name: topic, partitions: [{ index: 0, fetchOffset: 0, maxBytes: 1 << 20 }] }]
-  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 20, sessionEpoch: -1, topics }
+  // A fetch is not linearizable, so it waits until this broker has applied the batch.
+  const request = { maxWaitMs: 10_000, minBytes: 1, maxBytes: 1 << 20, sessionEpoch: -1, topics }
   const response = await side.request(fetch, request, 12).finally(() => side.close())
+  expect(response.topics[0]?.partitions[0]).toMatchObject({ errorCode: 0 })
   const records = response.topics[0]?.partitions[0]?.records as unknown as Uint8Array
   return [Buffer.from(records).toString('latin1')]
 }
