@@ -64,10 +64,13 @@ export interface QuorumOptions {
 /**
  * What the failure detector knows. `working`: the sequencer is reachable, and reports that it can commit, so a delay is
  * a queue. `unknown`: it runs an older release, which does not report that, or its segment is not the open one.
+ * `failed` may only mean that its first report has not arrived yet, while `isolated` is the verdict on its node.
  */
-export type SequencerState = 'working' | 'failed' | 'unreachable' | 'unknown'
+export type SequencerState = 'working' | 'failed' | 'isolated' | 'unreachable' | 'unknown'
 
 const workingStallMs = 20_000
+/** The peer timeout has passed already, and a filler for a stripe may have been sent long after the fault. */
+const isolatedStallMs = 500
 
 /** How long the loglet may commit nothing before a client gives up. A retry would only lengthen a queue. */
 export function stallTimeoutMs(
@@ -75,6 +78,7 @@ export function stallTimeoutMs(
   baseMs: number,
 ): number {
   const state = sequencerState?.()
+  if (state === 'isolated') return isolatedStallMs
   if (state === 'failed') return baseMs
   const quorumMs = timeouts.forQuorum(
     placement.servers,

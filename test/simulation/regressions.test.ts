@@ -113,6 +113,11 @@ it('closes a sealed loglet whose file was released, and then removed by another 
   expect(failure).toBeUndefined()
 })
 
+it('replaces a stripe within 3 s if its node cannot dial, and its filler is sent late', async () => {
+  const { failure } = await runSeeds('network', 401_974, { seeds: 1 })
+  expect(failure).toBeUndefined()
+})
+
 it.each([
   ['has one broken link and one slow link', 210_128],
   ['loses its quorum after an overload', 400_336],

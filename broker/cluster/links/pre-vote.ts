@@ -43,10 +43,10 @@ export class PreVote {
     if (this.isWorking(segment)) return this.isStuck ? 'replace' : 'retry'
     const states = leaves.map(({ id, sequencer }) => this.sequencerState(id, sequencer.node))
     if (!this.isAnotherBrokerServing) return 'replace'
-    if (!states.includes('failed') && !states.includes('unreachable'))
-      return this.retryOnce(segment.index)
+    const hasFailed = states.includes('failed') || states.includes('isolated')
+    if (!hasFailed && !states.includes('unreachable')) return this.retryOnce(segment.index)
     if (isImpaired(roster.view.condition(self))) return 'isolated'
-    if (!states.includes('failed')) return 'undecided'
+    if (!hasFailed) return 'undecided'
     await this.awaitTurn(leaves.length)
     return 'replace'
   }
@@ -63,7 +63,8 @@ export class PreVote {
   sequencerState(id: string, node: NodeId): SequencerState {
     const { view } = this.options.roster
     const condition = view.condition(node)
-    if (condition === 'isolated' || condition === 'down') return 'failed'
+    if (condition === 'isolated') return 'isolated'
+    if (condition === 'down') return 'failed'
     const report = view.reports.get(node)
     if (report === undefined || !view.isLinked(node)) {
       return condition === 'healthy' || condition === 'suspect' ? 'unreachable' : 'failed'
