@@ -3,7 +3,7 @@
 import type { Segment } from '../../loglets/chain.ts'
 import { LogletError } from '../../loglets/contract.ts'
 import { type ClusterMember, preferHealthy } from '../../loglets/native/native-provider.ts'
-import { isNative, type NativePlacement, nativePlacements } from '../../loglets/native/placement.ts'
+import { type NativePlacement, nativePlacements } from '../../loglets/native/placement.ts'
 import { rackExcess } from '../../loglets/native/racks.ts'
 import { matchesLabel, type NodeTopology } from '../../loglets/native/topology.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
@@ -99,7 +99,7 @@ export function unlabeledNodes({ topologyOf }: PlacementView, segment: Segment):
 /** The leaves of a new loglet with the segment's spec; empty if it cannot be placed now. */
 function placeAgain(place: PlacementView['place'], segment: Segment): readonly NativePlacement[] {
   const { spec } = segment
-  if (!isNative(spec)) return []
+  if (nativeLeaves(segment).length === 0) return []
   try {
     return nativePlacements({ spec, placement: place(spec) ?? [] })
   } catch (error) {

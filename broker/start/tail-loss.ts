@@ -3,7 +3,7 @@
 
 import { decodeChain, lastSegment, type Segment } from '../../loglets/chain.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
-import { isNative } from '../../loglets/native/placement.ts'
+import { nativePlacements } from '../../loglets/native/placement.ts'
 import { tailLossId } from '../../loglets/native/sealed-end.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import { type Loss, planLoss } from '../../loglets/virtual-log/accept-loss.ts'
@@ -29,7 +29,8 @@ export async function planTailLoss(
   if (stored === undefined) return undefined
   const chain = decodeChain(stored)
   const segment = lastSegment(chain)
-  if (!isNative(segment.spec) || tailLossId(segment.id) !== acceptLoss) return undefined
+  if (nativePlacements(segment).length === 0 || tailLossId(segment.id) !== acceptLoss)
+    return undefined
   const missing = [
     { segment, from: await sealSegment(registry, segment), to: Infinity, detail: '' },
   ]

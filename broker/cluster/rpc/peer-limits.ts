@@ -40,7 +40,7 @@ export const dialPauseMsMin = 50
 /** Interval between checks of deadlines, peer timeouts and backoffs. */
 export const tickMs = 25
 export const peerTimeoutMsDefault = 2000
-/** On a congested path, one connection may be silent for this many peer timeouts, while the other of its pair is not. */
+/** On a congested path, one connection may be silent for this many peer timeouts while the other is not. */
 export const stalledConnectionTimeouts = 5
 /** The padding of an MTU probe, which fills a jumbo frame. */
 export const probeBytes = 9000
