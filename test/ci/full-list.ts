@@ -90,6 +90,7 @@ const fixedParts: TestList = {
   'guard-4771a2c0': { guard: 'level 23' },
   'guard-140cb6b7': { guard: '0.15.0' },
   'guard-ea933f89': { guard: '0.16.0' },
+  'guard-1aeeef36': { guard: '0.17.0' },
   applications: {
     files: longFiles({
       'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry

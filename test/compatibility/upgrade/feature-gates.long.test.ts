@@ -18,6 +18,7 @@ it.each([
   '0.14.0',
   '0.15.0',
   '0.16.0',
+  '0.17.0',
 ] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   checkRollingUpgrade,

@@ -30,11 +30,12 @@ const commits = {
   '0.15.0': '140cb6b7e04184be1492b0cab5af9bc67e1f9fe5',
   '0.16.0': 'ea933f895dfc28cade8b86b48f22ba7fa1999f8f',
   '0.17.0': '1aeeef3618c41b662dda4dc3b7f350bb26e9fac4',
+  '0.18.0': '969746d2d8a5e97ba0deb85c9153a250ff4ff8a0',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.17.0'
+export const lastRelease = '0.18.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]

@@ -52,6 +52,7 @@ export async function checkRollingUpgrade(
     | '0.14.0'
     | '0.15.0'
     | '0.16.0'
+    | '0.17.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -87,6 +88,7 @@ export async function checkRollingUpgrade(
           '0.14.0': [placementGate(data), mirrors, imports],
           '0.15.0': [timelinesGate()],
           '0.16.0': working,
+          '0.17.0': working,
           [lastRelease]: working,
         }[version]
         await upgrade(before, cluster, client, clients, gates)

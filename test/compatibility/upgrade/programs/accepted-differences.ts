@@ -15,4 +15,5 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.15.0': [randomProducerIds('test/integration'), ...from0160],
   '0.16.0': from0160,
   '0.17.0': [],
+  '0.18.0': [],
 }
