@@ -26,6 +26,7 @@ import { addTakeoverCommand } from './log-takeover.ts'
 import { formatMirror } from './mirror-text.ts'
 import { formatSegments } from './segment-table.ts'
 import { warnIfStale } from './stale-warning.ts'
+import { type SwitchOutcome, switchWithOutcome } from './switch-outcome.ts'
 
 interface SwitchOptions {
   readonly expectedIndex?: number
@@ -157,9 +158,9 @@ function describe(o: GlobalOptions): Promise<void> {
 
 async function switchTo(spec: string, o: SwitchOptions & GlobalOptions): Promise<void> {
   const { expectedIndex } = o
-  const options = expectedIndex === undefined ? {} : { expectedIndex }
+  const request = { spec, expectedIndex, warn: (text: string) => warn(text, o.format) }
   await withBroker(o.url, async client => {
-    const result = await client.admin().switchLog(spec, options)
+    const result = await switchWithOutcome(client.admin(), request)
     // Warn only if the switch succeeded.
     if (/(^|:)memory\b/.test(spec)) {
       const warning =
@@ -188,12 +189,12 @@ function confirmTime(o: GlobalOptions): Promise<void> {
   })
 }
 
-function report(result: LogSwitch, o: GlobalOptions): Promise<void> {
+function report(result: SwitchOutcome, o: GlobalOptions): Promise<void> {
   if (o.format === 'json') return writeJson(result)
   const { sealed, pauseMs, opened } = result
   return writeText(
     `sealed segment ${sealed.index} at ${sealed.end}, opened segment ${opened.index} ${opened.spec}, ` +
-      `longest pause ${pauseMs} ms\n`,
+      `longest pause ${pauseMs === null ? 'unknown' : `${pauseMs} ms`}\n`,
   )
 }
 
