@@ -2,13 +2,15 @@
 //
 // They arrive nearly in order, so insertion searches from the end.
 
-import { type Position, position } from '../contract.ts'
+import { position } from '../contract.ts'
 import type { PendingAppend } from '../pending-append.ts'
 
 export type Caller = Pick<PendingAppend, 'resolve' | 'reject'>
 
 interface Pending extends Caller {
   readonly at: number
+  /** The time until which the earlier positions are probably still in flight. */
+  readonly dueMs: number
 }
 
 export class PendingAcks {
@@ -23,11 +25,16 @@ export class PendingAcks {
     return this.queue.at(-1)?.at ?? -1
   }
 
-  add(at: number, resolve: (at: Position) => void, reject: (error: Error) => void): void {
+  /** The highest position whose `dueMs` has passed; 0 if there is none. */
+  highestDue(now: number): number {
+    return this.queue.findLast(({ dueMs }) => dueMs <= now)?.at ?? 0
+  }
+
+  add(at: number, { resolve, reject }: Caller, dueMs: number): void {
     const { queue } = this
     let i = queue.length
     while (i > 0 && (queue[i - 1] as Pending).at > at) i--
-    queue.splice(i, 0, { at, resolve, reject })
+    queue.splice(i, 0, { at, dueMs, resolve, reject })
   }
 
   /** Acks, in order, everything below `tail`. */

@@ -11,8 +11,12 @@ export type StripeHint = Pick<Loglet, 'assignedTail' | 'isSequencer'>
 const contentionWeight = 1 / 8
 /** Concurrent appends per other stripe above which a writer uses its own stripe: others then fill its holes in time. */
 const ownStripeContention = 0.7
+/** Large entries stay on the own stripe down to this, because each other stripe costs one more transfer. */
+const bulkContention = 0.4
 
 export class StripeTails {
+  /** The last entry was large, and the other writers keep their stripes busy. */
+  isBulk = false
   /** Committed tail of each stripe, including appends of other writers. */
   private readonly committed: number[]
   /** Like `committed`, but never past this handle's appends in flight, so that acks are in position order. */
@@ -27,6 +31,8 @@ export class StripeTails {
   private concurrent = 0
   /** The moving average of `concurrent`. */
   private contention = 0
+  /** The first samples have more weight, so that the writers settle soon after a switch. */
+  private samples = 2
   private lastChosen = 0
 
   constructor(tails: readonly number[]) {
@@ -63,8 +69,10 @@ export class StripeTails {
    * The stripe for a new append. The one whose next position is lowest leaves no holes, but concurrent writers would
    * all pick it. So while about one writer per stripe is busy, each uses the stripe that it sequences itself, unless
    * that is already an entry ahead of the slowest. Other busy writers go round-robin if a stripe has no `assignedTail`.
+   *
+   * Large entries take long to arrive, so the other stripes always seem to be behind. They stay on the own stripe.
    */
-  choose(hints: readonly StripeHint[]): number {
+  choose(hints: readonly StripeHint[], isLarge: boolean): number {
     const { next } = this
     const count = next.length
     let own: number | undefined
@@ -80,10 +88,15 @@ export class StripeTails {
       if (this.isIdle)
         this.concurrent += (this.assigned[stripe] as number) - this.committedOn(stripe)
     })
-    this.contention += (Math.min(this.concurrent, 2 * count) - this.contention) * contentionWeight
+    const weight = Math.max(contentionWeight, 1 / ++this.samples)
+    this.contention += (Math.min(this.concurrent, 2 * count) - this.contention) * weight
     this.concurrent = 0
-    if (own !== undefined && this.contention >= ownStripeContention * (count - 1))
-      this.lastChosen = this.nextGlobal(own) < lowest + count ? own : stripeOf(lowest, count)
+    const threshold = this.isBulk ? bulkContention : ownStripeContention
+    const isContended = own !== undefined && this.contention >= threshold * (count - 1)
+    this.isBulk = isContended && (isLarge || (this.isBulk && !this.isIdle))
+    if (own !== undefined && isContended)
+      this.lastChosen =
+        this.isBulk || this.nextGlobal(own) < lowest + count ? own : stripeOf(lowest, count)
     else if (!isCurrent && !this.isIdle && this.contention > 1)
       this.lastChosen = (this.lastChosen + 1) % count
     else this.lastChosen = firstOpenStripe(next)

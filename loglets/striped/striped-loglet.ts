@@ -44,7 +44,7 @@ import { globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.
 import { StripeTails } from './stripe-tails.ts'
 
 export interface StripedPorts {
-  readonly clock: Pick<Clock, 'sleep'>
+  readonly clock: Pick<Clock, 'sleep'> & Partial<Pick<Clock, 'now'>>
   readonly random: Pick<Random, 'next'>
 }
 
@@ -57,10 +57,11 @@ export class LogletStalledError extends LogletError {
 const fillBackoff = { baseMs: 2, maxMs: 128 }
 /** Attempts to fill one hole before its waiters settle as unknown: about 2 s. */
 const fillRoundsMax = 24
-/** Attempts that rely on `appendBelow` and `waitTail` alone, without a tail check: about 250 ms. */
-const uncheckedRoundsMax = 12
+/** Attempts that rely on `appendBelow` and `waitTail` alone, without a tail check: about 250 ms, or 1 s. */
+const uncheckedRoundsMax = { usual: 12, bulk: 18 }
 /** A larger entry is never conditional, because sending it again would cost more than the fillers. */
 const conditionalBytesMax = 16 << 10
+const bulkFillDelayMsMax = 1000
 const fillersPerRoundMax = 1024
 const windowMin = 256
 const windowMax = 1 << 20
@@ -141,7 +142,7 @@ export class StripedLoglet implements Loglet {
     // The frame would make an empty entry acceptable to the stripe.
     const error = this.refusal() ?? entrySizeError(bytes)
     if (error !== undefined) return Promise.reject(error)
-    const stripe = this.tails.choose(this.stripes)
+    const stripe = this.tails.choose(this.stripes, bytes > conditionalBytesMax)
     const isLone = this.tails.isIdle && bytes <= conditionalBytesMax
     return new Promise((resolve, reject) => {
       const append = { frame: dataFrame(entry), caller: { resolve, reject } }
@@ -281,6 +282,7 @@ export class StripedLoglet implements Loglet {
     const loglet = this.stripes[stripe] as Loglet
     const { frame, limit, caller } = append
     const committed = this.tails.committedOn(stripe)
+    const sentAt = this.now()
     this.tails.onSent(stripe)
     const conditional =
       limit === undefined ? undefined : loglet.appendBelow?.(frame, position(limit))
@@ -289,7 +291,7 @@ export class StripedLoglet implements Loglet {
         try {
           if (typeof result === 'number') {
             assert(result >= committed, "an append lands after its stripe's known tail", result)
-            this.onAppended(stripe, result, caller)
+            this.onAppended(stripe, result, caller, sentAt)
           } else this.onConflict(stripe, result.next, append)
         } catch (error) {
           this.fail(error, caller)
@@ -303,9 +305,16 @@ export class StripedLoglet implements Loglet {
     )
   }
 
-  private onAppended(stripe: number, local: number, caller: Caller | undefined): void {
+  private onAppended(
+    stripe: number,
+    local: number,
+    caller: Caller | undefined,
+    sentAt: number,
+  ): void {
     const at = globalOf(stripe, local, this.stripes.length)
-    if (caller !== undefined) this.pending.add(at, caller.resolve, caller.reject)
+    const now = this.now()
+    const waitMs = this.tails.isBulk ? Math.min(bulkFillDelayMsMax, now - sentAt) : 0
+    if (caller !== undefined) this.pending.add(at, caller, now + waitMs)
     this.tails.onAppended(stripe, local)
     this.tails.observeHints(this.stripes)
     this.observeTail(stripe, local + 1)
@@ -405,12 +414,13 @@ export class StripedLoglet implements Loglet {
           this.pending.rejectAll(stalledError())
           break
         }
-        const needsCheck = !isConditional || this.fillRounds > uncheckedRoundsMax
+        const { usual, bulk } = uncheckedRoundsMax
+        const needsCheck = !isConditional || this.fillRounds > (this.tails.isBulk ? bulk : usual)
         if (needsCheck && (await this.checkStripes(signal))) {
           this.sealInBackground()
           break
         }
-        this.sendFillers(this.pending.highest)
+        this.sendFillers()
       } while (this.isBlocked)
     } catch (error) {
       this.pending.rejectAll(blockedError(error))
@@ -418,8 +428,14 @@ export class StripedLoglet implements Loglet {
     this.filling = undefined
   }
 
-  private sendFillers(below: number): void {
+  /**
+   * Without an `assignedTail`, an entry in flight looks like a hole. Under bulk load such a stripe therefore gets as
+   * long as the own append took, and its real holes are usually filled by the writers that can see them.
+   */
+  private sendFillers(): void {
+    const due = this.pending.highestDue(this.now())
     for (let i = 0; i < this.stripes.length; i++) {
+      const below = this.stripes[i]?.assignedTail === undefined ? due : this.pending.highest
       const filler = { frame: fillerFrame(), limit: localBelow(i, below, this.stripes.length) }
       const count = Math.min(this.tails.unassignedHoles(i, below), fillersPerRoundMax)
       for (let n = 0; n < count; n++) this.send(i, filler)
@@ -507,6 +523,10 @@ export class StripedLoglet implements Loglet {
     } finally {
       stop.abort()
     }
+  }
+
+  private now(): number {
+    return this.ports.clock.now?.() ?? 0
   }
 
   private throwIfClosed(): void {
