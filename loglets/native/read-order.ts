@@ -101,6 +101,10 @@ export class ReadOrder {
     else this.suspected.add(server.node)
   }
 
+  isHealthy(server: LogServerId): boolean {
+    return this.rank(server) === ranks.healthy
+  }
+
   isDown(server: LogServerId): boolean {
     return this.rank(server) >= ranks.down
   }

@@ -10,6 +10,7 @@
 //
 // Entries that were synced on a quorum are always below the highest tail.
 
+import { withTimeout } from '../../wire/async/abortable.ts'
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { unsyncedPositionsMax } from '../file/sync-interval.ts'
 import { majority } from '../majority.ts'
@@ -22,6 +23,8 @@ import { repair } from './repair.ts'
 /** How long to wait for an unreachable server that may be the only one with the last acked entries. */
 const unreachableTimeoutMs = 10_000
 const requestTimeoutMs = 1000
+/** How long to wait for the servers outside the quorum, whose responses may save a repair. */
+const othersWaitMs = 700
 
 /** `responses` come from a seal quorum. @throws {LogletUnavailableError} while the end cannot be determined */
 export async function sealedEnd(
@@ -106,18 +109,48 @@ async function repairIntact(
   responses: readonly ServerResponse<ReplicaState>[],
   signal: AbortSignal | undefined,
 ): Promise<TailState> {
-  const tail = await repair(context, responses, signal).catch(async (error: unknown) => {
-    signal?.throwIfAborted()
-    const others = context.placement.servers.filter(({ store }) =>
-      responses.every(({ server }) => server.store !== store),
-    )
-    const added = (await Promise.all(others.map(server => sealOne(context, server, signal))))
+  const { clock, placement, readOrder } = context
+  const others = placement.servers.filter(({ store }) =>
+    responses.every(({ server }) => server.store !== store),
+  )
+  const sealOthers = async (): Promise<readonly ServerResponse<ReplicaState>[]> =>
+    (await Promise.all(others.map(server => sealOne(context, server, signal))))
       .filter(response => typeof response !== 'string')
       .filter(({ value }) => !value.cut)
+  const needsRepair = new Set(responses.map(({ value }) => value.tail)).size > 1
+  if (needsRepair && others.every(server => readOrder.isHealthy(server))) {
+    const added = await withTimeout(clock, othersWaitMs, sealOthers(), () => [])
+    const end = decidedEnd(added) ?? replicatedEnd(context, [...responses, ...added])
+    if (end !== undefined) return end
+  }
+  const tail = await repair(context, responses, signal).catch(async (error: unknown) => {
+    signal?.throwIfAborted()
+    const added = await sealOthers()
     if (added.length === 0) throw error
     return decidedEnd(added)?.tail ?? repair(context, [...responses, ...added], signal)
   })
   return { tail: position(tail), sealed: true }
+}
+
+/**
+ * An end that needs no repair, which would wait behind the entries on a full link. The servers with the lowest tails
+ * are a quorum too, so their highest tail is a valid end, and with all responses a majority usually has it. A restored
+ * replica may lack acked entries, so the longest replica must still know the commit point, and that must agree.
+ */
+function replicatedEnd(
+  { placement, knownTail }: LogletContext,
+  responses: readonly ServerResponse<ReplicaState>[],
+): TailState | undefined {
+  const quorum = majority(placement.servers.length)
+  const states = responses.map(({ value }) => value).sort((a, b) => a.tail - b.tail)
+  const tail = states[quorum - 1]?.tail
+  if (tail === undefined || tail !== states.at(-quorum)?.tail || tail < knownTail())
+    return undefined
+  const agrees = (state: ReplicaState): boolean =>
+    state.original === true &&
+    state.knownTail <= tail &&
+    (state.tail <= tail || state.knownTail > state.trimmed)
+  return states.every(agrees) ? { tail: position(tail), sealed: true } : undefined
 }
 
 /** The chain's end, if a server knows it. The tail of a backfilled replica is no evidence, and needs no repair. */

@@ -3,7 +3,7 @@
 // covers reused ids.
 
 import { setImmediate } from 'node:timers/promises'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Loglet } from '../../../../loglets/contract.ts'
 import {
   LogletSealedError,
@@ -68,6 +68,31 @@ describe('a native loglet on three log servers', () => {
     expect(await client(clients, 2).checkTail()).toEqual({ tail: 2, sealed: true })
     await cluster.close()
   })
+
+  it.each([
+    { restarted: undefined, isRestored: false, tail: 1 },
+    { restarted: 0, isRestored: false, tail: 2 },
+    { restarted: 1, isRestored: true, tail: 2 },
+  ])(
+    'copies no entry that all servers show to be uncommitted: %o',
+    async ({ restarted, isRestored, tail }) => {
+      const { cluster, clients } = await threeNodes()
+      await client(clients, 0).append(entry(1))
+      cluster.net.cut('n1')
+      const late = client(clients, 0).append(entry(2))
+      await client(clients, 1).seal()
+      cluster.net.heal('n1')
+      await expect(late).rejects.toThrow(LogletSealedError)
+      if (restarted !== undefined) await cluster.restartServer(restarted, { isRestored })
+      const { registry } = cluster.at(0)
+      const reader = await registry.open(id, 'native', undefined, registry.place('native'))
+      for (const { server } of cluster.nodes)
+        await vi.waitUntil(() => server.findReplica(id, 'disk'))
+      await cluster.at(0).server.findReplica(id, 'disk')?.seal()
+      expect(await reader.checkTail()).toEqual({ tail, sealed: true })
+      await cluster.close()
+    },
+  )
 
   it.each([0, 1])(
     'finishes a seal that has stopped the sequencer but is on no quorum (client %i)',
