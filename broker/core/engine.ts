@@ -209,6 +209,7 @@ export class Engine {
       appendsInFlightMax: settings.appendsInFlightMax,
       entryBytesMax: settings.entryBytesMax,
       backlogBytesMax: settings.backlogBytesMax,
+      appliedBytes: () => machine.meter.total,
       stamp: () => this.clockGuard.stamp(),
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
       hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),

@@ -1,5 +1,7 @@
 // Decides when the proposer sends its next entry, and how large that entry is. Pure.
 //
+// The bytes in flight follow the measured rate (congestion-window.ts), so a backlog waits here and not in the log.
+//
 // Stripes take entries in rotation, and an ack waits for all earlier positions. So the stripes are equally busy only if
 // each has several entries in flight and the entries are of similar size: the window grows with the number of stripes,
 // and the backlog is divided evenly over it. On fast stripes the limit is CPU time per entry, so the backlog is divided
@@ -20,6 +22,9 @@ export interface AppendLoad {
   readonly stripes: number
   /** Appends in flight. */
   readonly appending: number
+  readonly appendingBytes: number
+  /** See `CongestionWindow.bytes`. */
+  readonly windowBytes: number
   /** Proposals that are in no entry yet. */
   readonly queueBytes: number
   /** All proposals that are not applied yet. */
@@ -42,6 +47,8 @@ const fastAppendMs = 50
 const entryIntervalMs = 8
 /** Time between partial entries on stripes, and in an extended window. */
 export const pacingMs = 5
+/** The congestion window is divided into at least this many entries, so that their stages overlap. */
+const windowEntriesMin = 6
 /** Appends in an extended window: enough for the longest flush interval. */
 const extendedAppendsMax = 512
 
@@ -54,19 +61,26 @@ export function nextEntryBytes(limits: AppendLimits, load: AppendLoad): number |
 
 /** Whether a waiting queue may be sent after {@link pacingMs}, without an ack. */
 export function isPaced(limits: AppendLimits, load: AppendLoad): boolean {
-  return load.appending < limits.appendsInFlightMax || canExtend(load)
+  return (load.appending < limits.appendsInFlightMax && !isCongested(load)) || canExtend(load)
+}
+
+function isCongested({ appendingBytes, windowBytes, copyBytes }: AppendLoad): boolean {
+  return copyBytes === 0 && appendingBytes >= windowBytes
 }
 
 function canExtend({ appending, queueBytes, backlogBytes, copyBytes }: AppendLoad): boolean {
   return backlogBytes - queueBytes < copyBytes && appending < extendedAppendsMax
 }
 
-function withinWindow(
-  { appendsInFlightMax, entryBytesMax }: AppendLimits,
-  { stripes, appending, queueBytes, backlogBytes, appendMs, sinceSentMs }: AppendLoad,
-): number | undefined {
+function withinWindow(limits: AppendLimits, load: AppendLoad): number | undefined {
+  const { appendsInFlightMax } = limits
+  const { stripes, appending, queueBytes, backlogBytes, appendMs, sinceSentMs } = load
   const window = appendsInFlightMax * stripes
-  if (appending >= window) return undefined
+  if (appending >= window || isCongested(load)) return undefined
+  const parts = Math.min(window, Math.max(windowEntriesMin, 2 * stripes))
+  const partBytes =
+    load.copyBytes > 0 ? Infinity : Math.max(stripeUnitBytes, load.windowBytes / parts)
+  const entryBytesMax = Math.min(limits.entryBytesMax, partBytes)
   if (stripes === 1) return entryBytesMax
   const spreadEntries = Math.min(2 * stripes, backlogBytes / fastStripeUnitBytes)
   const slowEntries = (appendMs - fastAppendMs) / entryIntervalMs

@@ -8,6 +8,7 @@
 // bytes. Sequence numbers are never skipped: a refused one is reused if no later one was sent, and is otherwise filled
 // with a `void` entry before its proposals are rejected.
 
+import { CongestionWindow } from '../../loglets/congestion-window.ts'
 import { LogletFailedError, LogletRefusedError, LogletSealedError } from '../../loglets/contract.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { AppendError, type VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -45,6 +46,8 @@ export interface ProposerOptions extends AppendLimits {
   readonly node: string
   readonly incarnation: string
   readonly backlogBytesMax: number
+  /** The size of all entries that were applied, from all brokers. */
+  readonly appliedBytes: () => number
   /** The timestamp for a new entry, protected against clock jumps, ms. */
   readonly stamp: () => number
   /** See `batchesRebalances`. */
@@ -113,6 +116,8 @@ export class Proposer {
   /** The current session's entries that have not been applied yet, by sequence. */
   private readonly entries = new InFlightMap<InFlightEntry>()
   private appending = 0
+  private appendingBytes = 0
+  private readonly window: CongestionWindow
   /** The latency of the last append; before the first, the stripes count as slow. */
   private appendMs = Number.POSITIVE_INFINITY
   private sentAt = Number.NEGATIVE_INFINITY
@@ -141,6 +146,7 @@ export class Proposer {
 
   constructor(options: ProposerOptions) {
     this.options = options
+    this.window = new CongestionWindow(options.clock)
     this.results = new ResultQueue(options.defer, () => this.wakeIdle())
   }
 
@@ -342,6 +348,8 @@ export class Proposer {
       const load = {
         stripes: options.log.stripeCount,
         appending,
+        appendingBytes: this.appendingBytes,
+        windowBytes: this.window.bytes,
         queueBytes,
         backlogBytes,
         appendMs,
@@ -438,18 +446,23 @@ export class Proposer {
 
   /** Appends one entry to the log, retrying across segments as needed. Never rejects. */
   private async append(entry: InFlightEntry): Promise<void> {
-    const { log, clock } = this.options
-    const { session } = this
+    const { log, clock, appliedBytes } = this.options
+    const { session, window } = this
+    const { bytes } = entry.encoded
     this.appending++
+    this.appendingBytes += bytes
+    const inFlightBytes = this.appendingBytes
     try {
       while (!entry.applied && this.session === session && this.ended === undefined) {
-        const start = clock.now()
+        const sent = { sentAt: clock.now(), bytes, inFlightBytes, windowBytes: window.bytes }
+        const appliedBefore = appliedBytes()
         try {
           const { lsn, segmentIndex } = await log.append(entry.encoded.buffers)
           entry.committedAt = clock.now()
           this.measure(entry, 'append', entry.committedAt - entry.sentAt)
           this.lastFull = undefined
-          this.appendMs = entry.committedAt - start
+          this.appendMs = entry.committedAt - sent.sentAt
+          window.onAck(sent, appliedBytes() - appliedBefore)
           this.options.onCommitted(lsn, entry.encoded, this.appendMs, segmentIndex)
           return
         } catch (error) {
@@ -460,6 +473,7 @@ export class Proposer {
       this.options.onFatal(error as Error)
     } finally {
       this.appending--
+      this.appendingBytes -= bytes
       // Another append that is still being refused will set it again.
       this.rejectingWith = undefined
       this.flush(this.settling)

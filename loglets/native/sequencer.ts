@@ -6,6 +6,7 @@
 // sequencer runs once, in one incarnation of one process, and is never restarted (sequencers.ts ensures that). There is
 // no election and no successor.
 
+import { windowBytesMin } from '../congestion-window.ts'
 import {
   type Conflict,
   type Entry,
@@ -20,7 +21,7 @@ import { majority } from '../majority.ts'
 import type { PendingAppend } from '../pending-append.ts'
 import type { NodeId } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
-import { runSoon } from '../ports/timers.ts'
+import { type CancelTimer, runAfter, runSoon } from '../ports/timers.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { Origin } from './replica-link.ts'
 import { ServerStream, type ServerStreamPorts, type StreamSource } from './server-stream.ts'
@@ -38,8 +39,10 @@ export interface SequencerOptions extends ServerStreamPorts {
 }
 
 interface RetainedEntry extends PendingAppend {
-  /** Arrival time by the monotonic clock, ms. */
-  readonly at: number
+  /** The time of its arrival, and then of its commit, by the monotonic clock, ms. */
+  at: number
+  /** The size of all entries before it. */
+  readonly offset: number
   readonly origin: Origin | undefined
 }
 
@@ -50,6 +53,11 @@ const retainedBytesMax = 32 << 20
 /** The same for all sequencers of a process: a server that is down lags on each stripe. */
 const processRetainedBytesMax = 64 << 20
 const entryOverheadBytes = 256
+/** A replica lags if it lacks more than its window, and an entry that was committed this long ago. */
+const lagMsMax = 500
+const leadWindows = 2
+/** The longest wait for a lagging replica between two commits. */
+const backpressureMsMax = 500
 
 export class Sequencer implements StreamSource {
   readonly id: string
@@ -61,6 +69,12 @@ export class Sequencer implements StreamSource {
   /** Retained entries, starting at position `base`. */
   private retained: RetainedEntry[] = []
   private committed = 0
+  private committedAt = 0
+  private appendedBytes = 0
+  /** How far a replica may be ahead of the quorum: a seal may have to copy that much. */
+  private leadBytesMax = leadWindows * windowBytesMin
+  /** Set while uncommitted entries are not sent, so that a replica can catch up. */
+  private cancelBackpressure: CancelTimer | undefined
   private waitingBytes = 0
   private retainedBytes = 0
   private ended: Error | undefined
@@ -121,7 +135,9 @@ export class Sequencer implements StreamSource {
         ),
       )
     return new Promise((resolve, reject) => {
-      this.retained.push({ at: this.clock.now(), origin, entry, bytes, resolve, reject })
+      const offset = this.appendedBytes
+      this.retained.push({ at: this.clock.now(), offset, origin, entry, bytes, resolve, reject })
+      this.appendedBytes += bytes - entryOverheadBytes
       this.waitingBytes += bytes
       if (origin === undefined) this.sendAfterTick()
       else this.sendAfterPoll()
@@ -135,12 +151,17 @@ export class Sequencer implements StreamSource {
     if (stream?.canSend === true) this.sendAfterPoll()
   }
 
+  maySend(at: number): boolean {
+    const leadBytes = this.cancelBackpressure === undefined ? this.leadBytesMax : 0
+    return (this.retained[at - this.base]?.offset ?? Infinity) < this.committedBytes + leadBytes
+  }
+
   take(at: number, bytesMax: number): readonly Entry[] {
     const entries: Entry[] = []
     let bytes = 0
     for (
       let i = at - this.base;
-      i < this.retained.length && entries.length < storeEntriesMax;
+      this.maySend(this.base + i) && entries.length < storeEntriesMax;
       i++
     ) {
       const retained = this.retained[i] as RetainedEntry
@@ -160,6 +181,11 @@ export class Sequencer implements StreamSource {
     const reached = Math.min(tails[this.quorum - 1] ?? 0, this.next)
     if (reached > this.committed) this.commit(reached)
     this.drop()
+    const windows = this.streams.map(({ isFailing, window }) =>
+      isFailing ? windowBytesMin : window.usualBytes,
+    )
+    this.leadBytesMax = leadWindows * (windows.sort((a, b) => b - a)[this.quorum - 1] as number)
+    this.updateBackpressure()
     if (this.streams.some(stream => stream.canSend)) this.sendAfterPoll()
   }
 
@@ -175,6 +201,7 @@ export class Sequencer implements StreamSource {
   private end(error: LogletSealedError | LogletClosedError): void {
     if (this.ended !== undefined) return
     this.active.delete(this)
+    this.cancelBackpressure?.()
     // Later appends are refused, since they never started.
     this.ended =
       error instanceof LogletSealedError
@@ -210,13 +237,49 @@ export class Sequencer implements StreamSource {
     const from = this.committed
     this.committed = reached
     const now = this.clock.now()
+    this.committedAt = now
     for (let at = from; at < reached; at++) {
       const retained = this.retained[at - this.base] as RetainedEntry
       this.onReplicated?.(now - retained.at)
+      retained.at = now
       this.waitingBytes -= retained.bytes
       this.retainedBytes += retained.bytes
       retained.resolve(position(at))
     }
+  }
+
+  /** See replica-lag.ts. A replica whose next ack is overdue is not waited for. */
+  private updateBackpressure(): void {
+    const now = this.clock.now()
+    const { committedBytes } = this
+    let until = now
+    for (const { acked, ackedAt, lag, storedBytes, window } of this.streams) {
+      const missing = this.retained[Math.max(0, acked - this.base)]
+      const lagBytes = committedBytes - (missing?.offset ?? committedBytes)
+      const isLate = lagBytes > window.usualBytes && now - (missing?.at ?? now) > lagMsMax
+      const isLagging = isLate || lagBytes > this.retainedBytesMax / 2
+      if (lag.update({ committedBytes, storedBytes }, isLagging, now))
+        until = Math.max(
+          until,
+          Math.min(ackedAt + window.targetMs, this.committedAt + backpressureMsMax),
+        )
+    }
+    this.cancelBackpressure?.()
+    this.cancelBackpressure =
+      until > now ? runAfter(this.clock, until - now, this.endBackpressure) : undefined
+  }
+
+  private readonly endBackpressure = (): void => {
+    this.cancelBackpressure = undefined
+    this.sendAfterPoll()
+  }
+
+  private get committedBytes(): number {
+    return this.retained[this.committed - this.base]?.offset ?? this.appendedBytes
+  }
+
+  private get retainedBytesMax(): number {
+    return Math.min(retainedBytesMax, processRetainedBytesMax / this.active.size)
   }
 
   /** Drops entries that every server has, and more if lagging servers would exceed `retainedBytesMax`. */
@@ -226,7 +289,7 @@ export class Sequencer implements StreamSource {
     let count = Math.max(0, low - this.base)
     let bytes = 0
     for (let i = 0; i < count; i++) bytes += (this.retained[i] as RetainedEntry).bytes
-    const bytesMax = Math.min(retainedBytesMax, processRetainedBytesMax / this.active.size)
+    const bytesMax = this.retainedBytesMax
     while (this.retainedBytes - bytes > bytesMax && this.base + count < this.committed)
       bytes += (this.retained[count++] as RetainedEntry).bytes
     if (count === 0) return

@@ -9,6 +9,7 @@
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
+import { CongestionWindow, type Transmission } from '../congestion-window.ts'
 import type { Entry } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
 import { type Net, NetError } from '../ports/net.ts'
@@ -17,6 +18,7 @@ import { type CancelTimer, runAfter } from '../ports/timers.ts'
 import type { LocalServer } from './log-server.ts'
 import { isUnknownLoglet, nativeErrors } from './messages.ts'
 import type { LogServerId } from './placement.ts'
+import { ReplicaLag } from './replica-lag.ts'
 import {
   type LinkListener,
   type LinkTarget,
@@ -25,7 +27,6 @@ import {
   openStreamLink,
   type ReplicaLink,
 } from './replica-link.ts'
-import { messageBytes, messagesInFlightMax, type SentMessage, StoreWindow } from './store-window.ts'
 
 /** What a stream needs from its sequencer. */
 export interface StreamSource extends OriginSource {
@@ -34,6 +35,8 @@ export interface StreamSource extends OriginSource {
   /** First position that is still retained. */
   readonly base: number
   readonly knownTail: number
+  /** Whether the position has an entry that may be sent now. */
+  maySend(at: number): boolean
   /** Entries from `at`, up to about `bytesMax` bytes, and at least one if there is any. */
   take(at: number, bytesMax: number): readonly Entry[]
   /** Called when the server has stored entries, after which the stream may have more to send. */
@@ -47,6 +50,9 @@ export interface StreamSource extends OriginSource {
 const storeTimeoutMs = 5000
 /** The transfer time assumes a low rate, because a timeout adds load to a link that may be full. */
 const transfer = { bytesPerMs: 16, maxMs: 30_000 }
+const messagesInFlightMax = 4
+/** A request has a limit on its elements too. */
+const messageBytesMax = { request: 1 << 20, stream: 4 << 20 }
 const backoff = { baseMs: 10, maxMs: 500 }
 
 export interface ServerStreamPorts {
@@ -56,7 +62,7 @@ export interface ServerStreamPorts {
   readonly localServer: LocalServer | undefined
 }
 
-interface InFlightMessage extends SentMessage {
+interface InFlightMessage extends Transmission {
   readonly end: number
 }
 
@@ -67,6 +73,11 @@ export class ServerStream implements LinkListener {
   full = false
   /** The tail that was last sent to the server's node. */
   sentKnownTail = 0
+  /** The size of the entries that the server has acked. */
+  storedBytes = 0
+  ackedAt = Number.NEGATIVE_INFINITY
+  window: CongestionWindow
+  readonly lag: ReplicaLag
   readonly server: LogServerId
   private readonly source: StreamSource
   private readonly ports: ServerStreamPorts
@@ -77,7 +88,7 @@ export class ServerStream implements LinkListener {
   private sent = 0
   /** The messages with entries that are not acked yet, oldest first. */
   private inFlight: InFlightMessage[] = []
-  private readonly window = new StoreWindow()
+  private inFlightBytes = 0
   private cancelTimeout: CancelTimer | undefined
   /** It waits for a retry, or has stopped. */
   private isPaused = false
@@ -87,6 +98,8 @@ export class ServerStream implements LinkListener {
     this.server = server
     this.source = source
     this.ports = ports
+    this.window = new CongestionWindow(ports.clock)
+    this.lag = new ReplicaLag(ports.clock.now())
     const { node, store } = server
     this.target = { node, store, id: source.id, incarnation: source.incarnation }
   }
@@ -99,15 +112,15 @@ export class ServerStream implements LinkListener {
       if (link === undefined) return
       const at = Math.max(this.sent, source.base)
       const { knownTail } = source
-      const bytesMax = this.messageBytesMax
-      const entries = source.take(at, bytesMax)
+      const entries = this.hasRoom ? source.take(at, this.messageBytesMax) : []
       this.sent = at + entries.length
       this.sentKnownTail = knownTail
       if (entries.length > 0) {
         const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0)
-        const queuedBytes = this.inFlight.reduce((sum, message) => sum + message.bytes, bytes)
+        this.inFlightBytes += bytes
+        const { inFlightBytes, sent: end, window } = this
         const sentAt = this.ports.clock.now()
-        this.inFlight.push({ end: this.sent, sentAt, bytes, queuedBytes, bytesMax })
+        this.inFlight.push({ end, sentAt, bytes, inFlightBytes, windowBytes: window.bytes })
         this.cancelTimeout ??= this.startTimeout(this.timeoutMs())
       }
       link.store({ at, knownTail, entries })
@@ -124,7 +137,10 @@ export class ServerStream implements LinkListener {
     this.acked = Math.max(this.acked, Math.min(tail, this.sent))
     for (let first = inFlight[0]; first !== undefined && first.end <= tail; first = inFlight[0]) {
       this.ports.timeouts.observe(this.server.node, first.sentAt)
-      this.window.onAck(first, this.ports.clock.now())
+      this.ackedAt = this.ports.clock.now()
+      this.window.onAck(first)
+      this.inFlightBytes -= first.bytes
+      this.storedBytes += first.bytes
       inFlight.shift()
     }
     this.full = false
@@ -136,7 +152,7 @@ export class ServerStream implements LinkListener {
     const { code } = error as { code?: unknown }
     this.pause()
     this.full = code === 'full'
-    if (code === 'TIMEOUT') this.window.onTimeout()
+    if (code === 'TIMEOUT') this.window = new CongestionWindow(this.ports.clock)
     if (code === 'sealed') this.source.onSealed()
     else if (code === 'foreign') this.stop()
     else void this.retry(code === nativeErrors.unknownLoglet)
@@ -151,16 +167,21 @@ export class ServerStream implements LinkListener {
   get canSend(): boolean {
     const { source, inFlight, sentKnownTail } = this
     if (this.isPaused || inFlight.length >= messagesInFlightMax) return false
-    if (Math.max(this.sent, source.base) < source.next) return true
+    if (this.hasRoom && source.maySend(Math.max(this.sent, source.base))) return true
     // With a commit notice, readers need not wait for the next append. Only a session's first notice is acked, so a
     // server gets one only after progress of its own, which bounds their number.
     return sentKnownTail < source.knownTail && (inFlight.length === 0 || sentKnownTail < this.acked)
   }
 
+  private get hasRoom(): boolean {
+    return this.inFlightBytes < this.window.bytes
+  }
+
+  /** Half of the window, because entries rarely fill a message, and the messages must be able to fill the window. */
   private get messageBytesMax(): number {
-    const { usual, max } = messageBytes
-    // A request has a limit on its elements too.
-    return Math.min(this.window.messageBytesMax, this.isRequestLink ? usual : max)
+    const { bytes } = this.window
+    const limit = this.isRequestLink ? messageBytesMax.request : messageBytesMax.stream
+    return Math.min(bytes / 2, bytes - this.inFlightBytes, limit)
   }
 
   /** Undefined after a failure. */
@@ -189,6 +210,7 @@ export class ServerStream implements LinkListener {
     this.link?.close()
     this.link = undefined
     this.inFlight = []
+    this.inFlightBytes = 0
     this.sent = this.acked
     this.sentKnownTail = 0
   }
@@ -213,7 +235,7 @@ export class ServerStream implements LinkListener {
       this.cancelTimeout = undefined
       const [oldest] = this.inFlight
       if (oldest === undefined) return
-      const leftMs = Math.max(oldest.sentAt, this.window.ackedAt) + this.timeoutMs() - clock.now()
+      const leftMs = Math.max(oldest.sentAt, this.ackedAt) + this.timeoutMs() - clock.now()
       if (leftMs >= 1) this.cancelTimeout = this.startTimeout(leftMs)
       else this.onFailure(new NetError('TIMEOUT', `${this.server.node} has not acked entries`))
     }

@@ -12,7 +12,7 @@ import { encodeBatch, readBatchHeader } from '../../../../wire/batches/batch.ts'
 import { turn } from '../../loglets/slow-loglet.ts'
 
 /** A proposer whose appends stay in flight until the test acks them. */
-function proposerOn(stripeCount: number, msPerAck = 100) {
+function proposerOn(stripeCount: number, ackMs: (bytes: number) => number = () => 100) {
   let now = 0
   const sizes: number[] = []
   const acks: (() => void)[] = []
@@ -20,18 +20,19 @@ function proposerOn(stripeCount: number, msPerAck = 100) {
     new Promise(resolve => {
       const lsn = sizes.push(entryBytes(entry)) - 1
       acks.push(() => {
-        now += msPerAck
+        now += ackMs(entryBytes(entry))
         resolve({ lsn, segmentIndex: 0 })
       })
     })
   const proposer: Proposer = new Proposer({
     ...defaultBrokerSettings,
-    log: { stripeCount, append } as unknown as VirtualLog,
-    clock: { ...nodeClock, now: () => now },
+    log: { stripeCount, append, copyBytes: 0 } as unknown as VirtualLog,
+    clock: { ...nodeClock, now: () => now, wall: () => now },
     defer: fn => fn(),
     node: 'n',
     incarnation: 'i',
     stamp: () => 0,
+    appliedBytes: () => 0,
     batchesRebalances: () => false,
     onCommitted: (sequence, { parsed }) =>
       proposer.onApplied({
@@ -55,9 +56,9 @@ function proposerOn(stripeCount: number, msPerAck = 100) {
 async function entriesOf(
   stripes: number,
   batchSizes: readonly number[],
-  msPerAck?: number,
+  msPerAck = 100,
 ): Promise<number[]> {
-  const { sizes, acks, produce } = proposerOn(stripes, msPerAck)
+  const { sizes, acks, produce } = proposerOn(stripes, () => msPerAck)
   const loop = (bytes: number): void => void produce(bytes).then(() => loop(bytes))
   batchSizes.forEach(loop)
   while (sizes.length < 40 * stripes) {
@@ -78,11 +79,43 @@ async function sharesOf(stripes: number, batchSizes: readonly number[]): Promise
 }
 
 describe("the proposer's window", () => {
-  it.each([1, 4, 16])('holds 8 large entries for each of %i stripes', stripes => {
-    const { acks, produce } = proposerOn(stripes)
-    for (let i = 0; i < 10 * stripes; i++) void produce(40_000)
-    expect(acks.length).toBeGreaterThanOrEqual(7 * stripes)
-    expect(acks.length).toBeLessThanOrEqual(8 * stripes)
+  it.each([1, 4, 16])(
+    'holds 8 large entries for each of %i stripes, within the congestion window',
+    stripes => {
+      const load = {
+        stripes,
+        queueBytes: 2e6,
+        backlogBytes: 1e7,
+        appendMs: 100,
+        copyBytes: 0,
+        sinceSentMs: 0,
+      }
+      const isSent = (appending: number, windowBytes: number): boolean =>
+        nextEntryBytes(defaultBrokerSettings, {
+          ...load,
+          appending,
+          appendingBytes: 5e6,
+          windowBytes,
+        }) !== undefined
+      expect([isSent(8 * stripes - 1, 6e6), isSent(8 * stripes, 6e6), isSent(1, 5e6)]).toEqual([
+        true,
+        false,
+        false,
+      ])
+    },
+  )
+
+  it.each([1000, 5000])('keeps a backlog out of a log that stores %i kB/s', async bytesPerMs => {
+    const { sizes, acks, produce } = proposerOn(1, bytes => bytes / bytesPerMs)
+    for (let i = 0; i < 400; i++) void produce(20_000)
+    const inFlightMs: number[] = []
+    for (let acked = 0; acked < acks.length; acked++) {
+      inFlightMs.push(sizes.slice(acked).reduce((a, b) => a + b) / bytesPerMs)
+      acks[acked]?.()
+      await turn()
+    }
+    expect(Math.max(...inFlightMs)).toBeGreaterThan(100)
+    expect(Math.max(...inFlightMs)).toBeLessThan(250)
   })
 
   it('batches small proposals for stripes until the previous entry is acked', async () => {
@@ -96,7 +129,15 @@ describe("the proposer's window", () => {
   })
 
   it('paces small entries for slow stripes, up to the window of a single stripe', () => {
-    const load = { stripes: 9, queueBytes: 100, backlogBytes: 900, appendMs: 100, copyBytes: 0 }
+    const load = {
+      stripes: 9,
+      queueBytes: 100,
+      backlogBytes: 900,
+      appendMs: 100,
+      copyBytes: 0,
+      appendingBytes: 800,
+      windowBytes: 65_536,
+    }
     const isSent = (appending: number, sinceSentMs: number): boolean =>
       nextEntryBytes(defaultBrokerSettings, { ...load, appending, sinceSentMs }) !== undefined
     expect([isSent(1, pacingMs - 1), isSent(7, pacingMs), isSent(8, 50)]).toEqual([

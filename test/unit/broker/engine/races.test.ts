@@ -96,6 +96,7 @@ async function setUpProposer(clock: Clock = nodeClock) {
     batchesRebalances: () => false,
     node: 'n',
     incarnation: 'i',
+    appliedBytes: () => 0,
     appendsInFlightMax: 8,
     entryBytesMax: 1 << 20,
     backlogBytesMax: 1 << 26,
