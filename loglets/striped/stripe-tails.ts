@@ -31,11 +31,12 @@ export class StripeTails {
   private concurrent = 0
   /** The moving average of `concurrent`. */
   private contention = 0
-  /** The first samples have more weight, so that the writers settle soon after a switch. */
-  private samples = 2
+  /** Until the first ack, a large entry is taken as a sign that the other writers are busy too, as after a switch. */
+  private expectsWriters: boolean
   private lastChosen = 0
 
-  constructor(tails: readonly number[]) {
+  constructor(tails: readonly number[], expectsWriters: boolean) {
+    this.expectsWriters = expectsWriters
     this.committed = [...tails]
     this.ackable = [...tails]
     this.assigned = [...tails]
@@ -88,8 +89,8 @@ export class StripeTails {
       if (this.isIdle)
         this.concurrent += (this.assigned[stripe] as number) - this.committedOn(stripe)
     })
-    const weight = Math.max(contentionWeight, 1 / ++this.samples)
-    this.contention += (Math.min(this.concurrent, 2 * count) - this.contention) * weight
+    this.contention += (Math.min(this.concurrent, 2 * count) - this.contention) * contentionWeight
+    if (this.expectsWriters && isLarge && own !== undefined) this.contention = count - 1
     this.concurrent = 0
     const threshold = this.isBulk ? bulkContention : ownStripeContention
     const isContended = own !== undefined && this.contention >= threshold * (count - 1)
@@ -124,6 +125,7 @@ export class StripeTails {
   }
 
   onAppended(stripe: number, local: number): void {
+    this.expectsWriters = false
     // Appends to one stripe are stored in call order, so those still in flight follow immediately.
     const afterInFlight = local + (this.inFlight[stripe] as number)
     this.setNext(stripe, Math.max(afterInFlight, this.assigned[stripe] as number))

@@ -46,6 +46,8 @@ import { StripeTails } from './stripe-tails.ts'
 export interface StripedPorts {
   readonly clock: Pick<Clock, 'sleep'> & Partial<Pick<Clock, 'now'>>
   readonly random: Pick<Random, 'next'>
+  /** Other processes may append, so the first large entries need not get consecutive positions. Default false. */
+  readonly expectsWriters?: boolean
 }
 
 /** A hole on one stripe could not be filled: appends after it are durable, but were not acked. Outcome `unknown`. */
@@ -122,7 +124,7 @@ export class StripedLoglet implements Loglet {
     this.stripeCount = stripes.reduce((sum, { stripeCount = 1 }) => sum + stripeCount, 0)
     // One listener per stripe.
     setMaxListeners(0, this.closing.signal)
-    this.tails = new StripeTails(states.map(committedTail))
+    this.tails = new StripeTails(states.map(committedTail), ports.expectsWriters === true)
     this.watching = stripes.map(() => undefined)
     this.watch = new TailWatch(this.tails.tail)
     this.sealSeen = states.some(s => s.sealed)

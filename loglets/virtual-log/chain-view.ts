@@ -332,7 +332,8 @@ export class ChainView {
       return new SegmentReader(segment, ready)
     }
     const { id, spec, placement, end } = segment
-    const open = (): Promise<Loglet> => registry.open(id, spec, { clock, random }, placement)
+    const open = (): Promise<Loglet> =>
+      registry.open(id, spec, { clock, random, expectsWriters: true }, placement)
     const backend = backendOf(spec)
     if (end !== undefined && backend !== undefined) {
       registry.validate(spec)

@@ -221,7 +221,8 @@ export class LogletLifecycle {
         this.hasRoomFor(spec, expectation.expectedIndex)
       )
         await this.reserve(source, expectation.expectedIndex)
-      const loglet = await registry.create(id, spec, { clock, random }, placement)
+      const ports = { clock, random, expectsWriters: expectation.expectedIndex !== undefined }
+      const loglet = await registry.create(id, spec, ports, placement)
       this.view.prepare(id, loglet)
       return { source, loglet }
     } catch (error) {

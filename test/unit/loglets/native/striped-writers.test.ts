@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Loglet, position } from '../../../../loglets/contract.ts'
 import { NativeLoglet } from '../../../../loglets/native/native-loglet.ts'
+import type { StripedPorts } from '../../../../loglets/striped/striped-loglet.ts'
 import { Process, World } from '../../../simulation/world.ts'
 import { ports } from '../../../support/loglets/fixture.ts'
 import { TestCluster } from './cluster.ts'
@@ -12,7 +13,10 @@ const spec = 'striped:auto:native'
 const id = '000001-abcdef'
 
 /** A handle on each node. */
-async function writersOn(cluster: TestCluster, writerPorts = ports): Promise<readonly Loglet[]> {
+async function writersOn(
+  cluster: TestCluster,
+  writerPorts: StripedPorts = ports,
+): Promise<readonly Loglet[]> {
   const placement = cluster.at(0).registry.place(spec)
   await (await cluster.at(0).registry.create(id, spec, ports, placement)).close()
   const writers = await Promise.all(
@@ -58,6 +62,17 @@ describe('writers on the same stripes', () => {
     // A duplicate filler would have taken one of these positions.
     const last = writers[positions.indexOf(position(20))] as Loglet
     for (const at of [21, 22, 23, 24]) expect(await last.append(entryOf(20_000, 9))).toBe(at)
+  })
+
+  it('keep large entries on their own stripes from the start, and a lone writer spreads them', async () => {
+    const writers = await writersOn(await TestCluster.of(nodes), { ...ports, expectsWriters: true })
+    const stripesOf = async (writer: Loglet): Promise<number[]> => {
+      const appends = Array.from({ length: 2 * nodes }, () => writer.append(entryOf(20_000, 1)))
+      return sorted([...new Set((await Promise.all(appends)).map(at => at % nodes))])
+    }
+    expect(await Promise.all(writers.map(stripesOf))).toEqual([[0], [1], [2], [3], [4]])
+    for (let i = 0; i < 5; i++) await stripesOf(writers[0] as Loglet)
+    expect(await stripesOf(writers[0] as Loglet)).toEqual([0, 1, 2, 3, 4])
   })
 
   it('still get their acks from sequencers that ignore the condition', async () => {
