@@ -15,6 +15,8 @@ const targetMsMin = 150
 const latencyGain = 2.5
 /** A burst can pass faster than the sustained rate. */
 const growthMax = 8
+/** A group commit acks several writes at once, and would take more. Until an ack is late, that grows the window. */
+const groupGrowth = 4
 /** The window shrinks at most once in this time, so that one late ack does not shrink it. */
 const intervalMsMin = 300
 /** Probes are frequent while the base latency or the window has changed by `changeFactor`. */
@@ -40,6 +42,8 @@ export class CongestionWindow {
   private baseLatencyMs = 0
   private isProbing = true
   private isChanging = true
+  private isStarting = true
+  private ackedAt = Number.NEGATIVE_INFINITY
   /** The largest window since the last probe. */
   private peakBytes = 0
   /** When a probe was last considered, by the wall clock. */
@@ -76,6 +80,10 @@ export class CongestionWindow {
     this.updateBaseLatency(sent, latencyMs)
     const bytes = this.justifiedBytes(sent.inFlightBytes, totalBytes, latencyMs)
     this.limit = Math.max(this.limit, Math.min(bytes, growthMax * sent.inFlightBytes))
+    this.isStarting &&= latencyMs <= this.targetMs
+    if (this.isStarting && now - this.ackedAt < 1 && latencyMs <= latencyGain * this.baseLatencyMs)
+      this.limit = Math.max(this.limit, groupGrowth * sent.inFlightBytes)
+    this.ackedAt = now
     this.peakBytes = Math.max(this.peakBytes, this.limit)
     if (latencyMs > this.targetMs) this.interval ??= { since: now, bytes }
     const { interval } = this
@@ -92,6 +100,7 @@ export class CongestionWindow {
       const before = this.targetMs
       this.baseLatencyMs = latencyMs
       this.isChanging = this.targetMs > changeFactor * before
+      this.isStarting ||= this.limit === windowBytesMin
       this.isProbing = false
       this.peakBytes = 0
     } else {

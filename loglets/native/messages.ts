@@ -89,6 +89,8 @@ export interface ReplicaState {
   readonly cut: boolean
   /** The replica is sealed, and nothing indicates that its data directory was copied or restored. */
   readonly original?: boolean
+  /** The replica is sealed, and has had its `knownTail` from the sequencer since it was opened. */
+  readonly following?: boolean
   /**
    * Where the chain has ended the loglet, if a backfill has told this replica. It is sealed then, and its `tail` does
    * not include the backfilled entries.
@@ -110,6 +112,7 @@ export function parseState(message: Message): ReplicaState {
     trimmed: countField(message, 'trimmed'),
     cut: message.cut === true,
     original: message.original === true,
+    following: message.following === true,
     end: message.end === undefined ? undefined : countField(message, 'end'),
   }
 }
@@ -121,6 +124,7 @@ export function stateMessage({
   trimmed,
   cut,
   original,
+  following,
   end,
 }: ReplicaState): Message {
   return {
@@ -130,6 +134,7 @@ export function stateMessage({
     trimmed,
     ...(cut ? { cut } : {}),
     ...(original ? { original } : {}),
+    ...(following ? { following } : {}),
     ...(end === undefined ? {} : { end }),
   }
 }

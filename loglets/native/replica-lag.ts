@@ -23,6 +23,7 @@ export class ReplicaLag {
   private interval: ReplicaProgress & { readonly since: number }
   private peakBytesPerMs = 0
   private isTooSlow = false
+  private measuredAt = Number.NEGATIVE_INFINITY
   /** The totals when the replica began to lag. */
   private start: ReplicaProgress | undefined
 
@@ -33,6 +34,12 @@ export class ReplicaLag {
   /** Returns whether new entries must wait for the replica. */
   update(progress: ReplicaProgress, isLagging: boolean, now: number): boolean {
     if (now - this.interval.since >= intervalMs) this.compareRates(progress, now)
+    if (isLagging && now - this.measuredAt >= peakHalfLifeMs) {
+      // One interval without backpressure shows the rate of the quorum.
+      this.measuredAt = now
+      this.interval = { ...progress, since: now }
+      this.isTooSlow = true
+    }
     this.start = isLagging && !this.isTooSlow ? (this.start ?? progress) : undefined
     if (this.start === undefined) return false
     const allowedBytes = (1 - catchUpShare) * (progress.storedBytes - this.start.storedBytes)

@@ -66,6 +66,7 @@ export class Replica {
   /** A write has failed, usually on a full disk: the staged range has holes until all running writes have ended. */
   private writeError: Error | undefined
   private sealing = false
+  private isFollowing = false
   /** Set once a reader has said where the heads start, and until the seal. */
   private heads: HeadCache | undefined
   private waiters: { readonly end: number; readonly done: StoreCallback }[] = []
@@ -113,6 +114,7 @@ export class Replica {
       trimmed: this.loglet.trimPoint,
       cut: this.options.cut,
       original: this.local.sealed && this.options.isRestored !== true,
+      following: this.local.sealed && this.isFollowing,
       end: this.end,
     }
   }
@@ -138,6 +140,7 @@ export class Replica {
       if (this.options.acksEarly) return this.refuseBySeal(done)
       this.missed = Math.max(this.missed, at)
     }
+    this.isFollowing ||= !repair
     this.stage(at, entries, repair)
     this.whenStored(at + entries.length, done)
   }

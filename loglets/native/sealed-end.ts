@@ -149,7 +149,7 @@ function replicatedEnd(
   const agrees = (state: ReplicaState): boolean =>
     state.original === true &&
     state.knownTail <= tail &&
-    (state.tail <= tail || state.knownTail > state.trimmed)
+    (state.tail <= tail || state.following === true)
   return states.every(agrees) ? { tail: position(tail), sealed: true } : undefined
 }
 

@@ -253,11 +253,11 @@ export class Sequencer implements StreamSource {
     const now = this.clock.now()
     const { committedBytes } = this
     let until = now
-    for (const { acked, ackedAt, lag, storedBytes, window } of this.streams) {
+    for (const { acked, ackedAt, inFlightBytes, lag, storedBytes, window } of this.streams) {
       const missing = this.retained[Math.max(0, acked - this.base)]
       const lagBytes = committedBytes - (missing?.offset ?? committedBytes)
       const isLate = lagBytes > window.usualBytes && now - (missing?.at ?? now) > lagMsMax
-      const isLagging = isLate || lagBytes > this.retainedBytesMax / 2
+      const isLagging = isLate || lagBytes - inFlightBytes > this.retainedBytesMax / 2
       if (lag.update({ committedBytes, storedBytes }, isLagging, now))
         until = Math.max(
           until,

@@ -75,6 +75,7 @@ export class ServerStream implements LinkListener {
   sentKnownTail = 0
   /** The size of the entries that the server has acked. */
   storedBytes = 0
+  inFlightBytes = 0
   ackedAt = Number.NEGATIVE_INFINITY
   window: CongestionWindow
   readonly lag: ReplicaLag
@@ -88,7 +89,6 @@ export class ServerStream implements LinkListener {
   private sent = 0
   /** The messages with entries that are not acked yet, oldest first. */
   private inFlight: InFlightMessage[] = []
-  private inFlightBytes = 0
   private cancelTimeout: CancelTimer | undefined
   /** It waits for a retry, or has stopped. */
   private isPaused = false

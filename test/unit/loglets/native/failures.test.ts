@@ -88,7 +88,10 @@ describe('a native loglet on three log servers', () => {
       const reader = await registry.open(id, 'native', undefined, registry.place('native'))
       for (const { server } of cluster.nodes)
         await vi.waitUntil(() => server.findReplica(id, 'disk'))
-      await cluster.at(0).server.findReplica(id, 'disk')?.seal()
+      const longest = cluster.at(0).server.findReplica(id, 'disk')
+      // Each request tells a server the tail that its caller knows.
+      longest?.observeKnownTail(1)
+      await longest?.seal()
       expect(await reader.checkTail()).toEqual({ tail, sealed: true })
       await cluster.close()
     },

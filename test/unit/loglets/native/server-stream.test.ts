@@ -81,7 +81,7 @@ describe.each(seeds)('under full load, with seed %i', seed => {
     const bytesPerMs = draw(500, 8000)
     const slow = { bytesPerMs: bytesPerMs * draw(0.45, 0.95), syncMs: draw(1, 20) }
     const result = await saturate({ bytesPerMs }, { bytesPerMs }, slow)(30_000)
-    expect(result.lagBytes / slow.bytesPerMs).toBeLessThan(2000)
+    expect(result.lagBytes / slow.bytesPerMs).toBeLessThan(3500)
     expect(result.bytesPerMs / slow.bytesPerMs).toBeGreaterThan(0.9)
     expect(result.gapMs).toBeLessThan(1000)
   })
@@ -121,6 +121,11 @@ describe.each(seeds)('under full load, with seed %i', seed => {
   })
 })
 
+it('does not wait for a replica that is far slower from the start', async () => {
+  const run = saturate({ bytesPerMs: 100_000 }, { bytesPerMs: 100_000 }, { bytesPerMs: 15_000 })
+  expect((await run(5000)).bytesPerMs).toBeGreaterThan(95_000)
+})
+
 /** Replicates `count` entries of `size`, and returns the number of entries in each message. */
 async function replicate(count: number, size: number, path: Path): Promise<readonly number[]> {
   const replica = new ModeledReplica(path)
@@ -131,6 +136,11 @@ async function replicate(count: number, size: number, path: Path): Promise<reado
   await Promise.all(appends)
   return replica.sizes
 }
+
+it('opens its window within a few slow syncs', async () => {
+  const { bytesPerMs } = await saturate({ bytesPerMs: 100_000, syncMs: 300 })(3100)
+  expect(3100 * bytesPerMs).toBeGreaterThan(4e6)
+})
 
 it('sends a fast server messages of 4 MiB', async () => {
   expect(Math.max(...(await replicate(200, 100_000, { bytesPerMs: 500_000 })))).toBe(41)
