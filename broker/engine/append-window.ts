@@ -31,6 +31,8 @@ export interface AppendLoad {
   readonly backlogBytes: number
   /** The latency of the last append. */
   readonly appendMs: number
+  /** This broker's share of the bytes that the log has stored during that append. */
+  readonly ownShare: number
   /** See `Loglet.copyBytes`; 0 if the loglet has none. */
   readonly copyBytes: number
   /** Time since the last entry was sent. */
@@ -82,10 +84,12 @@ function withinWindow(limits: AppendLimits, load: AppendLoad): number | undefine
     load.copyBytes > 0 ? Infinity : Math.max(stripeUnitBytes, load.windowBytes / parts)
   const entryBytesMax = Math.min(limits.entryBytesMax, partBytes)
   if (stripes === 1) return entryBytesMax
+  const isBusy = load.appendingBytes >= stripeUnitBytes
   const spreadEntries = Math.min(2 * stripes, backlogBytes / fastStripeUnitBytes)
-  const slowEntries = (appendMs - fastAppendMs) / entryIntervalMs
-  const entries = Math.min(window, Math.max(1, spreadEntries, slowEntries))
+  const slowEntries = (load.ownShare * (appendMs - fastAppendMs)) / entryIntervalMs
+  const entries = Math.min(window, Math.max(isBusy ? 2 : 1, spreadEntries, slowEntries))
   const bytes = Math.min(entryBytesMax, Math.max(stripeUnitBytes, backlogBytes / entries))
-  const isDue = appending === 0 || (appending < appendsInFlightMax && sinceSentMs >= pacingMs)
+  const intervalMs = isBusy ? Math.max(pacingMs, Math.min(fastAppendMs, appendMs)) : pacingMs
+  const isDue = appending === 0 || (appending < appendsInFlightMax && sinceSentMs >= intervalMs)
   return isDue || queueBytes >= bytes ? bytes : undefined
 }

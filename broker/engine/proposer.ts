@@ -120,6 +120,7 @@ export class Proposer {
   private readonly window: CongestionWindow
   /** The latency of the last append; before the first, the stripes count as slow. */
   private appendMs = Number.POSITIVE_INFINITY
+  private ownShare = 1
   private sentAt = Number.NEGATIVE_INFINITY
   /** When apply last made progress that the pending proposals wait for. */
   private progressAt = Number.NEGATIVE_INFINITY
@@ -353,6 +354,7 @@ export class Proposer {
         queueBytes,
         backlogBytes,
         appendMs,
+        ownShare: this.ownShare,
         copyBytes: options.log.copyBytes,
         sinceSentMs: options.clock.now() - this.sentAt,
       }
@@ -462,7 +464,9 @@ export class Proposer {
           this.measure(entry, 'append', entry.committedAt - entry.sentAt)
           this.lastFull = undefined
           this.appendMs = entry.committedAt - sent.sentAt
-          window.onAck(sent, appliedBytes() - appliedBefore)
+          const totalBytes = appliedBytes() - appliedBefore
+          this.ownShare = inFlightBytes / Math.max(inFlightBytes, totalBytes)
+          window.onAck(sent, totalBytes)
           this.options.onCommitted(lsn, entry.encoded, this.appendMs, segmentIndex)
           return
         } catch (error) {

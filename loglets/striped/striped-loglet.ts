@@ -63,7 +63,8 @@ const fillRoundsMax = 24
 const uncheckedRoundsMax = { usual: 12, bulk: 18 }
 /** A larger entry is never conditional, because sending it again would cost more than the fillers. */
 const conditionalBytesMax = 16 << 10
-const bulkFillDelayMsMax = 1000
+/** Under bulk load, a hole gets up to the time of an append: another writer is about to fill it, or already has. */
+const bulkFillDelayMsMax = { unassigned: 30, unknown: 1000 }
 const fillersPerRoundMax = 1024
 const windowMin = 256
 const windowMax = 1 << 20
@@ -101,6 +102,8 @@ export class StripedLoglet implements Loglet {
   private filling: Promise<void> | undefined
   /** Attempts to fill holes since the tail last advanced. */
   private fillRounds = 0
+  /** The latency of the last append on its stripe; 0 unless the load is bulk. */
+  private bulkAppendMs = 0
   private sealing: Promise<TailState> | undefined
   /** One stripe is sealed, so the whole loglet is about to be. */
   private sealSeen = false
@@ -315,8 +318,10 @@ export class StripedLoglet implements Loglet {
   ): void {
     const at = globalOf(stripe, local, this.stripes.length)
     const now = this.now()
-    const waitMs = this.tails.isBulk ? Math.min(bulkFillDelayMsMax, now - sentAt) : 0
-    if (caller !== undefined) this.pending.add(at, caller, now + waitMs)
+    if (caller !== undefined) {
+      this.bulkAppendMs = this.tails.isBulk ? now - sentAt : 0
+      this.pending.add(at, caller, now + Math.min(bulkFillDelayMsMax.unknown, this.bulkAppendMs))
+    }
     this.tails.onAppended(stripe, local)
     this.tails.observeHints(this.stripes)
     this.observeTail(stripe, local + 1)
@@ -408,7 +413,10 @@ export class StripedLoglet implements Loglet {
     try {
       do {
         if (isConditional) this.watchStripes()
-        const delayMs = backoffMs(fillBackoff, Math.floor(this.fillRounds / 2))
+        const delayMs = Math.max(
+          backoffMs(fillBackoff, Math.floor(this.fillRounds / 2)),
+          Math.min(bulkFillDelayMsMax.unassigned, this.bulkAppendMs),
+        )
         await clock.sleep(delayMs * (0.5 + random.next()), signal)
         if (!this.isBlocked) break
         if (++this.fillRounds > fillRoundsMax) {

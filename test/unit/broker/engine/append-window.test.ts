@@ -87,6 +87,7 @@ describe("the proposer's window", () => {
         queueBytes: 2e6,
         backlogBytes: 1e7,
         appendMs: 100,
+        ownShare: 1,
         copyBytes: 0,
         sinceSentMs: 0,
       }
@@ -134,6 +135,7 @@ describe("the proposer's window", () => {
       queueBytes: 100,
       backlogBytes: 900,
       appendMs: 100,
+      ownShare: 1,
       copyBytes: 0,
       appendingBytes: 800,
       windowBytes: 65_536,
