@@ -18,7 +18,6 @@ export const cli =
 const secret = 'bench-bench-bench-bench'
 const machineUrl = new URL('emulate/machine.js', import.meta.url).href
 const disksUrl = new URL('emulate/disks.js', import.meta.url).href
-const linkUrl = new URL('emulate/link.js', import.meta.url).href
 const gaugesUrl = new URL('emulate/gauges.js', import.meta.url).href
 const liveHeapUrl = new URL('emulate/live-heap.js', import.meta.url).href
 
@@ -47,7 +46,7 @@ export interface BrokerOptions {
    */
   readonly gauges?: boolean | 'live-heap'
   readonly args?: readonly string[]
-  /** Emulation; see machine.ts, disks.ts and link.ts in emulate/. */
+  /** Emulation; see machine.ts and disks.ts in emulate/. */
   readonly env?: Readonly<Record<string, string>>
   /** Data directory of an earlier start. */
   readonly data?: string
@@ -123,7 +122,6 @@ async function serve(
       ...(kind === false ? [] : [kind === true ? gaugesUrl : liveHeapUrl]),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
       ...('BENCH_DISKS' in env ? [disksUrl] : []),
-      ...('BENCH_LINK_MB' in env ? [linkUrl] : []),
     ],
   })
   context.defer(() => process.stop())
@@ -140,7 +138,7 @@ function serverOf(process: BenchProcess, url: string, file: string): Server {
 }
 
 /** Reads the JSON file that a preloaded module writes on SIGUSR2. @throws ESRCH if the process has exited */
-export async function readOnSignal<T>(pid: number, file: string): Promise<T> {
+async function readOnSignal<T>(pid: number, file: string): Promise<T> {
   rmSync(file, { force: true })
   process.kill(pid, 'SIGUSR2')
   while (!existsSync(file)) await sleep(5)

@@ -10,9 +10,10 @@ import { hardware } from './limits/hardware.ts'
 import { http } from './limits/http.ts'
 import { securityCost } from './limits/security-cost.ts'
 import { throughput } from './limits/throughput.ts'
+import { nodeScaling } from './links/scenario.ts'
 import { mirrorCost } from './mirror/cost.ts'
 import { promotion } from './mirror/promotion.ts'
-import { nodeScaling } from './nodes/scenario.ts'
+import { nodeCosts } from './nodes/scenario.ts'
 import { disaggregated } from './paper/disaggregated.ts'
 import { move } from './paper/move.ts'
 import { reconfiguration } from './paper/reconfiguration.ts'
@@ -74,6 +75,7 @@ export const scenarios: readonly Scenario[] = [
   zookeeper,
   verifiable,
   nodeScaling,
+  nodeCosts,
   topics,
   keyedSubscribers,
   groupMembers,

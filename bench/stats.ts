@@ -44,6 +44,18 @@ export function ratioOf(values: readonly number[], base: readonly number[]): Spr
   return spreadOf(values.map((value, i) => value / (base[i] as number)))
 }
 
+export const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0)
+
+/** The slope of the least-squares line; NaN with fewer than two points. */
+export function slopeOf(points: readonly (readonly [x: number, y: number])[]): number {
+  const meanX = sum(points.map(([x]) => x)) / points.length
+  const meanY = sum(points.map(([, y]) => y)) / points.length
+  return (
+    sum(points.map(([x, y]) => (x - meanX) * (y - meanY))) /
+    sum(points.map(([x]) => (x - meanX) ** 2))
+  )
+}
+
 export interface Bin {
   /** The range is `[from, to)`; the last bin includes `to`. */
   readonly from: number

@@ -1,14 +1,12 @@
-// Preloaded into a broker or log server to throttle its disk or network bandwidth with a token bucket.
+// Preloaded into a broker or log server to throttle its disk bandwidth with a token bucket.
 //
 //   BENCH_DISK_MB      total MB/s that the process may write to files
 //   BENCH_DISK_FACTOR  bytes charged per byte written; 2 emulates another writer with the same load on the disk
-//   BENCH_NIC_MB       total MB/s that the process may send to sockets
 //
-// Only node:fs and node:net are patched, so LMDB's writes are not throttled. These are not product settings.
+// Only node:fs is patched, so LMDB's writes are not throttled. These are not product settings.
 
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import net from 'node:net'
 
 /** Refills at a steady rate, up to `burstMs` worth of bytes. Requests wait until their bytes are available. */
 class TokenBucket {
@@ -29,14 +27,12 @@ class TokenBucket {
 }
 
 const burstMs = 5
-const { BENCH_DISK_MB, BENCH_DISK_FACTOR = '1', BENCH_NIC_MB } = process.env
+const { BENCH_DISK_MB, BENCH_DISK_FACTOR = '1' } = process.env
 
-type Callback = (...results: unknown[]) => void
 type Call = (...args: unknown[]) => unknown
 const functions = fs as unknown as Record<string, Call>
 
 if (BENCH_DISK_MB !== undefined) limitDisk(Number(BENCH_DISK_MB), Number(BENCH_DISK_FACTOR))
-if (BENCH_NIC_MB !== undefined) limitNetwork(Number(BENCH_NIC_MB))
 
 function limitDisk(mbPerSecond: number, factor: number): void {
   const disk = new TokenBucket(mbPerSecond)
@@ -51,20 +47,4 @@ function limitDisk(mbPerSecond: number, factor: number): void {
   )
   wrap('write', ([, buffer]) => (buffer as Uint8Array).length)
   syncBuiltinESMExports()
-}
-
-function limitNetwork(mbPerSecond: number): void {
-  const network = new TokenBucket(mbPerSecond)
-  const socket = net.Socket.prototype as unknown as Record<'_write' | '_writev', Call>
-  const { _write: write, _writev: writev } = socket
-  socket._write = function (this: unknown, ...args) {
-    const [chunk, encoding, done] = args as [Uint8Array | string, BufferEncoding, Callback]
-    const bytes = typeof chunk === 'string' ? Buffer.byteLength(chunk, encoding) : chunk.length
-    network.take(bytes, () => write.call(this, chunk, encoding, done))
-  }
-  socket._writev = function (this: unknown, ...args) {
-    const [chunks, done] = args as [readonly { chunk: Uint8Array | string }[], Callback]
-    const bytes = chunks.reduce((sum, { chunk }) => sum + chunk.length, 0)
-    network.take(bytes, () => writev.call(this, chunks, done))
-  }
 }

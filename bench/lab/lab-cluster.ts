@@ -6,16 +6,21 @@ import { join } from 'node:path'
 import { nodeEnv } from '../../broker/cli/start/node-flags.ts'
 import type * as Sdk from '../../client/index.ts'
 import { launchBroker } from '../launch/broker.ts'
+import { runCommand } from '../launch/command.ts'
 import type { BenchProcess } from '../processes.ts'
 import { issueCertificates } from './certificates.ts'
-import { hostName, type LabNetwork } from './lab-network.ts'
-import { requestJson } from './request-json.ts'
+import { hostName, type LabNetwork, type Subnet, subnets } from './lab-network.ts'
+import { requestJson, requestText } from './request-json.ts'
 
 export interface LabCluster {
   readonly processes: ReadonlyMap<string, BenchProcess>
   /** A client with default settings, which starts at this node and discovers the others. */
   connect(node: string): Promise<Sdk.Client>
   health(node: string): Promise<{ readonly status: string; readonly problems?: readonly string[] }>
+  /** The node's Prometheus metrics. */
+  metrics(node: string): Promise<string>
+  /** Runs a `logloom` command against the node. See {@link runCommand}. */
+  command(node: string, args: readonly string[]): Promise<string>
   /** Resolves once the health of all nodes is `ok`. */
   untilHealthy(): Promise<void>
 }
@@ -23,10 +28,14 @@ export interface LabCluster {
 export const clientPort = 5640
 export const peerPort = 5740
 
-/** `checkouts` are built checkouts, which the nodes use in turn. The first also supplies the SDK. */
+/**
+ * `checkouts` are built checkouts, which the nodes use in turn. The first also supplies the SDK and the CLI, which
+ * connect over `clientSubnet`. Health and metrics always use the client subnet.
+ */
 export async function startLabCluster(
   network: LabNetwork,
   checkouts: readonly string[],
+  clientSubnet: Subnet = 'client',
 ): Promise<LabCluster> {
   const pathIn = (index: number, path: string): string =>
     join(checkouts[index % checkouts.length] as string, path)
@@ -41,7 +50,7 @@ export async function startLabCluster(
       data: node,
       env: nodeEnv,
       port: clientPort,
-      args: flagsFor(node, network),
+      args: flagsFor(node, network, clientSubnet),
       wrapper: network.wrapper(node),
     })
     return [node, broker] as const
@@ -50,10 +59,21 @@ export async function startLabCluster(
   const headers = { authorization: `Bearer ${token}` }
   const health: LabCluster['health'] = node =>
     requestJson(`https://${clientAddress(node)}/health`, { ca, headers, agent: false })
+  const url = (node: string): string => `wss://${clientAddress(node, clientSubnet)}`
+  const credentials = ['--token-file', 'token', '--ca-file', 'ca.crt']
   return {
     processes,
     health,
-    connect: node => sdk.connect(`wss://${clientAddress(node)}`, { token, tls: { ca } }),
+    metrics: node =>
+      requestText(`https://${clientAddress(node)}/metrics`, { ca, headers, agent: false }),
+    command: (node, args) =>
+      runCommand(pathIn(0, 'broker/cli/logloom.cjs'), [
+        ...args,
+        '--url',
+        url(node),
+        ...credentials,
+      ]),
+    connect: node => sdk.connect(url(node), { token, tls: { ca } }),
     untilHealthy: async () => {
       for (const [node, broker] of processes) {
         await broker.untilReady(async () => (await health(node)).status === 'ok')
@@ -62,18 +82,18 @@ export async function startLabCluster(
   }
 }
 
-export function clientAddress(node: string): string {
-  return `${hostName(node, 'client')}:${clientPort}`
+export function clientAddress(node: string, subnet: Subnet = 'client'): string {
+  return `${hostName(node, subnet)}:${clientPort}`
 }
 
-function flagsFor(node: string, network: LabNetwork): readonly string[] {
+function flagsFor(node: string, network: LabNetwork, clientSubnet: Subnet): readonly string[] {
   return Object.entries({
     node,
     peers: network.hosts.map(host => `${host}=wss://${hostName(host, 'peer')}:${peerPort}`).join(),
-    host: network.address(node, 'client'),
+    host: '0.0.0.0',
     'peer-host': network.address(node, 'peer'),
-    'allowed-hosts': hostName(node, 'client'),
-    'advertised-url': `wss://${clientAddress(node)}`,
+    'allowed-hosts': subnets.map(subnet => hostName(node, subnet)).join(),
+    'advertised-url': `wss://${clientAddress(node, clientSubnet)}`,
     authentication: 'required',
     'admin-token-file': 'token',
     'cluster-secret-file': 'secret',

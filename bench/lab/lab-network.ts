@@ -1,7 +1,7 @@
 // Hosts in network namespaces, whose links the kernel filters and limits. It exists inside a sandbox (sandbox.ts).
 //
 //   n1   n2   n3 …         each host has one link to each of two bridges
-//   ├────┼────┼── peer     the nodes reach each other at HOST.peer.test
+//   ├────┼────┼── peer     the nodes reach each other at HOST.peer.test, and so can clients that should share that link
 //   └────┴────┴── client   the sandbox's script reaches them at HOST.client.test
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -19,6 +19,14 @@ export interface PacketFilter {
   /** A further condition in the syntax of nftables, such as `tcp dport 5740`. */
   readonly match?: string
 }
+
+interface Traffic {
+  /** With all headers. */
+  readonly bytes: number
+  readonly packets: number
+}
+
+export type InterfaceCounters = Readonly<Record<'received' | 'sent', Traffic>>
 
 const prefixes: Readonly<Record<Subnet, string>> = { client: '10.1.0', peer: '10.2.0' }
 
@@ -39,6 +47,7 @@ export class LabNetwork {
       'link set lo up',
       ...subnets.map(subnet => `link add name ${subnet}-bridge up type bridge`),
       `address add ${prefixes.client}.254/24 dev client-bridge`,
+      ...configureInterface('peer-bridge', 'peer', `${prefixes.peer}.254`),
     ])
     for (const host of network.hosts) network.addHost(host)
     const names = network.hosts.flatMap(host =>
@@ -110,10 +119,16 @@ export class LabNetwork {
     run(`ip link set peer-${host} master ${bridge}`)
   }
 
-  /** The bytes that the host has sent on its peer link, with all headers. */
-  sentBytes(host: string): number {
-    const counters = readFileSync('/proc/net/dev', 'utf8')
-    return Number(new RegExp(`peer-${host}: *(\\d+)`).exec(counters)?.[1])
+  /** The traffic of the host's peer link. Packets that the link's own limit has dropped do not count. */
+  counters(host: string): InterfaceCounters {
+    const line = new RegExp(`peer-${host}: *(.*)`).exec(readFileSync('/proc/net/dev', 'utf8'))
+    const fields = line?.[1]?.split(/ +/) ?? []
+    const read = (at: number): Traffic => ({
+      bytes: Number(fields[at]),
+      packets: Number(fields[at + 1]),
+    })
+    // This is the bridge's end of the link, which receives what the host sends.
+    return { sent: read(0), received: read(8) }
   }
 
   /** The local port of the connection from `host` to `peer` and `port` that has sent the most. */
@@ -132,12 +147,19 @@ export class LabNetwork {
         `link add name ${subnet}-${host} up master ${subnet}-bridge type veth peer name ${subnet}0 netns ${host}`,
     )
     run('ip -batch -', [`netns add ${host}`, ...links])
-    const settings = subnets.flatMap(subnet => [
-      // With segmentation offload, filters and queues would see packets of up to 64 KiB.
-      `link set ${subnet}0 up gso_max_segs 1`,
-      `address add ${this.address(host, subnet)}/24 dev ${subnet}0 noprefixroute`,
-      `route add ${prefixes[subnet]}.0/24 dev ${subnet}0 congctl cubic`,
-    ])
+    const settings = subnets.flatMap(subnet =>
+      configureInterface(`${subnet}0`, subnet, this.address(host, subnet)),
+    )
     run(`ip -netns ${host} -batch -`, ['link set lo up', ...settings])
   }
+}
+
+/** Commands for `ip -batch`. */
+function configureInterface(device: string, subnet: Subnet, address: string): readonly string[] {
+  return [
+    // With segmentation offload, filters and queues would see packets of up to 64 KiB.
+    `link set ${device} up gso_max_segs 1`,
+    `address add ${address}/24 dev ${device} noprefixroute`,
+    `route add ${prefixes[subnet]}.0/24 dev ${device} congctl cubic`,
+  ]
 }

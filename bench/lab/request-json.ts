@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { type RequestOptions, request } from 'node:https'
-import { json } from 'node:stream/consumers'
+import { json, text } from 'node:stream/consumers'
 
 /** As in etcdctl. */
 const timeoutMs = 5000
@@ -13,12 +13,23 @@ export async function requestJson<T>(
   options: RequestOptions,
   body?: object,
 ): Promise<T> {
+  return (await json(await send(url, options, body))) as T
+}
+
+/** @throws unless the status is 200 */
+export async function requestText(url: string, options: RequestOptions): Promise<string> {
+  const response = await send(url, options)
+  const body = await text(response)
+  if (response.statusCode === 200) return body
+  throw new Error(`${url} responded with ${response.statusCode}: ${body}`)
+}
+
+function send(url: string, options: RequestOptions, body?: object): Promise<IncomingMessage> {
   const method = body === undefined ? 'GET' : 'POST'
   const signal = AbortSignal.timeout(timeoutMs)
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+  return new Promise<IncomingMessage>((resolve, reject) => {
     request(url, { ...options, method, signal }, resolve)
       .on('error', reject)
       .end(JSON.stringify(body))
   })
-  return (await json(response)) as T
 }

@@ -8,28 +8,42 @@ import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type BenchProcess, startProgram } from '../processes.ts'
+import { NotRunError } from '../scenario.ts'
 
-const debianPackages: Readonly<Record<string, string>> = {
+/** The Debian package of each program. */
+export type Tools = Readonly<Record<string, string>>
+
+const basicTools: Tools = {
   ip: 'iproute2',
   tc: 'iproute2',
-  nft: 'nftables',
   openssl: 'openssl',
   setpriv: 'util-linux',
   unshare: 'util-linux',
-  vde_switch: 'vde-switch',
-  wirefilter: 'vde-wirefilter',
+}
+const namespaceFlags = ['--net', '--pid', '--mount-proc', '--kill-child']
+
+/** What this machine lacks for a sandbox whose script also needs `tools`, or undefined. */
+export function findSandboxProblem(tools: Tools = {}): string | undefined {
+  if (process.platform !== 'linux' || process.getuid?.() !== 0)
+    return 'network namespaces need root on Linux'
+  for (const [tool, name] of Object.entries({ ...basicTools, ...tools })) {
+    if (spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0) continue
+    return `${tool} is not installed: run \`apt-get install ${name}\``
+  }
+  const probe = 'tc qdisc add dev lo root tbf rate 1mbit burst 8000 latency 50ms'.split(' ')
+  const { status, stderr } = spawnSync('unshare', [...namespaceFlags, ...probe], {
+    encoding: 'utf8',
+  })
+  if (status === 0) return undefined
+  return `network namespaces need CAP_SYS_ADMIN, CAP_NET_ADMIN and a kernel with sch_tbf (${stderr.trim()})`
 }
 
-/** The script must begin with {@link enterSandbox}. Stop it with SIGKILL. @throws without root or a tool */
-export function startSandbox(script: string, args: readonly string[]): BenchProcess {
-  if (process.getuid?.() !== 0) throw new Error('network namespaces need root on Linux')
-  for (const [tool, name] of Object.entries(debianPackages)) {
-    if (spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0) continue
-    throw new Error(`${tool} is not installed: run \`apt-get install ${name}\``)
-  }
+/** The script must begin with {@link enterSandbox}. Stop it with SIGKILL. @throws {NotRunError} with what is missing */
+export function startSandbox(script: string, args: readonly string[], tools?: Tools): BenchProcess {
+  const problem = findSandboxProblem(tools)
+  if (problem !== undefined) throw new NotRunError(problem)
   const directory = mkdtempSync(join(tmpdir(), 'logloom-lab-'))
-  const unshare = ['unshare', '--net', '--pid', '--mount-proc', '--kill-child']
-  const command = [...unshare, process.execPath, script, ...args]
+  const command = ['unshare', ...namespaceFlags, process.execPath, script, ...args]
   const sandbox = startProgram('setpriv', ['--pdeathsig=KILL', ...command], {
     env: { LAB_DIRECTORY: directory },
   })

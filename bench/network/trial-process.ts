@@ -136,7 +136,7 @@ function ackedBytes(): number {
 }
 
 function sentBytes(): readonly number[] {
-  return network.hosts.map(host => network.sentBytes(host))
+  return network.hosts.map(host => network.counters(host).sent.bytes)
 }
 
 function countTimeouts(): number {

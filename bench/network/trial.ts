@@ -67,6 +67,7 @@ export interface TrialResult {
 
 /** The failovers of concurrent trials are this far apart, so that they do not compete for the CPU. */
 const staggerMs = 1000
+const faultTools = { nft: 'nftables', vde_switch: 'vde-switch', wirefilter: 'vde-wirefilter' }
 
 export function trialName({ fault, system, nodes, role }: Trial): string {
   return `${fault}/${system}/${nodes}/${role}`
@@ -77,7 +78,7 @@ export async function runTrials(
   trials: readonly Trial[],
 ): Promise<readonly PromiseSettledResult<TrialResult>[]> {
   const script = scriptOf('network/trial-process.js')
-  const sandboxes = trials.map(trial => startSandbox(script, [JSON.stringify(trial)]))
+  const sandboxes = trials.map(trial => startSandbox(script, [JSON.stringify(trial)], faultTools))
   await Promise.allSettled(sandboxes.map(sandbox => sandbox.line()))
   const results = sandboxes.map(async (sandbox, index) => {
     await sleep(index * staggerMs)

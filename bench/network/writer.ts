@@ -11,7 +11,7 @@ interface Attempt {
 }
 
 const intervalMs = 200
-const bulk = { recordBytes: 16_000, inFlight: 32 }
+export const bulk = { recordBytes: 16_000, inFlight: 32 }
 
 export class Writer {
   readonly node: string
@@ -34,12 +34,12 @@ export class Writer {
   }
 
   /** Writes as fast as the acks allow, until `stop`. */
-  async saturate(): Promise<void> {
+  async saturate(inFlight = bulk.inFlight): Promise<void> {
     const value = randomBytes(bulk.recordBytes)
     const loop = async (): Promise<void> => {
       while (!this.isStopped) await this.send(value)
     }
-    await Promise.all(Array.from({ length: bulk.inFlight }, loop))
+    await Promise.all(Array.from({ length: inFlight }, loop))
   }
 
   stop(): void {
@@ -59,7 +59,13 @@ export class Writer {
 
   /** The times without an ack, in order. The last one ends at `to`. */
   gapsMs(from: number, to: number): readonly number[] {
-    const times = this.attempts.flatMap(({ ack }) =>
+    return Writer.jointGapsMs([this], from, to)
+  }
+
+  /** The times in which none of the writers got an ack, as in {@link gapsMs}. */
+  static jointGapsMs(writers: readonly Writer[], from: number, to: number): readonly number[] {
+    const attempts = writers.flatMap(writer => writer.attempts)
+    const times = attempts.flatMap(({ ack }) =>
       ack && ack.at > from && ack.at < to ? [ack.at] : [],
     )
     times.sort((a, b) => a - b)

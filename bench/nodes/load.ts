@@ -1,5 +1,5 @@
-// The loads of `scale-nodes` and `storage`: an SDK producer on each broker, and optionally consumers that tail their
-// topic.
+// The loads of `scale-node-costs` and `storage`: an SDK producer on each broker, and optionally consumers that tail
+// their topic.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { latencyOf, tailPartitions } from '../load/common-loads.ts'

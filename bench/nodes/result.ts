@@ -1,9 +1,7 @@
-// The parameters and results of `scale-nodes`.
-
-import { largeClusterNodes } from '../../wire/text/striping-advice.ts'
+// The parameters and results of `scale-node-costs`.
 
 export interface Params {
-  /** The parts to run: `traffic`, `throughput`, `latency`, `follower`. */
+  /** The parts to run: `traffic`, `latency`, `follower`. */
   readonly parts: readonly string[]
   /** Length of one measurement, and of the warm-up before it. */
   readonly seconds: number
@@ -12,12 +10,7 @@ export interface Params {
   readonly trafficNodes: number
   readonly trafficRate: number
   readonly keyedRate: number
-  /** Cluster sizes for `throughput`; `latency` uses the last. */
-  readonly nodes: readonly number[]
-  /** MB/s of each node in each direction, for `throughput`. */
-  readonly link: number
-  /** The producers have as many bytes in flight as the links allow in this time. */
-  readonly inFlightMs: number
+  readonly latencyNodes: number
   /** Records per second for `latency`. */
   readonly lightRates: readonly number[]
   /** Batches for the warm-up and for the measurement of `follower`. */
@@ -37,27 +30,6 @@ export interface TrafficRow {
   readonly received: PerNode
   readonly sent: PerNode
   readonly cpuMs: PerNode
-}
-
-/** Rates are in MB/s. */
-export interface ThroughputRow {
-  readonly nodes: number
-  /** Before the switch. */
-  readonly native: number
-  readonly striped: number
-  /** With the replicas of `native`, from five nodes on. */
-  readonly stripedFive?: number
-  /** Cores in use by all nodes, on the striped log. */
-  readonly cores: number
-  readonly withConsumer: Rates
-  readonly withGroup: Rates
-  /** Reconfigurations besides the switch. */
-  readonly failovers: number
-}
-
-export interface Rates {
-  readonly produced: number
-  readonly consumed: number
 }
 
 export interface LatencyRow {
@@ -80,7 +52,6 @@ export interface FollowerRow {
 
 export interface Result {
   readonly traffic: readonly TrafficRow[]
-  readonly throughput: readonly ThroughputRow[]
   readonly latency: readonly LatencyRow[]
   readonly follower?: FollowerRow | undefined
   /** Failed sends in all parts. */
@@ -88,15 +59,3 @@ export interface Result {
 }
 
 export const stripedSpec = 'striped:auto:native'
-
-/**
- * MB/s that the links allow. The one sequencer of `native` sends each byte to the other replicas. With a stripe per
- * node, each byte reaches a broker, which uses its own stripe if all brokers are equally busy, and the other replicas.
- */
-export function linkLimits(
-  nodes: number,
-  link: number,
-): Record<'native' | 'striped' | 'stripedFive', number> {
-  const native = link / (nodes < largeClusterNodes ? 2 : 4)
-  return { native, striped: (link * nodes) / 3, stripedFive: (link * nodes) / 5 }
-}

@@ -1,59 +1,53 @@
-// What more nodes add to one log: each node's traffic, throughput on limited links, and the costs: latency at light
-// load, and the apply work that every broker repeats.
+// The costs of more nodes on one log: each node's traffic, latency at light load, and the apply work that every broker
+// repeats.
 
-import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
+import { largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import type { BenchContext } from '../context.ts'
 import { batchesPerRequest, smallBatchFill } from '../scale/small-batches.ts'
 import { scenario } from '../scenario.ts'
+import { sum } from '../stats.ts'
 import { Load, type LoadStats, type Producers, shapes } from './load.ts'
 import { type MeteredCluster, type NodeUsage, withCluster } from './metered-cluster.ts'
 import {
   type FollowerRow,
   type LatencyRow,
-  linkLimits,
   type Params,
   type PerNode,
-  type Rates,
   type Result,
   stripedSpec,
-  type ThroughputRow,
   type TrafficRow,
 } from './result.ts'
 import { section } from './section.ts'
 
 const short: Params = {
-  parts: ['traffic', 'throughput', 'latency', 'follower'],
+  parts: ['traffic', 'latency', 'follower'],
   seconds: 3,
   warmSeconds: 1,
   trafficNodes: 6,
   trafficRate: 6,
   keyedRate: 2000,
-  nodes: [3, 6, 9],
-  link: 2,
-  inFlightMs: 800,
+  latencyNodes: 9,
   lightRates: [20, 100],
   followerBatches: 400_000,
 }
 
-export const nodeScaling = scenario<Params, Result>({
-  name: 'scale-nodes',
+export const nodeCosts = scenario<Params, Result>({
+  name: 'scale-node-costs',
   group: 'scale',
-  title: 'More nodes',
+  title: 'The costs of more nodes',
   params: {
     tiny: {
       ...short,
-      parts: ['throughput'],
+      parts: ['latency'],
       seconds: 0.3,
       warmSeconds: 0.1,
-      nodes: [3],
-      link: 8,
-      inFlightMs: 50,
+      latencyNodes: 3,
+      lightRates: [100],
     },
     short,
     full: { ...short, seconds: 30, warmSeconds: 5 },
   },
-  seconds: p =>
-    80 + (12 + 6 * p.nodes.length + 3 * p.lightRates.length) * (p.seconds + p.warmSeconds),
+  seconds: p => 50 + (12 + 3 * p.lightRates.length) * (p.seconds + p.warmSeconds),
   run: (p, context) => new Run(p, context).all(),
   section,
 })
@@ -81,11 +75,9 @@ class Run {
   async all(): Promise<Result> {
     const has = (part: string): boolean => this.p.parts.includes(part)
     const traffic = has('traffic') ? await this.traffic() : []
-    const throughput: ThroughputRow[] = []
-    if (has('throughput')) for (const n of this.p.nodes) throughput.push(await this.throughput(n))
     const latency = has('latency') ? await this.latency() : []
     const follower = has('follower') ? await this.follower() : undefined
-    return { traffic, throughput, latency, follower, errors: this.errors }
+    return { traffic, latency, follower, errors: this.errors }
   }
 
   private traffic(): Promise<readonly TrafficRow[]> {
@@ -121,59 +113,8 @@ class Run {
     })
   }
 
-  /** Saturates `native`, switches under that load, and saturates the striped log, alone and with consumers. */
-  private throughput(nodes: number): Promise<ThroughputRow> {
-    const { link, inFlightMs, warmSeconds } = this.p
-    const limits = linkLimits(nodes, link)
-    const hasFive = nodes >= largeClusterNodes
-    const saturating = (limit: number): Omit<Producers, 'urls'> => {
-      const inFlight = Math.ceil((limit * 1000 * inFlightMs) / nodes / largeBytes)
-      return { ...wide, shape: shapes.large, pace: { inFlight } }
-    }
-    return withCluster(this.context, { nodes, spec: 'native', link }, async cluster => {
-      const { urls, admin } = cluster
-      const segmentsBefore = (await admin.describeLog()).segments.length
-      const native = await this.withLoad(cluster, saturating(limits.native), async load => {
-        const before = await this.measure(cluster, load)
-        await admin.switchLog(hasFive ? largeClusterSpec : stripedSpec)
-        await load.run(2 * warmSeconds)
-        return before
-      })
-      const measureFive = async (load: Load): Promise<number> => {
-        await load.run(warmSeconds)
-        const { produced } = ratesOf(await this.measure(cluster, load, 2 * this.p.seconds))
-        await admin.switchLog(stripedSpec)
-        return produced
-      }
-      const five = hasFive && {
-        stripedFive: await this.withLoad(cluster, saturating(limits.stripedFive), measureFive),
-      }
-      return this.withLoad(cluster, saturating(limits.striped), async load => {
-        await load.run(warmSeconds)
-        const striped = await this.measure(cluster, load, 2 * this.p.seconds)
-        await load.consumeFrom(urls)
-        const withGroup = ratesOf(await this.measure(cluster, load))
-        await load.consumeFrom(urls.slice(-1))
-        const withConsumer = ratesOf(await this.measure(cluster, load))
-        const added = (await admin.describeLog()).segments.slice(segmentsBefore)
-        const failovers = added.filter(({ reason }) => reason !== 'operator')
-        for (const { reason } of failovers) this.context.tick(`reconfigured: ${reason}`)
-        return {
-          nodes,
-          native: ratesOf(native).produced,
-          striped: ratesOf(striped).produced,
-          ...five,
-          cores: sum(striped.nodes.map(usage => usage.cpuMs)) / 1000 / striped.seconds,
-          withConsumer,
-          withGroup,
-          failovers: failovers.length,
-        }
-      })
-    })
-  }
-
   private latency(): Promise<readonly LatencyRow[]> {
-    const nodes = this.p.nodes.at(-1) as number
+    const nodes = this.p.latencyNodes
     return withCluster(this.context, { nodes, spec: 'native' }, async cluster => {
       const { admin } = cluster
       const rows: LatencyRow[] = []
@@ -233,26 +174,17 @@ class Run {
     })
   }
 
-  private async measure(
-    cluster: MeteredCluster,
-    load: Load,
-    seconds = this.p.seconds,
-  ): Promise<Measurement> {
+  private async measure(cluster: MeteredCluster, load: Load): Promise<Measurement> {
     await load.run(this.p.warmSeconds)
-    const [usage] = await Promise.all([cluster.track(), load.run(0)])
-    const stats = await load.run(seconds)
+    const usage = await cluster.track()
+    await load.run(0)
+    const stats = await load.run(this.p.seconds)
     const nodes = await usage()
     if (stats.firstError !== undefined) this.context.tick(`a send failed: ${stats.firstError}`)
     return { ...stats, nodes }
   }
 }
 
-const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0)
-
 function perNode(values: readonly number[]): PerNode {
   return { busiest: Math.max(...values), average: sum(values) / values.length }
-}
-
-function ratesOf({ produced, consumed, seconds }: LoadStats): Rates {
-  return { produced: produced / seconds, consumed: consumed / seconds }
 }

@@ -1,15 +1,8 @@
-// Presents the results of `scale-nodes`. A part that was not run is left out.
+// Presents the results of `scale-node-costs`. A part that was not run is left out.
 
 import { blocks, count, number, table } from '../report/text.ts'
-import type { Headline, Section } from '../scenario.ts'
-import {
-  linkLimits,
-  type Params,
-  type PerNode,
-  type Rates,
-  type Result,
-  stripedSpec,
-} from './result.ts'
+import type { Section } from '../scenario.ts'
+import { type Params, type PerNode, type Result, stripedSpec } from './result.ts'
 
 export function section(result: Result, p: Params): Section {
   return {
@@ -19,11 +12,9 @@ export function section(result: Result, p: Params): Section {
       group* divides them among all brokers. \`native\` has five replicas from five nodes on, and \`${stripedSpec}\`
       has three. Failed sends, switches included: ${result.errors}.`,
       trafficText(result, p),
-      throughputText(result, p),
       latencyText(result, p),
       followerText(result),
     ),
-    headlines: headlinesOf(result, p),
   }
 }
 
@@ -31,8 +22,9 @@ function trafficText({ traffic }: Result, p: Params): string {
   if (traffic.length === 0) return ''
   const cell = ({ busiest, average }: PerNode): string => `${number(busiest)} (${number(average)})`
   return blocks(
-    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. Nothing is
-    emulated. The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of
+    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. The links
+    are not limited, and the bytes are those of peers' messages and clients' batches, from the metrics.
+    The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of
     200 B per second to 100 partitions.`,
     table(
       ['loglet', 'load', 'MB in', 'MB out', 'CPU ms'],
@@ -45,45 +37,10 @@ function trafficText({ traffic }: Result, p: Params): string {
   )
 }
 
-function throughputText({ throughput }: Result, p: Params): string {
-  if (throughput.length === 0) return ''
-  const cell = ({ produced, consumed }: Rates): string =>
-    `${number(produced)} (${number(consumed)})`
-  const failovers = throughput.reduce((sum, row) => sum + row.failovers, 0)
-  return blocks(
-    `**Throughput** in MB/s produced (and consumed), on emulated links of ${p.link} MB/s in each direction. The log is
-    switched under load. The producers keep ${p.inFlightMs} ms of the link limit in flight, in large batches. Each of N
-    striped nodes with three replicas receives 3/N of the bytes, which sets that limit.
-    Other reconfigurations: ${failovers}.`,
-    table(
-      [
-        'nodes',
-        '`native`',
-        '5-replica stripes',
-        '3-replica stripes',
-        'link limit',
-        'cores',
-        'with a group',
-        'with one consumer',
-      ],
-      throughput.map(row => [
-        row.nodes,
-        number(row.native),
-        number(row.stripedFive ?? Number.NaN),
-        number(row.striped),
-        number(linkLimits(row.nodes, p.link).striped),
-        number(row.cores),
-        cell(row.withGroup),
-        cell(row.withConsumer),
-      ]),
-    ),
-  )
-}
-
 function latencyText({ latency }: Result, p: Params): string {
   if (latency.length === 0) return ''
   return blocks(
-    `**Latency at light load**: single records at random times, on ${p.nodes.at(-1)} nodes that share this machine's
+    `**Latency at light load**: single records at random times, on ${p.latencyNodes} nodes that share this machine's
     cores and disk. Log positions count entries, heartbeats and fillers.`,
     table(
       ['loglet', 'records/s', 'p50 ms', 'p99 ms', 'log positions per record'],
@@ -110,12 +67,4 @@ function followerText({ follower }: Result): string {
       [[batchUs, ceiling, (ceiling * 200) / 1e6, (ceiling * 16_384) / 1e6].map(number)],
     ),
   )
-}
-
-function headlinesOf({ throughput }: Result, p: Params): readonly Headline[] {
-  const [first, last] = [throughput[0], throughput.at(-1)]
-  if (first === undefined || last === undefined || first === last) return []
-  const label = `Throughput from ${first.nodes} to ${last.nodes} nodes (emulated ${p.link} MB/s links)`
-  const [striped, native] = [last.striped / first.striped, last.native / first.native].map(number)
-  return [{ label, value: `${striped}× with a stripe per node, ${native}× on \`native\`` }]
 }

@@ -2,40 +2,39 @@
 // network bandwidth limit.
 
 import { type NodeOptions, startCluster } from '../brokers.ts'
-import { alternate } from '../context.ts'
-import { blocks, spread, table } from '../report/text.ts'
+import { resolveBaseline } from '../compare/baseline.ts'
+import { alternate, type BenchContext } from '../context.ts'
+import {
+  estimateSeconds,
+  type LinkParams,
+  type LinkResult,
+  linkParams,
+  runOnLinks,
+} from '../links/link-run.ts'
+import { checksText } from '../links/text.ts'
+import { blocks, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { ratioOf, type Spread, spreadOf } from '../stats.ts'
+import { type Spread, spreadOf } from '../stats.ts'
 import { throughputWith } from './switched-load.ts'
 
-interface Params {
+interface Params extends LinkParams {
+  /** Of the measurement without a limit. */
   readonly rounds: number
   readonly seconds: number
-  /** MB/s that each node sends. */
-  readonly network: number
-}
-
-interface Row {
-  readonly spec: string
-  /** Node failures that the loglet tolerates. */
-  readonly bears: number
-  readonly limited: Spread
-  readonly free: Spread
-  /** Relative to the first row. */
-  readonly limitedRatio: Spread
-  readonly freeRatio: Spread
 }
 
 interface Result {
-  readonly rows: readonly Row[]
+  readonly limited: LinkResult
+  /** MB/s of each stage. */
+  readonly unlimited: readonly Spread[]
 }
 
 const nodes = 5
 const inFlight = 48
-const sides = [
-  { spec: 'native,replicas=3', bears: 1 },
-  { spec: 'native,replicas=5', bears: 2 },
-  { spec: 'striped:5,servers=shared:native,replicas=5', bears: 2 },
+const stages = [
+  { spec: 'native,replicas=3', replicas: 3 },
+  { spec: 'native,replicas=5', replicas: 5 },
+  { spec: 'striped:5,servers=shared:native,replicas=5', replicas: 5 },
 ] as const
 
 export const striping = scenario<Params, Result>({
@@ -43,54 +42,50 @@ export const striping = scenario<Params, Result>({
   group: 'paper',
   title: 'Striping',
   params: {
-    tiny: { rounds: 1, seconds: 0.3, network: 24 },
-    short: { rounds: 5, seconds: 1.2, network: 24 },
-    full: { rounds: 15, seconds: 10, network: 24 },
+    tiny: { ...linkParams.tiny, rounds: 1, seconds: 0.3 },
+    short: { ...linkParams.short, link: 2, rounds: 5, seconds: 1.2 },
+    full: { ...linkParams.full, link: 2, rounds: 15, seconds: 10 },
   },
-  seconds: p => 13 + p.rounds * 6 * (p.seconds + 1.1),
-  run: async (p, context) => {
-    const clusterOf = (
-      env: Readonly<Record<string, string>>,
-    ): Promise<{ urls: readonly string[] }> => {
-      // One broker only: more would each read the whole log over the network and distort the comparison.
-      const rest: NodeOptions = { roles: ['logserver'], env }
-      return startCluster(context, 'native', [
-        { env },
-        ...Array.from({ length: nodes - 1 }, () => rest),
-      ])
-    }
-    const limited = await clusterOf({ BENCH_NIC_MB: String(p.network) })
-    const free = await clusterOf({})
-    const both = [limited, free].flatMap(({ urls: [url = ''] }) =>
-      sides.map(({ spec }) => ({ url, spec, inFlight })),
-    )
-    const results = await alternate(context, p.rounds, both, load =>
-      throughputWith(load, p.seconds),
-    )
-    const at = (i: number): readonly number[] => results[i] ?? []
-    return {
-      rows: sides.map(({ spec, bears }, i) => ({
-        spec,
-        bears,
-        limited: spreadOf(at(i)),
-        free: spreadOf(at(sides.length + i)),
-        limitedRatio: ratioOf(at(i), at(0)),
-        freeRatio: ratioOf(at(sides.length + i), at(sides.length)),
-      })),
-    }
-  },
+  seconds: p =>
+    estimateSeconds(p, nodes, stages.length) + 7 + p.rounds * stages.length * (p.seconds + 1.1),
+  run: async (p, context) => ({
+    limited: await runOnLinks({ ...p, nodes, stages }, context),
+    unlimited: await measureUnlimited(p, context),
+  }),
   section,
+  printout: (result, p) => section(result, p).body,
 })
 
-function section({ rows }: Result, p: Params): Section {
+async function measureUnlimited(p: Params, context: BenchContext): Promise<readonly Spread[]> {
+  const logServers = Array.from(
+    { length: nodes - 1 },
+    (): NodeOptions => ({ roles: ['logserver'] }),
+  )
+  const checkout = resolveBaseline(p.checkout, context)
+  const { urls } = await startCluster(context, 'native', [{}, ...logServers], checkout)
+  const rounds = await alternate(context, p.rounds, stages, ({ spec }) =>
+    throughputWith({ url: urls[0] as string, spec, inFlight }, p.seconds),
+  )
+  return rounds.map(spreadOf)
+}
+
+function section({ limited, unlimited }: Result, p: Params): Section {
   return {
     body: blocks(
-      `${nodes} nodes, ${inFlight} batches in flight. When the sequencer's network is the bottleneck (emulated:
-      ${p.network} MB/s per node), striping tolerates twice the failures at the same throughput, as in Delos.`,
+      `In Delos, striping tolerates twice the failures at the same throughput, when the sequencer's network is the
+      bottleneck. Here the kernel limits the links of ${nodes} nodes to ${p.link} MB/s, with the load and the method of
+      [\`scale-nodes\`](scale.md#more-nodes-scale-nodes). Without a limit, the nodes share this machine's cores and disk,
+      and a single broker has ${inFlight} batches in flight.`,
       table(
-        ['loglet', 'failures tolerated', 'MB/s, limited network', 'MB/s, unlimited'],
-        rows.map(row => [`\`${row.spec}\``, row.bears, spread(row.limited), spread(row.free)]),
+        ['loglet', 'failures tolerated', 'MB/s, limited links', 'MB/s, unlimited'],
+        limited.stages.map(({ spec, replicas, megabytesPerSecond }, i) => [
+          `\`${spec}\``,
+          (replicas - 1) / 2,
+          number(megabytesPerSecond),
+          spread(unlimited[i] as Spread),
+        ]),
       ),
+      checksText([limited], p),
     ),
   }
 }

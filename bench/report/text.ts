@@ -23,6 +23,8 @@ export function timesSpread({ median, min, max }: Spread): string {
   return `${number(median)}× (${number(min)}–${number(max)})`
 }
 
+export const percent = (share: number): string => `${Math.round(100 * share)}%`
+
 /** An axis label without trailing zeros. */
 export function tickText(value: number): string {
   return value.toLocaleString('en-US', { maximumSignificantDigits: 3 })

@@ -2,7 +2,16 @@
 
 import { baselineText } from '../compare/baseline.ts'
 import { barsSvg } from '../report/bars.ts'
-import { blocks, bytesText, count, number, spread, table, timesSpread } from '../report/text.ts'
+import {
+  blocks,
+  bytesText,
+  count,
+  number,
+  percent,
+  spread,
+  table,
+  timesSpread,
+} from '../report/text.ts'
 import type { Comparison, Headline, Plot, Section } from '../scenario.ts'
 import type { Spread } from '../stats.ts'
 import {
@@ -82,7 +91,7 @@ function costText(workloads: readonly WorkloadResult[], p: WorkloadsParams): str
   const jitShares = workloads.flatMap(
     ({ rounds }) => figureRatioOf(rounds.kafka?.map(jitAsCpu), rounds.kafka, 'cpuUs')?.median ?? [],
   )
-  const percent = (share: number): string => `${Math.round(share * 100)}%`
+
   const jitRange = `${percent(Math.min(...jitShares))} to ${percent(Math.max(...jitShares))}`
   return blocks(
     '{plot:cpu}',
