@@ -12,11 +12,17 @@ import { issueCertificates } from './certificates.ts'
 import { hostName, type LabNetwork, type Subnet, subnets } from './lab-network.ts'
 import { requestJson, requestText } from './request-json.ts'
 
+interface Health {
+  readonly status: string
+  readonly problems?: readonly string[]
+}
+
 export interface LabCluster {
   readonly processes: ReadonlyMap<string, BenchProcess>
   /** A client with default settings, which starts at this node and discovers the others. */
   connect(node: string): Promise<Sdk.Client>
-  health(node: string): Promise<{ readonly status: string; readonly problems?: readonly string[] }>
+  /** The status is `unknown` if the node does not respond. */
+  health(node: string): Promise<Health>
   /** The node's Prometheus metrics. */
   metrics(node: string): Promise<string>
   /** Runs a `logloom` command against the node. See {@link runCommand}. */
@@ -27,6 +33,7 @@ export interface LabCluster {
 
 export const clientPort = 5640
 export const peerPort = 5740
+const scrapeTimeoutMs = 30_000
 
 /**
  * `checkouts` are built checkouts, which the nodes use in turn. The first also supplies the SDK and the CLI, which
@@ -48,7 +55,7 @@ export async function startLabCluster(
     const broker = await launchBroker({
       cli: pathIn(index, 'broker/cli/logloom.cjs'),
       data: node,
-      env: nodeEnv,
+      env: { ...nodeEnv, LOGLOOM_LOG_LEVEL: 'info' },
       port: clientPort,
       args: flagsFor(node, network, clientSubnet),
       wrapper: network.wrapper(node),
@@ -58,14 +65,23 @@ export async function startLabCluster(
   const processes = new Map(await Promise.all(launches))
   const headers = { authorization: `Bearer ${token}` }
   const health: LabCluster['health'] = node =>
-    requestJson(`https://${clientAddress(node)}/health`, { ca, headers, agent: false })
+    requestJson<Health>(`https://${clientAddress(node)}/health`, {
+      ca,
+      headers,
+      agent: false,
+    }).catch((error: Error) => ({ status: 'unknown', problems: [`${node}: ${error.message}`] }))
   const url = (node: string): string => `wss://${clientAddress(node, clientSubnet)}`
   const credentials = ['--token-file', 'token', '--ca-file', 'ca.crt']
   return {
     processes,
     health,
     metrics: node =>
-      requestText(`https://${clientAddress(node)}/metrics`, { ca, headers, agent: false }),
+      requestText(`https://${clientAddress(node)}/metrics`, {
+        ca,
+        headers,
+        agent: false,
+        signal: AbortSignal.timeout(scrapeTimeoutMs),
+      }),
     command: (node, args) =>
       runCommand(pathIn(0, 'broker/cli/logloom.cjs'), [
         ...args,

@@ -26,7 +26,7 @@ export async function requestText(url: string, options: RequestOptions): Promise
 
 function send(url: string, options: RequestOptions, body?: object): Promise<IncomingMessage> {
   const method = body === undefined ? 'GET' : 'POST'
-  const signal = AbortSignal.timeout(timeoutMs)
+  const signal = options.signal ?? AbortSignal.timeout(timeoutMs)
   return new Promise<IncomingMessage>((resolve, reject) => {
     request(url, { ...options, method, signal }, resolve)
       .on('error', reject)

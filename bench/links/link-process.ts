@@ -98,9 +98,12 @@ async function runStage(lab: Lab, stage: Stage, idleCommandMs?: number): Promise
   const samples: Sample[] = []
   const reported = new Set<string>()
   let healthyAfterMs: number | undefined
-  for (let n = 0; ; n++) {
-    await sleep(Math.max(0, from + n * intervalMs - performance.now()))
-    const elapsedMs = n === 0 ? 0 : Math.max(n * intervalMs, performance.now() - from)
+  for (
+    let elapsedMs = 0;
+    ;
+    elapsedMs = Math.max(elapsedMs + intervalMs, performance.now() - from)
+  ) {
+    await sleep(Math.max(0, from + elapsedMs - performance.now()))
     if (elapsedMs >= run.warmSeconds * 1000) samples.push(await takeSample(lab))
     healthyAfterMs = (await checkHealth(lab, reported)) ? (healthyAfterMs ?? elapsedMs) : undefined
     if (samples.length <= intervals) continue
