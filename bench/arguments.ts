@@ -28,7 +28,7 @@ export const usage = `npm run bench -- [--only NAME,…] [--full | --tiny] [--se
 npm run bench -- --list | --page
 npm run bench -- --compare REV [--full | --tiny]
 
---only     scenarios or groups to run (default: all)
+--only     scenarios or groups to run (default: all); a scenario that needs root runs only if it is named
 --full     more rounds and larger sizes; takes hours
 --tiny     smoke test; takes seconds, and the figures are meaningless
 --set      override a parameter, such as rounds=1 or workloads=keyed:1000,tail; results list them under "params"
@@ -61,7 +61,9 @@ export function argumentsOf(
   if (values.full && values.tiny) throw new ArgumentError('--full or --tiny, not both')
   const mode = values.full ? 'full' : values.tiny ? 'tiny' : 'short'
   const chosen = scenarios.filter(
-    s => names.length === 0 || names.includes(s.name) || names.includes(s.group),
+    s =>
+      names.includes(s.name) ||
+      ((values.list || !s.needsRoot) && (names.length === 0 || names.includes(s.group))),
   )
   return {
     mode,

@@ -18,6 +18,7 @@ export const cli =
 const secret = 'bench-bench-bench-bench'
 const machineUrl = new URL('emulate/machine.js', import.meta.url).href
 const disksUrl = new URL('emulate/disks.js', import.meta.url).href
+const fsyncUrl = new URL('emulate/fsync.js', import.meta.url).href
 const gaugesUrl = new URL('emulate/gauges.js', import.meta.url).href
 const liveHeapUrl = new URL('emulate/live-heap.js', import.meta.url).href
 
@@ -46,7 +47,7 @@ export interface BrokerOptions {
    */
   readonly gauges?: boolean | 'live-heap'
   readonly args?: readonly string[]
-  /** Emulation; see machine.ts and disks.ts in emulate/. */
+  /** Emulation; see machine.ts, disks.ts and fsync.ts in emulate/. */
   readonly env?: Readonly<Record<string, string>>
   /** Data directory of an earlier start. */
   readonly data?: string
@@ -63,7 +64,8 @@ export async function startBroker(context: BenchContext, options: BrokerOptions)
   return serve(context, data, env, [...args, ...extraArgs], { program, gauges: gauges ?? true })
 }
 
-function programOf(checkout: string | undefined): string {
+/** The launcher of a built checkout, by default this one. */
+export function programOf(checkout: string | undefined): string {
   return checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
 }
 
@@ -122,6 +124,7 @@ async function serve(
       ...(kind === false ? [] : [kind === true ? gaugesUrl : liveHeapUrl]),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
       ...('BENCH_DISKS' in env ? [disksUrl] : []),
+      ...('BENCH_FSYNC_MS' in env ? [fsyncUrl] : []),
     ],
   })
   context.defer(() => process.stop())

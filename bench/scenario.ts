@@ -58,6 +58,8 @@ export interface Scenario<P = unknown, R = unknown> {
   readonly name: string
   readonly group: Group
   readonly title: string
+  /** It creates namespaces, and so runs only if `--only` names it. */
+  readonly needsRoot?: boolean
   readonly params: Readonly<Record<Mode, P>>
   /** Estimated duration of a run. */
   seconds(params: P): number

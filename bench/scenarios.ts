@@ -1,5 +1,6 @@
 // All scenarios, in the order in which they run.
 
+import { advise } from './advise/scenario.ts'
 import { switchDisks } from './disks/scenario.ts'
 import { kafkaImport } from './import/scenario.ts'
 import { scheduledJobs } from './jobs/scheduled.ts'
@@ -53,6 +54,7 @@ export const scenarios: readonly Scenario[] = [
   switchScenario,
   saturatedScenario,
   switchDisks,
+  advise,
   move,
   disaggregated,
   striping,

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
+import { Agent } from 'node:https'
 import { join } from 'node:path'
 import { nodeEnv } from '../../broker/cli/start/node-flags.ts'
 import type * as Sdk from '../../client/index.ts'
@@ -64,11 +65,13 @@ export async function startLabCluster(
   })
   const processes = new Map(await Promise.all(launches))
   const headers = { authorization: `Bearer ${token}` }
+  // It closes idle connections before the broker does.
+  const agent = new Agent({ keepAlive: true, timeout: 3000 })
   const health: LabCluster['health'] = node =>
     requestJson<Health>(`https://${clientAddress(node)}/health`, {
       ca,
       headers,
-      agent: false,
+      agent,
     }).catch((error: Error) => ({ status: 'unknown', problems: [`${node}: ${error.message}`] }))
   const url = (node: string): string => `wss://${clientAddress(node, clientSubnet)}`
   const credentials = ['--token-file', 'token', '--ca-file', 'ca.crt']
@@ -79,7 +82,7 @@ export async function startLabCluster(
       requestText(`https://${clientAddress(node)}/metrics`, {
         ca,
         headers,
-        agent: false,
+        agent,
         signal: AbortSignal.timeout(scrapeTimeoutMs),
       }),
     command: (node, args) =>

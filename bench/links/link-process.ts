@@ -166,6 +166,7 @@ async function takeSample({ cluster, network }: Lab): Promise<Sample> {
       valueBytes: metric('logloom_produce_records_total') * bulk.recordBytes,
       batchBytes: metric('logloom_produce_bytes_total'),
       syncedBytes: metric('logloom_log_dir_written_bytes_total'),
+      cpuMs: 1000 * metric('process_cpu_seconds_total'),
       traffic: readTraffic(metric),
     }
   })

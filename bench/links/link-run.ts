@@ -41,8 +41,9 @@ export interface Rates {
   readonly copies: number
   /** MB/s on each node's interface, with all headers. */
   readonly interfaces: readonly { readonly received: number; readonly sent: number }[]
-  /** The cores in use on the whole machine. */
+  /** The cores in use on the whole machine, and by the brokers. */
   readonly cores: number
+  readonly brokerCores: number
 }
 
 /** The `log switch` command that begins a stage. Its times include the start of its process. */

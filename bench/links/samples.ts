@@ -10,6 +10,7 @@ export interface NodeSample {
   readonly valueBytes: number
   readonly batchBytes: number
   readonly syncedBytes: number
+  readonly cpuMs: number
   /** Messages of peers, and batches of clients. */
   readonly traffic: { readonly received: number; readonly sent: number }
   readonly kernel: InterfaceCounters
@@ -33,7 +34,7 @@ export const copiesTolerance = 0.03
 export function computeRates(samples: readonly Sample[]): Rates {
   const perMs = (read: (sample: Sample) => number): number =>
     slopeOf(samples.map(sample => [sample.atMs, read(sample)]))
-  const total = (name: 'valueBytes' | 'batchBytes' | 'syncedBytes'): number =>
+  const total = (name: 'valueBytes' | 'batchBytes' | 'syncedBytes' | 'cpuMs'): number =>
     perMs(({ nodes }) => sum(nodes.map(node => node[name])))
   const onInterface = (index: number, direction: keyof InterfaceCounters): number =>
     perMs(({ nodes }) => (nodes[index] as NodeSample).kernel[direction].bytes) / 1000
@@ -45,6 +46,7 @@ export function computeRates(samples: readonly Sample[]): Rates {
       sent: onInterface(i, 'sent'),
     })),
     cores: perMs(sample => sample.machineCpuMs),
+    brokerCores: total('cpuMs'),
   }
 }
 

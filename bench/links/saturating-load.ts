@@ -22,10 +22,13 @@ export class SaturatingLoad {
     this.writers = writers
   }
 
-  static async connect(cluster: LabCluster): Promise<SaturatingLoad> {
+  static async connect(
+    cluster: LabCluster,
+    nodes: readonly string[] = [...cluster.processes.keys()],
+  ): Promise<SaturatingLoad> {
     const client = await cluster.connect('n1')
     await client.admin().createTopic(topic, { partitions })
-    const writers = [...cluster.processes.keys()].map(async node => {
+    const writers = nodes.map(async node => {
       const producer = (await cluster.connect(node)).producer()
       return new Writer(node, async (name, bytes) => {
         const value = Buffer.from(bytes)

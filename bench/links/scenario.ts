@@ -41,6 +41,7 @@ export const nodeScaling = scenario<Params, Result>({
   name: 'scale-nodes',
   group: 'scale',
   title: 'More nodes',
+  needsRoot: true,
   params: {
     tiny: { ...linkParams.tiny, nodes: [3] },
     short: { ...linkParams.short, nodes: [3, 6, 9] },

@@ -16,7 +16,7 @@ export function describeStage(stage: StageResult, link: number): string {
     `${stage.spec}: ${number(stage.megabytesPerSecond)} MB/s after ${Math.round(stage.seconds)} s`,
     `${number(stage.copies)} copies`,
     `links in/out % ${links.join(' ')}`,
-    `${number(stage.cores)} cores`,
+    `${number(stage.cores)} cores (brokers: ${number(stage.brokerCores)})`,
     ...(stage.switch ? [`command ${secondsText(stage.switch.commandMs)} s`] : []),
     `gap ${secondsText(stage.gapMs)} s`,
   ].join(', ')

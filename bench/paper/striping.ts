@@ -41,6 +41,7 @@ export const striping = scenario<Params, Result>({
   name: 'paper-striping',
   group: 'paper',
   title: 'Striping',
+  needsRoot: true,
   params: {
     tiny: { ...linkParams.tiny, rounds: 1, seconds: 0.3 },
     short: { ...linkParams.short, link: 2, rounds: 5, seconds: 1.2 },

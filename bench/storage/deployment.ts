@@ -9,7 +9,7 @@ import { type DelayProxy, startProxy } from './proxy.ts'
 export interface Deployment {
   readonly proxy: DelayProxy
   /** Starts a broker with an empty directory. In a cluster, each has its own `node` name. */
-  readonly addBroker: (node?: string) => Promise<Server>
+  readonly addBroker: (node?: string, checkout?: string) => Promise<Server>
 }
 
 const secret = 'bench-bench-bench-bench'
@@ -24,10 +24,10 @@ export async function createDeployment(
   const proxy = await startProxy(context, minio.port)
   const options = flushIntervalMs === 0 ? '' : `&flush=${flushIntervalMs}ms`
   const spec = `s3://${minio.bucket}/log${deployments++}?endpoint=${proxy.endpoint}${options}`
-  const addBroker: Deployment['addBroker'] = node => {
+  const addBroker: Deployment['addBroker'] = (node, checkout) => {
     const cluster = node === undefined ? [] : ['--node', node, '--cluster-secret', secret]
     const args = ['--storage', spec, ...cluster]
-    return startBroker(context, { args, env: minio.env, gauges: false })
+    return startBroker(context, { args, env: minio.env, gauges: false, checkout })
   }
   return { proxy, addBroker }
 }

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { argumentsOf } from '../../../bench/arguments.ts'
+import { findSandboxProblem } from '../../../bench/lab/sandbox.ts'
 import { scenarios } from '../../../bench/scenarios.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { cliPath } from '../../support/broker/cli/cli-process.ts'
@@ -64,8 +65,9 @@ describe('npm run bench', () => {
   const ordered = standalone.toSorted(
     (a, b) => Number(a.name === a.group) - Number(b.name === b.group),
   )
-  for (const { group, name, title } of ordered)
-    it.skipIf(isMissing(name))(
+  const lacksSandbox = process.env.CI !== 'true' && findSandboxProblem() !== undefined
+  for (const { group, name, title, needsRoot } of ordered)
+    it.skipIf(isMissing(name) || (needsRoot && lacksSandbox))(
       `measures ${name} and shows it`,
       async () => {
         const { code, stderr } = await bench(root, '--tiny', '--resume', '--only', name)
@@ -118,14 +120,16 @@ describe('its arguments', () => {
   it('choose by name and by group', () => {
     const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
     expect(names('peers')).toEqual(['kafka', 'peers', 'import'])
-    expect(names('paper')).toHaveLength(4)
+    expect(names('paper')).toHaveLength(3)
+    expect(names('paper,paper-striping')).toHaveLength(4)
     expect(names('switch,scale-topics')).toEqual([
       'switch',
       'switch-saturated',
       'switch-disks',
       'scale-topics',
     ])
-    expect(argumentsOf([], scenarios).chosen).toHaveLength(scenarios.length)
+    expect(argumentsOf([], scenarios).chosen).toEqual(scenarios.filter(s => !s.needsRoot))
+    expect(argumentsOf(['--list'], scenarios).chosen).toHaveLength(scenarios.length)
   })
 
   it('override the parameters of the chosen mode', () => {

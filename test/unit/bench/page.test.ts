@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { argumentsOf } from '../../../bench/arguments.ts'
 import { benchmarksReport } from '../../../bench/report/page.ts'
 import { type Run, readResults, type StoredResult } from '../../../bench/results.ts'
 import { scenario } from '../../../bench/scenario.ts'
@@ -269,11 +270,12 @@ describe('scenarios', () => {
       'tables-calls',
       'zookeeper',
     ]
+    const { chosen } = argumentsOf([], scenarios)
     const secondsOf = (some: typeof scenarios): number =>
       some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
-    expect(
-      secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
-    ).toBeLessThan(35 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(110 * 60)
+    expect(secondsOf(chosen.filter(({ name }) => !needInstallation.includes(name)))).toBeLessThan(
+      35 * 60,
+    )
+    expect(secondsOf(chosen)).toBeLessThan(110 * 60)
   })
 })
