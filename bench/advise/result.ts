@@ -51,9 +51,13 @@ export interface Score {
   /** Recommendations whose measured gain is in their range, and those whose gain is below 1. */
   readonly inRange: number
   readonly losing: number
+  /** Setups without a recommendation whose candidate has gained at least {@link worthwhileGain}. */
+  readonly missed: number
   /** The largest distance of a range's ends from its middle, relative to that. */
   readonly halfWidth: number
 }
+
+export const worthwhileGain = 1.3
 
 export function namesTruth({ advice, truth }: Outcome): boolean {
   const { resource, node = '', directory } = advice.bottleneck
@@ -79,6 +83,9 @@ export function score(outcomes: readonly Outcome[]): Score {
     recommended: recommended.length,
     inRange: recommended.filter(isInRange).length,
     losing: recommended.filter(({ tried }) => (tried?.gain ?? 0) < 1).length,
+    missed: outcomes.filter(
+      ({ advice, tried }) => advice.recommendation === null && (tried?.gain ?? 0) >= worthwhileGain,
+    ).length,
     halfWidth: Math.max(0, ...ranges.map(({ low, high }) => (high - low) / (high + low))),
   }
 }

@@ -3,10 +3,18 @@
 import { goalsText } from '../report/goals.ts'
 import { blocks, number, percent, table } from '../report/text.ts'
 import type { Section } from '../scenario.ts'
-import { isInRange, namesTruth, type Outcome, type Params, type Result, score } from './result.ts'
+import {
+  isInRange,
+  namesTruth,
+  type Outcome,
+  type Params,
+  type Result,
+  score,
+  worthwhileGain,
+} from './result.ts'
 
 export function section({ outcomes }: Result, p: Params): Section {
-  const { named, recommended, inRange, losing, halfWidth } = score(outcomes)
+  const { named, recommended, inRange, losing, missed, halfWidth } = score(outcomes)
   return {
     body: blocks(
       `Each setup limits one resource, and runs \`logloom log advise\` after ${p.warmSeconds + p.beforeSeconds} s of
@@ -28,12 +36,16 @@ export function section({ outcomes }: Result, p: Params): Section {
         value: `${inRange} of ${recommended}; the widest range is ±${percent(halfWidth)}`,
       },
       { label: 'Recommended switches that lost throughput', value: String(losing) },
+      {
+        label: `Gains of at least ${worthwhileGain}× that were not recommended`,
+        value: String(missed),
+      },
     ],
   }
 }
 
 export function printout({ outcomes }: Result): string {
-  const { named, recommended, inRange, losing, halfWidth } = score(outcomes)
+  const { named, recommended, inRange, losing, missed, halfWidth } = score(outcomes)
   return blocks(
     ...tables(outcomes),
     goalsText([
@@ -45,6 +57,7 @@ export function printout({ outcomes }: Result): string {
       { label: 'gains outside their range', value: recommended - inRange, max: 0 },
       { label: 'widest range, ± %', value: Math.round(100 * halfWidth), max: 30 },
       { label: 'recommended switches that lose', value: losing, max: 0 },
+      { label: 'gains that were not recommended', value: missed, max: 0 },
     ]),
   )
 }

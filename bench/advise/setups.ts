@@ -184,7 +184,7 @@ const batchBytes = 60_000
 
 /** It has no candidate, because brokers with `--storage` accept only backends. */
 async function onSlowBucket(context: SetupContext, count: number): Promise<Setup> {
-  const [ms, callers] = [context.draw(50, 150), context.draw(4, 16)]
+  const [ms, callers] = [context.draw(50, 150), context.draw(3, 8)]
   const brokers = await startOnBucket(context, count, ms)
   await brokers.startLoad(largeBatches(context.draw(500, 4000), { kind: 'closed', callers }))
   return {

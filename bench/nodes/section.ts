@@ -22,9 +22,8 @@ function trafficText({ traffic }: Result, p: Params): string {
   if (traffic.length === 0) return ''
   const cell = ({ busiest, average }: PerNode): string => `${number(busiest)} (${number(average)})`
   return blocks(
-    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. The links
-    are not limited, and the bytes are those of peers' messages and clients' batches, from the metrics.
-    The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of
+    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. Nothing is
+    emulated. The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of
     200 B per second to 100 partitions.`,
     table(
       ['loglet', 'load', 'MB in', 'MB out', 'CPU ms'],

@@ -43,7 +43,8 @@ const generated =
 
 const method = [
   `- Clients, brokers and cluster nodes share one machine and one disk. Clusters of several machines
-  were not measured.`,
+  were not measured. For a limited link, each node runs in a network namespace, and the kernel enforces the rate.
+  Limited disks are emulated inside the broker's process.`,
   `- Unless noted, brokers use the \`file\` loglet and sync before each ack, records are 1 KiB and batches 64 KiB.
   With one log directory, the default \`striped:auto:file\` is the same loglet; [a scenario](benchmarks/limits.md) compares them.`,
   `- Figures are the median (min–max) of at least five interleaved rounds, and ratios are the median of the per-round

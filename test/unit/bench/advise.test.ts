@@ -20,6 +20,7 @@ it('counts gains in the range, and switches that lose', () => {
     recommended: 4,
     inRange: 1,
     losing: 1,
+    missed: 0,
     halfWidth: 0.25,
   })
 })
@@ -28,7 +29,7 @@ it.each([{ resource: 'unknown' }, { node: 'n3' }, { directory: 'b' }])(
   'counts %o as wrong',
   wrong => {
     const advice = { bottleneck: { ...bottleneck, ...wrong }, recommendation: null }
-    const outcome = { ...right, advice, tried: { spec, gain: 0.5 } }
-    expect(score([outcome])).toMatchObject({ named: 0, recommended: 0, losing: 0 })
+    const outcome = { ...right, advice, tried: { spec, gain: 2 } }
+    expect(score([outcome])).toMatchObject({ named: 0, recommended: 0, inRange: 0, missed: 1 })
   },
 )
