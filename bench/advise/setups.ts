@@ -226,9 +226,12 @@ function singleRecords(bytes: number, shape: Shape): Omit<Load, 'topic'> {
   return { records: { value: 'bytes', bytes }, shape }
 }
 
-/** Creates the log directories. With a rate, each is an emulated disk. */
+/** Mounts a file system for each log directory. With a rate, each is an emulated disk. */
 function onDisks(paths: readonly string[], megabytesPerSecond?: number): NodeOptions {
-  for (const path of paths) mkdirSync(path)
+  for (const path of paths) {
+    mkdirSync(path)
+    run(`mount -t tmpfs disk ${basename(path)}`)
+  }
   const args = ['--log-dirs', paths.join()]
   if (megabytesPerSecond === undefined) return { args }
   return { args, env: { BENCH_DISKS: paths.join(), BENCH_DISKS_MB: String(megabytesPerSecond) } }
