@@ -154,8 +154,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'striped: acks without waiting for earlier positions',
     file: 'loglets/striped/striped-loglet.ts',
-    find: `if (caller !== undefined) this.pending.add(at, caller.resolve, caller.reject)`,
-    replace: `caller?.resolve(position(at))`,
+    find: `this.pending.add(at, caller, now + Math.min(bulkFillDelayMsMax.unknown, this.bulkAppendMs))`,
+    replace: `caller.resolve(position(at))`,
     scenario: 'log',
   },
   {
@@ -468,6 +468,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'loglets/native/repair.ts',
     find: `const tail = Math.max(...responses.map(({ value }) => value.tail))`,
     replace: `const tail = Math.min(...responses.map(({ value }) => value.tail))`,
+    scenario: 'cluster',
+  },
+  {
+    name: 'native: a seal without a repair ends at the lowest tail',
+    file: 'loglets/native/sealed-end.ts',
+    find: `states.every(agrees) ? { tail: position(tail),`,
+    replace: `states.every(agrees) ? { tail: position(states[0]?.tail ?? 0),`,
     scenario: 'cluster',
   },
   {

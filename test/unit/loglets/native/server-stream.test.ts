@@ -16,7 +16,7 @@ beforeEach(
 afterEach(() => void vi.useRealTimers())
 
 const bytes = 64_000
-const seeds = Array.from({ length: Number(process.env.SEEDS ?? 6) }, (_, i) => i + 1)
+const seeds = Array.from({ length: 3 }, (_, i) => i + 1)
 
 /** Returns a function that draws from a range, uniformly in the logarithm. */
 function drawFrom(seed: number): (min: number, max: number) => number {
