@@ -1,5 +1,12 @@
 // The SDK, for Node and browsers. Start with {@link connect}.
 
+export type {
+  Bottleneck,
+  BottleneckResource,
+  LogAdvice,
+  SwitchRecommendation,
+  SwitchTradeoff,
+} from '../wire/bottleneck.ts'
 export type { HealthFinding } from '../wire/health.ts'
 export {
   type Codec,

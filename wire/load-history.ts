@@ -1,6 +1,8 @@
 // The response to `describeLoad` (protocol.md 7.2). All figures are for the whole cluster and all protocols. A write is
 // a request that carries records; its latency is measured in the broker, from request to response.
 
+import type { Bottleneck } from './bottleneck.ts'
+
 /** One second of load. */
 export interface LoadPoint {
   /** Start of the second, Unix time in ms. */
@@ -35,6 +37,8 @@ export interface LoadWindow {
   readonly backlogBytes: number
   /** True if most of its seconds were saturated. */
   readonly saturated: boolean
+  /** What limited most of its seconds. Absent if the load was too short, and before broker 0.19.0. */
+  readonly bottleneck?: Bottleneck
 }
 
 /** The load before and after a switch. The windows grow to five minutes each, and never span another switch. */
@@ -62,6 +66,8 @@ export interface NodeLoad extends Pick<LoadPoint, 'records' | 'bytes' | 'fetchRe
 }
 
 export interface LoadDescription {
+  /** What has limited throughput in the last ten seconds. Absent before broker 0.19.0. */
+  readonly bottleneck?: Bottleneck
   /** In a cluster: the latest second of each broker that reports its load. Absent before broker 0.7.0. */
   readonly nodes?: readonly NodeLoad[]
   /** Up to 15 minutes, oldest first. */

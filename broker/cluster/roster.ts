@@ -10,6 +10,7 @@ import { type CancelTimer, runAfter } from '../../loglets/ports/timers.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { nodeConditions } from '../../wire/responses/links.ts'
 import type { ClockReading, PeerClock, PeerClockSource } from '../engine/time/peer-clock.ts'
+import type { PeerReport } from '../load/bottleneck/usage.ts'
 import { LinkMonitor, type LinkMonitorOptions, type MonitoredNet } from './links/link-monitor.ts'
 import { type LinkReport, parseLinkReport } from './links/link-report.ts'
 import { LinkView } from './links/link-view.ts'
@@ -96,6 +97,20 @@ export class Roster implements PeerClockSource {
     return this.broadcast(
       this.options.net.peers().flatMap(({ node, connected }) => (connected ? node : [])),
     )
+  }
+
+  peerUsage(): readonly PeerReport[] {
+    return this.monitor.peerUsage()
+  }
+
+  /** The other nodes that some node has a connection with, except those that are joining. */
+  runningPeers(): readonly NodeId[] {
+    const { view, options } = this
+    return options
+      .nodes()
+      .filter(
+        node => node !== view.self && !options.isJoining(node) && view.condition(node) !== 'down',
+      )
   }
 
   peerClocks(): readonly PeerClock[] {

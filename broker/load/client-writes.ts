@@ -6,12 +6,13 @@
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Account } from './account.ts'
 import type { Admission } from './admission.ts'
+import type { WriteMeter } from './bottleneck/write-meter.ts'
 import type { LoadMeter } from './history/sample.ts'
 import { requestOverheadBytes } from './memory-budget.ts'
 
 export interface WriteContext {
   readonly load: { readonly admission: Admission }
-  readonly stats: { readonly meter: LoadMeter }
+  readonly stats: { readonly meter: LoadMeter; readonly writes: WriteMeter }
 }
 
 /**
@@ -22,6 +23,7 @@ export function beginWrite(
   { load, stats }: WriteContext,
   account: Account,
   bytes: number,
+  now: number,
   isForced = false,
 ): LogloomError | undefined {
   const rejection = load.admission.admit(
@@ -29,7 +31,10 @@ export function beginWrite(
     bytes + requestOverheadBytes,
     isForced,
   )
-  if (rejection === undefined) stats.meter.writeStarted()
+  if (rejection === undefined) {
+    stats.meter.writeStarted()
+    stats.writes.onStarted(bytes, now)
+  } else stats.writes.totals.shedWrites++
   return rejection
 }
 
@@ -38,9 +43,11 @@ export function endWrite(
   { load, stats }: WriteContext,
   account: Account,
   bytes: number,
-  latencyMs: number,
+  receivedAt: number,
+  now: number,
   hasFailed: boolean,
 ): void {
   load.admission.release(account.parent ?? account, bytes + requestOverheadBytes)
-  stats.meter.writeEnded(bytes, latencyMs, hasFailed)
+  stats.meter.writeEnded(bytes, now - receivedAt, hasFailed)
+  stats.writes.onEnded(bytes, now - receivedAt, now)
 }

@@ -5,6 +5,7 @@ import { getOrInsert } from '../../wire/get-or-insert.ts'
 import { isManagedTopicName } from '../../wire/topic-name.ts'
 import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
+import { WriteMeter } from './bottleneck/write-meter.ts'
 import { count } from './count.ts'
 import type { LoadHistory } from './history/load-history.ts'
 import { LoadMeter } from './history/sample.ts'
@@ -109,6 +110,7 @@ export class GatewayStats {
   load: LoadControl | undefined
   /** The current second of the load history. */
   readonly meter = new LoadMeter()
+  readonly writes = new WriteMeter()
   /** Set once the log is open. */
   history: LoadHistory | undefined
   /** `api` → code → count. */

@@ -153,6 +153,7 @@ export const operations: Operations = {
   switchLog: clusterAdmin('alter', logAdmin.switchLog),
   checkSwitch: clusterAdmin('alter', logAdmin.checkSwitch),
   describeLoad: clusterAdmin('describe', logAdmin.describeLoad),
+  adviseLog: clusterAdmin('describe', logAdmin.adviseLog),
   confirmTime: clusterAdmin('alter', logAdmin.confirmTime),
   sealLog: clusterAdmin('alter', logAdmin.sealLog),
   changeMirror: clusterAdmin('alter', logAdmin.changeMirror),

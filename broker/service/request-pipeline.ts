@@ -70,8 +70,17 @@ export class RequestPipeline<C extends Caller> {
     let isAdmitted = false
     let audit: ReturnType<typeof this.auditOf>
     const done = (reply: Frame | undefined, cause: unknown): void => {
-      const ms = clock.now() - start - call.parkedMs
-      const outcome = this.complete(op, api, call, bytes, isAdmitted, ms, reply, cause)
+      const outcome = this.complete(
+        op,
+        api,
+        call,
+        bytes,
+        isAdmitted,
+        start + call.parkedMs,
+        clock.now(),
+        reply,
+        cause,
+      )
       if (outcome.error?.code !== 'AUTHORIZATION_FAILED') audit?.(outcome.error, reply)
       respond(outcome)
       if (call.decidedAt !== undefined)
@@ -88,7 +97,7 @@ export class RequestPipeline<C extends Caller> {
       if (api === 'admin') audit = this.auditOf(op, request ?? {})
       if (caller.access !== undefined) operation.rule(caller.access, request)
       if (api === 'produce' && operation.hasRecords?.(request) !== false) {
-        this.admit(request as LaneBatch, bytes)
+        this.admit(request as LaneBatch, bytes, start)
         isAdmitted = true
       }
       const reply = operation.handle(context, request, caller, call)
@@ -132,18 +141,28 @@ export class RequestPipeline<C extends Caller> {
         if (caller.access !== undefined && request.topic !== authorizedTopic)
           mayProduce(caller.access, request)
         authorizedTopic = request.topic
-        this.admit(request, bytesAt(i))
+        this.admit(request, bytesAt(i), start)
         admitted.push(request)
         indexes.push(i)
       } catch (error) {
-        outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), false, 0, undefined, error)
+        outcomes[i] = this.complete(
+          op,
+          'produce',
+          call,
+          bytesAt(i),
+          false,
+          start,
+          start,
+          undefined,
+          error,
+        )
       }
     })
     let pending = admitted.length
     let decided = 0
     const onResult: OnResult = (index, reply, error, now, isDecided) => {
       const i = indexes[index] as number
-      outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), true, now - start, reply, error)
+      outcomes[i] = this.complete(op, 'produce', call, bytesAt(i), true, start, now, reply, error)
       if (isDecided) decided++
       if (--pending > 0) return
       respond(outcomes)
@@ -172,7 +191,8 @@ export class RequestPipeline<C extends Caller> {
     call: Call,
     bytes: number,
     isAdmitted: boolean,
-    ms: number,
+    start: number,
+    now: number,
     reply: Frame | undefined,
     cause: unknown,
   ): Outcome {
@@ -184,15 +204,15 @@ export class RequestPipeline<C extends Caller> {
     const error = cause === undefined ? undefined : toClientError(context, cause, op)
     if (error?.code === 'AUTHORIZATION_FAILED' && call.reportsDenials !== true)
       this.caller.reportDenied(op, error)
-    context.stats.request(api, error?.code ?? 'ok', ms / 1000)
+    context.stats.request(api, error?.code ?? 'ok', (now - start) / 1000)
     context.stats.operation(op, error?.code ?? 'ok')
     const hasFailed = error !== undefined || call.hasFailed === true
-    if (isAdmitted) endWrite(context, account, bytes, ms, hasFailed)
+    if (isAdmitted) endWrite(context, account, bytes, start, now, hasFailed)
     return { reply, error, throttleMs }
   }
 
   /** Admits a write, or rejects it before it has any effect. @throws THROTTLED, OUT_OF_ORDER_SEQUENCE */
-  private admit(request: LaneBatch, bytes: number): void {
+  private admit(request: LaneBatch, bytes: number, now: number): void {
     const missing = this.shedLanes?.missingSequence(request)
     if (missing !== undefined)
       throw withoutStack(
@@ -203,7 +223,7 @@ export class RequestPipeline<C extends Caller> {
             { expected: missing },
           ),
       )
-    const rejection = beginWrite(this.context, this.account, bytes)
+    const rejection = beginWrite(this.context, this.account, bytes, now)
     if (rejection === undefined) return
     this.shedLanes ??= new ShedLanes()
     this.shedLanes.add(request)

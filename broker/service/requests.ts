@@ -325,6 +325,7 @@ export interface Requests {
   readonly switchLog: { readonly spec: string; readonly expectedIndex?: number | undefined }
   readonly checkSwitch: { readonly spec: string }
   readonly describeLoad: { readonly since?: number | undefined }
+  readonly adviseLog: NoParams
   readonly sealLog: NoParams
   readonly changeMirror: MirrorChange
   readonly confirmTime: { readonly time: number }

@@ -8,6 +8,8 @@ import { routableAddress } from '../config/storage-defaults.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import type { LogDirSettings } from '../host/log-dir-manager.ts'
 import { packageCommit, packageVersion } from '../host/package-version.ts'
+import { BottleneckMonitor } from '../load/bottleneck/monitor.ts'
+import { startUsageMeter } from '../load/bottleneck/usage-meter.ts'
 import { LoadHistory } from '../load/history/load-history.ts'
 import { runCanary } from '../metrics/canary.ts'
 import type { Core } from './open-core.ts'
@@ -105,7 +107,17 @@ async function runBackgroundWork(
   signal: AbortSignal,
 ): Promise<void> {
   const { broker, log, cluster, nodeId, gatewayStats } = core
-  const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster }, broker.clock)
+  const monitor = new BottleneckMonitor({
+    self: nodeId,
+    log,
+    report: startUsageMeter({ dirs: core.logDirs?.dirs, stats: gatewayStats, cluster }),
+    cluster: cluster && { net: cluster.net, others: () => cluster.roster.runningPeers() },
+  })
+  const history = new LoadHistory(
+    gatewayStats.meter,
+    { chain: log.chain, cluster, monitor },
+    broker.clock,
+  )
   gatewayStats.history = history
   log.onChain(chain => history.onChain(chain))
   void history.run(signal)

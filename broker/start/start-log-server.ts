@@ -15,6 +15,7 @@ import { openDataDirectory } from '../host/data-directory.ts'
 import type { LogDirSettings } from '../host/log-dir-manager.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { packageCommit, packageVersion } from '../host/package-version.ts'
+import { startUsageMeter } from '../load/bottleneck/usage-meter.ts'
 import { describePlan, logPlan } from './plan/describe-plan.ts'
 import { inspectDirectory } from './plan/inspect-directory.ts'
 import { makePlan } from './plan/make-plan.ts'
@@ -87,6 +88,7 @@ export async function startLogServer({
     })
     resources.use(node)
     serveCordon(node.net, logDirs)
+    startUsageMeter({ dirs: logDirs.dirs, cluster: node })
     const url = config.peers.get(nodeId) ?? ''
     const version = packageVersion()
     logger.info({ version, commit: packageCommit(), nodeId, url }, 'the log server has started')

@@ -4,6 +4,7 @@
 // idempotent requests are retried until the timeout. A log switch or seal is sent only once, and an unknown outcome is
 // reported as such. Responses are passed through uninterpreted.
 
+import type { LogAdvice } from '../../wire/bottleneck.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { featureHints } from '../../wire/hints/client-hints.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
@@ -318,6 +319,11 @@ export class Admin {
     ...options
   }: AdminOptions & { readonly since?: number } = {}): Promise<LoadDescription> {
     return this.#query('describeLoad', withoutUndefined({ since }), options)
+  }
+
+  /** Names the bottleneck of the last ten seconds, and the switch that would relieve it. It changes nothing. */
+  adviseLog(options: AdminOptions = {}): Promise<LogAdvice> {
+    return this.#query('adviseLog', {}, options)
   }
 
   /**

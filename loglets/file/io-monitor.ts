@@ -1,6 +1,8 @@
 // Detects hung and failing I/O in one directory. A latency histogram cannot, since it sees only calls that return.
 
+import { entryBytes } from '../entry-size.ts'
 import type { Clock, Disk, DiskFile, FileRange } from '../ports/ports.ts'
+import { SyncMeter } from './sync-meter.ts'
 
 /** A call that is pending for this long counts as hung. */
 export const hungIoMs = 5000
@@ -42,6 +44,7 @@ export class IoMonitor {
   readonly disk: Disk
   /** Failed calls since the start. */
   errors = 0
+  readonly syncMeter = new SyncMeter()
   private readonly path: string
   private readonly clock: Clock
   /** Oldest first. */
@@ -149,19 +152,39 @@ export class IoMonitor {
     }
   }
 
+  private measureSync<T>(bytes: number, work: Promise<T>): Promise<T> {
+    const end = this.syncMeter.start(bytes, this.clock.now())
+    const onSettled = (): void => end(this.clock.now())
+    work.then(onSettled, onSettled)
+    return work
+  }
+
   private trackFile(name: string, file: DiskFile): DiskFile {
     const readRanges = file.readRanges?.bind(file)
     const writeDurably = file.writeDurably?.bind(file)
+    let dirtyBytes = 0
     return {
       ...(writeDurably && {
-        writeDurably: (buffers, at) => this.track('write', name, writeDurably(buffers, at)),
+        writeDurably: (buffers, at) =>
+          this.track(
+            'write',
+            name,
+            this.measureSync(entryBytes(buffers), writeDurably(buffers, at)),
+          ),
       }),
-      write: (buffers, at) => this.track('write', name, file.write(buffers, at)),
+      write: (buffers, at) => {
+        dirtyBytes += entryBytes(buffers)
+        return this.track('write', name, file.write(buffers, at))
+      },
       read: (at, length) => this.track('read', name, file.read(at, length), [{ at, length }]),
       ...(readRanges && {
         readRanges: ranges => this.track('read', name, readRanges(ranges), ranges),
       }),
-      datasync: () => this.track('sync', name, file.datasync()),
+      datasync: () => {
+        const syncing = this.measureSync(dirtyBytes, file.datasync())
+        dirtyBytes = 0
+        return this.track('sync', name, syncing)
+      },
       truncate: length => this.track('truncation', name, file.truncate(length)),
       size: () => this.track('stat', name, file.size()),
       close: () => this.track('close', name, file.close()),

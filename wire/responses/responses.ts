@@ -1,6 +1,7 @@
 // The response of each service operation that the SDK calls (protocol.md). The broker's handlers return these types,
 // and the admin client passes them on, so the compiler rejects a field on which the two disagree.
 
+import type { LogAdvice } from '../bottleneck.ts'
 import type { Frame } from '../frames/frame.ts'
 import type { JobEntry, JobQueueListing } from '../jobs.ts'
 import type { LoadDescription } from '../load-history.ts'
@@ -103,6 +104,7 @@ export interface Responses {
   switchLog: LogSwitch
   checkSwitch: SwitchCheck
   describeLoad: LoadDescription
+  adviseLog: LogAdvice
   sealLog: LogSwitch
   changeMirror: { mirror?: MirrorStatus }
   confirmTime: { time: number; previous: number }

@@ -31,8 +31,9 @@ export class WriteThrottle {
   /** Whether the run may be proposed now. If so, {@link end} must be called before the next one is offered. */
   admit(writes: number, bytes: number, receivedAt: number, sessionTimeoutMs: number): boolean {
     const { context, deadline } = this
-    const isOverdue = deadline !== undefined && context.broker.clock.now() + 1 > deadline
-    const rejection = beginWrite(context, this.account, bytes, isOverdue)
+    const now = context.broker.clock.now()
+    const isOverdue = deadline !== undefined && now + 1 > deadline
+    const rejection = beginWrite(context, this.account, bytes, now, isOverdue)
     if (rejection !== undefined) {
       this.delay(Number(rejection.details.retryAfterMs), sessionTimeoutMs)
       return false
@@ -49,7 +50,7 @@ export class WriteThrottle {
     const { context, writes, bytes } = this
     if (writes === 0) return
     this.writes = 0
-    endWrite(context, this.account, bytes, now - this.receivedAt, outcome === 'failed')
+    endWrite(context, this.account, bytes, this.receivedAt, now, outcome === 'failed')
     if (outcome === 'failed') return
     context.stats.meter.records += writes
     context.stats.meter.bytes += bytes

@@ -71,6 +71,15 @@ export function addLogCommand(program: Command): void {
     .option('--expected-index <n>', 'fail unless this is still the open segment', integer(0))
     .action((spec: string, _, command: Command) => switchTo(spec, command.optsWithGlobals()))
   add(
+    'advise',
+    'name the bottleneck of the live load, and the switch that would help',
+    'advise',
+    'advise --format json',
+  ).action(async (_, command: Command) => {
+    const { logAdvise } = await import('./log-advise.ts')
+    await logAdvise(globalsOf(command), addressFlagsOf(command))
+  })
+  add(
     'try',
     'measure the live load, switch, measure again, and switch back',
     'try striped:4:file --for 60s',

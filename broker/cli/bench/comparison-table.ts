@@ -1,13 +1,14 @@
 // Formats the load before and after a switch for a terminal.
 
 import type { LoadWindow, SwitchComparison } from '../../../client/index.ts'
+import { formatBottleneck } from '../../../wire/bottleneck.ts'
 import { printableLine } from '../base/printable.ts'
 import { type Cell, formatTable } from '../base/table.ts'
 
 const header = ['', 'SPEC', 'SECONDS', 'RECORDS/S', 'MB/S', 'P50-MS', 'P99-MS', 'SATURATED']
 const firstNumericColumn = 2
 
-/** A row for each window, a row with their ratios, and the notes. */
+/** A row for each window, a row with their ratios, the bottlenecks and the notes. */
 export function formatComparison({ from, to, before, after, notes }: SwitchComparison): string {
   const ratios = (['recordsPerSecond', 'bytesPerSecond', 'p50Ms', 'p99Ms'] as const).map(key =>
     ratioOf(before[key], after[key]),
@@ -17,7 +18,12 @@ export function formatComparison({ from, to, before, after, notes }: SwitchCompa
     ['after', to, ...cellsOf(after)],
     ...(before.seconds > 0 && after.seconds > 0 ? [['ratio', '', '', ...ratios, '']] : []),
   ]
-  const lines = notes.map(note => `note: ${printableLine(note)}\n`)
+  const bottlenecks = Object.entries({ before, after }).flatMap(([when, { bottleneck }]) =>
+    bottleneck ? `bottleneck ${when}: ${formatBottleneck(bottleneck)}: ${bottleneck.reason}` : [],
+  )
+  const lines = [...bottlenecks, ...notes.map(note => `note: ${note}`)].map(
+    line => `${printableLine(line)}\n`,
+  )
   return formatTable(header, rows, firstNumericColumn) + lines.join('')
 }
 

@@ -3,6 +3,7 @@
 // As on a real disk, a write only fills the page cache, and the fdatasync waits for the device: it takes the file's
 // dirty bytes from its directory's token bucket. The bucket saves no tokens, so the time that a disk is idle is lost.
 // The real fdatasync runs during that wait. A write with `O_DSYNC` does both. Reads are not limited.
+// `stat` reports a device number of its own for each directory, as it would for a mount point.
 
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
@@ -67,6 +68,13 @@ export function emulateDisks(directories: readonly string[], megabytesPerSecond:
     const { dirtyBytes } = file
     file.dirtyBytes = 0
     return afterWriting(file.disk, dirtyBytes, done)
+  })
+  intercept('stat', ([path], done) => (error, result) => {
+    const stats = result as fs.BigIntStats | undefined
+    // The inode becomes the minor number, so it also differs between processes. No block device has the major 0.
+    if (typeof stats?.ino === 'bigint' && directories.includes(String(path)))
+      stats.dev = ((stats.ino >> 8n) << 20n) | (stats.ino & 0xffn)
+    done(error, result)
   })
   syncBuiltinESMExports()
 }

@@ -2,12 +2,15 @@
 
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import type { LinkState, LinkStatus } from '../../../wire/responses/links.ts'
+import { median } from '../../../wire/statistics.ts'
 import type { PeerStatus } from '../rpc/peer-net.ts'
 
 export interface Ping {
   readonly sentAt: number
   /** Absent while there is no response. */
   latencyMs?: number
+  /** Includes the delays of the event loops. */
+  roundTripMs?: number
 }
 
 /** The number of pings and of heartbeats that are kept. */
@@ -42,6 +45,12 @@ export class LinkMeter {
   latencyMs(now: number): number | undefined {
     const samples = this.pings.map(({ sentAt, latencyMs }) => latencyMs ?? now - sentAt)
     return samples.sort((a, b) => b - a)[outliersMax]
+  }
+
+  /** How much longer the median ping took than the best round trip. */
+  queueMs(now: number): number {
+    const samples = this.pings.map(({ sentAt, roundTripMs }) => roundTripMs ?? now - sentAt)
+    return Math.max(0, Math.round((median(samples) ?? 0) - this.bestRoundTripMs))
   }
 
   onConnections({ hasIncoming, hasOutgoing }: PeerStatus): void {

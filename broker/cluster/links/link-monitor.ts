@@ -14,6 +14,7 @@ import { type Message, NetError, type NodeId, RemoteError } from '../../../logle
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { LinkStatus } from '../../../wire/responses/links.ts'
+import type { PeerReport } from '../../load/bottleneck/usage.ts'
 import type { PeerNetwork } from '../node-ports.ts'
 import { LinkMeter, type Ping } from './link-meter.ts'
 import type { LinkReport, Traffic } from './link-report.ts'
@@ -82,6 +83,17 @@ export class LinkMonitor {
     return net.peers().map(peer => this.meterOf(peer.node).describe(peer, clock.now()))
   }
 
+  peerUsage(): readonly PeerReport[] {
+    const { clock, net } = this.options
+    return net
+      .peers()
+      .map(({ node, receivedBytes }) => [
+        node,
+        receivedBytes,
+        this.meterOf(node).queueMs(clock.now()),
+      ])
+  }
+
   onConnectionChange(): void {
     const peers = this.options.net.peers()
     for (const peer of peers) this.meterOf(peer.node).onConnections(peer)
@@ -144,7 +156,8 @@ export class LinkMonitor {
     const ownDelayMs = net.eventLoopDelayMs()
     const usualDelayMs = Math.min(delayMs, slowFactor * ownDelayMs + busyDelayMsMax)
     const busyMs = iterationsPerNode * (usualDelayMs + ownDelayMs)
-    ping.latencyMs = Math.max(0, clock.now() - ping.sentAt - busyMs)
+    ping.roundTripMs = clock.now() - ping.sentAt
+    ping.latencyMs = Math.max(0, ping.roundTripMs - busyMs)
   }
 
   private async check(link: MeasuredLink, reference: MeasuredLink): Promise<void> {

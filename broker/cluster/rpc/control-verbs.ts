@@ -6,6 +6,7 @@ const controlVerbs: ReadonlySet<string> = new Set([
   'cluster.describe',
   'cluster.leave',
   'chain.changed',
+  'load.usage',
   'log.create',
   'log.sequence',
   'log.seal',

@@ -48,6 +48,7 @@ export const parsers: Parsers = {
   }),
   checkSwitch: frame => ({ spec: str(frame, 'spec') }),
   describeLoad: frame => ({ since: optUint(frame, 'since') }),
+  adviseLog: noFields,
   sealLog: noFields,
   changeMirror: mirrorChangeOf,
   confirmTime: frame => ({ time: uint(frame, 'time') }),

@@ -6,12 +6,15 @@
 // The window after the switch ends at the next switch or at its limit. The window before it spans as many seconds, if
 // the previous switch leaves room.
 
+import type { Bottleneck } from '../../../wire/bottleneck.ts'
 import {
   type LoadWindow,
   type SwitchComparison,
   windowSecondsMax,
 } from '../../../wire/load-history.ts'
+import { maxBy } from '../../../wire/statistics.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { count } from '../count.ts'
 import { mergeLatencies, quantileMs } from './latencies.ts'
 import { isSaturated, type Sample } from './sample.ts'
 
@@ -20,6 +23,7 @@ export interface ClusterSecond {
   readonly sample: Sample
   /** The brokers that are not in the sample. */
   readonly missing: ReadonlySet<string>
+  readonly bottleneck?: Bottleneck
 }
 
 /** A switch, with the segment indexes at which the previous and the next one happened. */
@@ -64,6 +68,7 @@ function windowOf(seconds: readonly ClusterSecond[]): LoadWindow {
     samples.reduce((total, sample) => total + sample[key], 0)
   const mean = (total: number): number => Math.round((10 * total) / (samples.length || 1)) / 10
   const latencies = mergeLatencies(samples.map(sample => sample.latencies))
+  const bottleneck = findPrevailing(seconds.flatMap(each => each.bottleneck ?? []))
   return {
     seconds: samples.length,
     recordsPerSecond: mean(sum('records')),
@@ -73,7 +78,15 @@ function windowOf(seconds: readonly ClusterSecond[]): LoadWindow {
     failed: seconds.reduce((total, { sample }) => total + sample.failed, 0),
     backlogBytes: Math.round(mean(sum('backlogBytes'))),
     saturated: samples.filter(isSaturated).length > samples.length / 2,
+    ...(bottleneck && { bottleneck }),
   }
+}
+
+/** The latest finding for the resource that was named most often. */
+function findPrevailing(findings: readonly Bottleneck[]): Bottleneck | undefined {
+  const counts = new Map<string, number>()
+  for (const { resource } of findings) count(counts, resource)
+  return maxBy(findings.toReversed(), ({ resource }) => counts.get(resource) ?? 0)
 }
 
 /**

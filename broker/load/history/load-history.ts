@@ -5,6 +5,7 @@ import { type Chain, lastSegment, type Segment } from '../../../loglets/chain.ts
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { sleepUnref } from '../../../loglets/ports/timers.ts'
+import type { Bottleneck } from '../../../wire/bottleneck.ts'
 import {
   type LoadDescription,
   type LoadPoint,
@@ -12,6 +13,7 @@ import {
   type SwitchComparison,
   windowSecondsMax,
 } from '../../../wire/load-history.ts'
+import { type BottleneckMonitor, windowSeconds } from '../bottleneck/monitor.ts'
 import { type Comparison, compare } from './compare.ts'
 import { quantileMs } from './latencies.ts'
 import { PeerSamples, type SampleReport, serveSamples } from './peer-samples.ts'
@@ -28,6 +30,7 @@ const pollDelayMs = 100
 
 export interface HistorySources {
   readonly chain: Chain
+  readonly monitor?: BottleneckMonitor
   readonly cluster?: { readonly net: Net; otherBrokers(): readonly NodeId[] } | undefined
 }
 
@@ -36,6 +39,7 @@ interface Second {
   readonly own: Sample
   sample: Sample
   readonly missing: Set<NodeId>
+  bottleneck?: Bottleneck
 }
 
 interface Switch extends Omit<SwitchComparison, keyof Comparison> {
@@ -46,6 +50,7 @@ interface Switch extends Omit<SwitchComparison, keyof Comparison> {
 }
 
 export class LoadHistory {
+  readonly monitor: BottleneckMonitor | undefined
   private readonly meter: LoadMeter
   private readonly cluster: HistorySources['cluster']
   private readonly clock: Clock
@@ -60,7 +65,8 @@ export class LoadHistory {
   private firstIndex: number
   private open: Segment
 
-  constructor(meter: LoadMeter, { chain, cluster }: HistorySources, clock: Clock) {
+  constructor(meter: LoadMeter, { chain, cluster, monitor }: HistorySources, clock: Clock) {
+    this.monitor = monitor
     this.meter = meter
     this.cluster = cluster
     this.clock = clock
@@ -78,6 +84,7 @@ export class LoadHistory {
     while (!signal.aborted) {
       await pause(1001 - (this.now() % 1000))
       this.advance()
+      if (!signal.aborted) void this.findBottleneck()
       if (this.cluster === undefined) continue
       await pause(pollDelayMs)
       if (!signal.aborted) void this.poll()
@@ -113,6 +120,7 @@ export class LoadHistory {
         .filter(each => atOf(each) > since)
         .map(each => pointOf(atOf(each), each.sample)),
       ...(this.cluster && { nodes: this.nodeLoads(this.cluster.net.self) }),
+      ...(this.monitor && { bottleneck: this.monitor.assess().bottleneck }),
       switches: this.comparisons(),
       missing: [...this.peers].flatMap(([node, { problem: reason }]) =>
         reason === undefined ? [] : [{ node, reason }],
@@ -163,6 +171,15 @@ export class LoadHistory {
         })
       }),
     )
+  }
+
+  /** Notes the bottleneck as of the second that has just ended. */
+  async findBottleneck(): Promise<void> {
+    const latest = this.seconds.at(-1)
+    if (this.monitor === undefined || latest === undefined) return
+    await this.monitor.collect(this.reported().slice(-windowSeconds))
+    const { bottleneck, isWarmingUp } = this.monitor.assess()
+    if (!isWarmingUp) latest.bottleneck = bottleneck
   }
 
   private nodeLoads(self: NodeId): readonly NodeLoad[] {

@@ -23,6 +23,13 @@ export function serveSamples(net: Net, report: (count: number) => SampleReport):
   return net.handle(samplesVerb, async (_, { count }) => report(Number(count)))
 }
 
+/** Why a node has not reported. */
+export function describePollError(error: unknown): string {
+  return error instanceof RemoteError && error.code === 'UNKNOWN_OP'
+    ? 'it is starting, or runs an older release'
+    : (error as Error).message
+}
+
 /** One other broker. Seconds are on this broker's clock. */
 export class PeerSamples {
   /** The first second that has not been fetched. */
@@ -59,10 +66,7 @@ export class PeerSamples {
       this.problem = undefined
     } catch (error) {
       this.latest = undefined
-      this.problem =
-        error instanceof RemoteError && error.code === 'UNKNOWN_OP'
-          ? 'it is starting, or runs an older release'
-          : (error as Error).message
+      this.problem = describePollError(error)
     } finally {
       this.isFetching = false
     }

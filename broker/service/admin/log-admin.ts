@@ -7,6 +7,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { operatorError } from '../../engine/log-operations.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
+import { advise, type Candidate, listCandidates } from '../../load/bottleneck/advise.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { ClusterChanges, OpHandler, ServiceContext } from '../context.ts'
@@ -76,6 +77,31 @@ export const checkSwitch: OpHandler<'checkSwitch'> = async ({ broker, applicatio
 
 export const describeLoad: OpHandler<'describeLoad'> = ({ stats }, { since }) => {
   return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
+}
+
+export const adviseLog: OpHandler<'adviseLog'> = async ({ broker, applications, stats }) => {
+  const monitor = stats.history?.monitor
+  if (monitor === undefined) {
+    const bottleneck = { resource: 'unknown', reason: 'the broker is starting' } as const
+    return { ...advise({ spec: broker.health().loglet, bottleneck }, [], []) }
+  }
+  const assessment = monitor.assess()
+  const candidates: Candidate[] = []
+  const rejections: string[] = []
+  for (const spec of listCandidates(assessment)) {
+    try {
+      await checkLoglet(applications.rules, spec)
+      const { weaker } = await broker.checkSwitch(spec)
+      candidates.push({ ...monitor.plan(spec), weaker })
+    } catch (error) {
+      if (!(error instanceof LogloomError)) throw operatorError(error)
+      rejections.push(`${spec} cannot be used: ${error.message}`)
+    }
+  }
+  return {
+    ...advise(assessment, candidates, rejections),
+    DEBUG: { assessment, candidates },
+  } as never
 }
 
 export const sealLog: OpHandler<'sealLog'> = async context => {

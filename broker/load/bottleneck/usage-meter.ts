@@ -1,0 +1,72 @@
+// Reads this node's counters into a `UsageReport`, and serves it to the brokers.
+
+import { availableParallelism, hostname } from 'node:os'
+import type { LogDir } from '../../../loglets/file/log-dir.ts'
+import type { LogDirs } from '../../../loglets/file/log-dirs.ts'
+import type { Net } from '../../../loglets/ports/net.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { currentBootId } from '../../host/process-liveness.ts'
+import { findDevice } from '../../host/volume-id.ts'
+import type { DirReport, PeerReport, UsageReport } from './usage.ts'
+import { WriteMeter } from './write-meter.ts'
+
+export const usageVerb = 'load.usage'
+
+export interface UsageSources {
+  readonly dirs: LogDirs | undefined
+  /** Absent on a node without a broker. */
+  readonly stats?: { readonly writes: WriteMeter; readonly fetchedBytes: number }
+  readonly cluster:
+    | {
+        readonly net: Net & { eventLoopDelayMs(): number }
+        readonly roster: { peerUsage(): readonly PeerReport[] }
+      }
+    | undefined
+}
+
+/** Returns the function that takes a report. Other nodes are served until the network closes. */
+export function startUsageMeter({ dirs, stats, cluster }: UsageSources): () => UsageReport {
+  const run = nodeClock.wall()
+  const machine = currentBootId() ?? hostname()
+  const cores = availableParallelism()
+  const { totals } = stats?.writes ?? new WriteMeter()
+  const devices = new WeakMap<LogDir, string>()
+  const reportDir = (dir: LogDir, isTarget: boolean, now: number): DirReport => {
+    if (!devices.has(dir)) {
+      devices.set(dir, '')
+      void findDevice(dir.path).then(device => devices.set(dir, device ?? ''))
+    }
+    const { syncMeter } = dir.io
+    return {
+      path: dir.path,
+      device: devices.get(dir) ?? '',
+      isTarget,
+      bytes: dir.writtenBytes,
+      busyMs: syncMeter.busyMs(now),
+      syncs: syncMeter.syncs,
+      syncMs: syncMeter.syncMs,
+      latencyMs: syncMeter.latencyMs() ?? null,
+    }
+  }
+  const report = (): UsageReport => {
+    const atMs = nodeClock.now()
+    const { user, system } = process.cpuUsage()
+    const targets = dirs?.targets() ?? []
+    const used = dirs?.all.filter(dir => dir.writtenBytes > 0 || targets.includes(dir)) ?? []
+    return {
+      run,
+      atMs,
+      machine,
+      cores,
+      activeMs: performance.eventLoopUtilization().active,
+      cpuMs: (user + system) / 1000,
+      delayMs: cluster?.net.eventLoopDelayMs() ?? 0,
+      fetchedBytes: stats?.fetchedBytes ?? 0,
+      dirs: used.map(dir => reportDir(dir, targets.includes(dir), atMs)),
+      peers: cluster?.roster.peerUsage() ?? [],
+      ...totals,
+    }
+  }
+  cluster?.net.handle(usageVerb, async () => report())
+  return report
+}
