@@ -27,6 +27,7 @@ export class Stats {
   notices: readonly string[] = []
   /** The latest load of each broker of a cluster. */
   nodes: NonNullable<LoadDescription['nodes']> = []
+  bottleneck: LoadDescription['bottleneck']
   health: BrokerHealth | undefined
   /** False from a failed health check or a lost connection until the next response. */
   isHealthCurrent = false
@@ -109,6 +110,7 @@ export class Stats {
     const from = (points.at(-1)?.at ?? 0) - historyMs
     this.points = points.filter(({ at }) => at > from)
     this.nodes = history?.nodes ?? []
+    this.bottleneck = history?.bottleneck
     this.switches = history?.switches ?? []
     this.notices = history?.missing.map(
       ({ node, reason }) => `The figures do not include ${node}: ${reason}.`,

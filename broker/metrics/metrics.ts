@@ -5,6 +5,7 @@ import { collectDefaultMetrics, Registry } from 'prom-client'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import { latencyBuckets } from '../load/stats.ts'
 import { type BackendSources, backendMetrics } from './backend-metrics.ts'
+import { bottleneckMetrics } from './bottleneck-metrics.ts'
 import type { CanaryStats } from './canary.ts'
 import { Families, type MetricSources } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
@@ -85,6 +86,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   transactionMetrics(families, broker)
   healthMetrics(families, broker)
   logMetrics(families, options)
+  bottleneckMetrics(families, broker, gateway)
   switchMetrics(families, broker, gateway)
   logDirMetrics(families, options)
   linkMetrics(families, options)

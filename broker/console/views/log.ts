@@ -1,6 +1,7 @@
 // The Log view: the segment chain, the mirror, a form to switch loglets, and the effect of switches on the load.
 
 import type { LogDescription, LogSegment } from '../../../client/index.ts'
+import { type Bottleneck, formatBottleneck } from '../../../wire/bottleneck.ts'
 import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { card, fill, h, heading, refill } from '../dom.ts'
@@ -21,6 +22,7 @@ export const logView: View = context => {
   const denial = clusterDenial(context, 'the log')
   if (denial !== undefined) return fill(main, heading(['Log']), denial)
   const errors = h('div')
+  const limit = h('div')
   const chain = h('div')
   const mirror = h('div')
   const segments = pagedTable('Segments', segmentColumns, '')
@@ -28,6 +30,7 @@ export const logView: View = context => {
     main,
     heading(['Log']),
     errors,
+    limit,
     card('Chain', chain, switchForm(context)),
     mirror,
     loadPlots(context, 'p99 latency', [
@@ -38,9 +41,10 @@ export const logView: View = context => {
     card('Segments', segments.element),
   )
   stats.watch(() => {
-    const { log, error } = stats
+    const { log, error, bottleneck } = stats
     if (error === undefined) fill(errors)
     else showError(errors, error)
+    refill(limit, error === undefined && bottleneck && bottleneckLine(bottleneck))
     if (log === undefined) return
     refill(chain, ...chainOf(log))
     const warnings = (log.unnotifiedMirrors ?? []).map(spec =>
@@ -50,6 +54,11 @@ export const logView: View = context => {
     const color = colorsOf(log)
     segments.show(log.segments.map(s => ({ ...s, color: color(s.spec) })).reverse())
   }, signal)
+}
+
+function bottleneckLine(bottleneck: Bottleneck): HTMLElement {
+  const name = h('strong', {}, `Bottleneck: ${formatBottleneck(bottleneck)}`)
+  return h('p', {}, name, h('span', { class: 'dim' }, ` · ${bottleneck.reason}`))
 }
 
 /** Assigns each loglet spec a consistent color. */

@@ -5,11 +5,12 @@
 
 import { backendOf } from '../../../loglets/durability.ts'
 import type { Bottleneck } from '../../../wire/bottleneck.ts'
-import { maxBy, ratio, sumBy } from '../../../wire/statistics.ts'
+import { maxBy, sumBy } from '../../../wire/statistics.ts'
 import {
   meanByWrites,
   type Observation,
   peerTraffic,
+  type Traffic,
   totalWriteRate,
   transferShare,
 } from './observation.ts'
@@ -17,28 +18,38 @@ import type { DirUsage, NodeUsage } from './usage.ts'
 
 /** A resource that is busy for this share of the time is full. */
 const fullShare = 0.85
+/** Many small writes at a fixed rate can nearly fill an event loop, which would take more in larger batches. */
+const pacedFullShare = 0.97
 /** If writes queue and no resource is full, one that is this busy is the limit: stages do not overlap perfectly. */
 const busyShare = 0.6
 const queueMsMin = 5
-/** The part of a node's traffic that must be delayed. A single full link of another node delays at most half. */
-const delayedShareMin = 0.75
+/** The part of a node's traffic that must be delayed. A single full link of another node delays about half. */
+const delayedShareMin = 0.65
 
 export function diagnose(observation: Observation): Bottleneck {
-  const { nodes, isSaturated } = observation
-  const isWaiting = areProducersWaiting(nodes)
-  const full = findCpu(nodes, fullShare) ?? findDisk(nodes, fullShare) ?? findLink(observation)
-  if (full !== undefined) return full
-  const writeMs = meanByWrites(nodes, node => node.writeMs)
-  const rate = formatRate(totalWriteRate(nodes))
-  if (totalWriteRate(nodes) === 0)
+  const { nodes, isSaturated, isRateConstant, appendMs } = observation
+  const rate = totalWriteRate(nodes)
+  if (rate === 0)
     return { resource: 'unknown', reason: 'no write has completed; see `logloom health`' }
-  if (!isWaiting && !isSaturated)
-    return { resource: 'producers', reason: `the log keeps up with the ${rate} that arrive` }
+  const writeMs = meanByWrites(nodes, node => node.writeMs)
+  const isWaiting = areProducersWaiting(observation)
+  const isPaced = isRateConstant && !isWaiting && !(isSaturated && writeMs > 1.5 * appendMs)
+  const full =
+    findCpu(nodes, 'activeShare', isPaced ? pacedFullShare : fullShare) ??
+    findDisk(nodes, fullShare) ??
+    findLink(observation) ??
+    (isPaced ? undefined : findCpu(nodes, 'runnableShare', fullShare))
+  if (full !== undefined) return full
+  if (isPaced || (!isWaiting && !isSaturated))
+    return {
+      resource: 'producers',
+      reason: `the log keeps up with the ${formatRate(rate)} that arrive`,
+    }
   const found =
     findSyncLatency(observation, writeMs) ??
-    findCpu(nodes, busyShare) ??
     findDisk(nodes, busyShare) ??
-    findBackend(observation, writeMs)
+    findBackend(observation, writeMs) ??
+    findCpu(nodes, 'runnableShare', busyShare)
   return (
     found ?? {
       resource: isSaturated ? 'unknown' : 'producers',
@@ -48,17 +59,25 @@ export function diagnose(observation: Observation): Bottleneck {
 }
 
 /** Whether the producers would send more if their acks came sooner; see write-meter.ts. */
-function areProducersWaiting(nodes: readonly NodeUsage[]): boolean {
+function areProducersWaiting({ nodes, isRateConstant }: Observation): boolean {
   const waitShare = meanByWrites(nodes, node => node.waitShare)
-  const steadyShare = meanByWrites(nodes, node => node.steadyWaitShare)
-  return nodes.some(node => node.isShedding) || (waitShare >= 0.4 && steadyShare >= 0.7 * waitShare)
+  const isSteady = meanByWrites(nodes, node => node.steadyWaitShare) >= 0.7 * waitShare
+  // A producer on a timer is silent during its writes too.
+  const waitShareMin = isRateConstant ? 0.6 : 0.4
+  return nodes.some(node => node.isShedding) || (isSteady && waitShare >= waitShareMin)
 }
 
-function findCpu(nodes: readonly NodeUsage[], shareMin: number): Bottleneck | undefined {
-  const busiest = maxBy(nodes, ({ activeShare }) => activeShare)
-  if (busiest === undefined || busiest.activeShare < shareMin) return undefined
-  const { node, activeShare, usedCores } = busiest
-  const reason = `the event loop is busy ${formatShare(activeShare)} of the time, and the process gets ${usedCores.toFixed(1)} cores`
+function findCpu(
+  nodes: readonly NodeUsage[],
+  key: 'activeShare' | 'runnableShare',
+  shareMin: number,
+): Bottleneck | undefined {
+  const busiest = maxBy(nodes, node => node[key])
+  if (busiest === undefined || busiest[key] < shareMin) return undefined
+  const { node, runnableShare, usedCores } = busiest
+  const reason =
+    `the event loop has work ${formatShare(runnableShare)} of the time, ` +
+    `and the process gets ${usedCores.toFixed(1)} cores`
   return { resource: 'cpu', node, reason }
 }
 
@@ -69,35 +88,41 @@ function findDisk(nodes: readonly NodeUsage[], shareMin: number): Bottleneck | u
   return { resource: 'disk-bandwidth', node: dir.node, directory: dir.path, reason }
 }
 
+/** Both ends of a delayed path may qualify. The full link is the one where the most bytes queue. */
 function findLink({ nodes }: Observation): Bottleneck | undefined {
   const congested = nodes.flatMap(usage => {
-    const paths = nodes.flatMap(other => measurePath(usage, other) ?? [])
-    const delayed = paths.filter(({ isDelayed }) => isDelayed)
-    const delayedRate = sumBy(delayed, ({ rate }) => rate)
-    const isCongested =
-      delayedRate > delayedShareMin * sumBy(paths, ({ rate }) => rate) &&
-      delayedRate >= totalWriteRate(nodes) / nodes.length
-    const queuedBytes = sumBy(delayed, ({ rate, queueMs }) => rate * queueMs)
-    return isCongested ? { usage, queuedBytes, queueMs: ratio(queuedBytes, delayedRate) } : []
+    const delayed = nodes.flatMap(other => findDelay(usage, other) ?? [])
+    const traffic = peerTraffic(usage, nodes)
+    const direction = traffic.sent >= traffic.received ? 'sent' : 'received'
+    const rate = sumBy(delayed, path => path[direction])
+    // A node with a small part of the traffic does not hold back the others.
+    const isInvolved = rate >= totalWriteRate(nodes) / (2 * nodes.length)
+    return isInvolved && rate > delayedShareMin * traffic[direction]
+      ? { node: usage.node, delayed, ...traffic }
+      : []
   })
-  const link = maxBy(congested, ({ queuedBytes }) => queuedBytes)
+  const link = maxBy(congested, ({ delayed }) =>
+    sumBy(delayed, path => (path.sent + path.received) * path.queueMs),
+  )
   if (link === undefined) return undefined
-  const { sent, received } = peerTraffic(link.usage, nodes)
-  const reason = `messages queue for ${formatMs(link.queueMs)}, with ${formatRate(sent)} to other nodes and ${formatRate(received)} from them`
-  return { resource: 'link', node: link.usage.node, reason }
+  const { node, delayed, sent, received } = link
+  const reason =
+    `messages queue for up to ${formatMs(Math.max(...delayed.map(path => path.queueMs)))}, ` +
+    `with ${formatRate(sent)} to other nodes and ${formatRate(received)} from them`
+  return { resource: 'link', node, reason }
 }
 
-/** The traffic between two nodes, and whether it waits for longer than their event loops explain. */
-function measurePath(
+/** The traffic of `a` with `b`, if it waits for longer than their event loops explain. */
+function findDelay(
   a: NodeUsage,
   b: NodeUsage,
-): { readonly rate: number; readonly queueMs: number; readonly isDelayed: boolean } | undefined {
-  const forth = a.peers.find(({ node }) => node === b.node)
-  const back = b.peers.find(({ node }) => node === a.node)
-  if (forth === undefined || back === undefined) return undefined
-  const queueMs = Math.max(forth.queueMs, back.queueMs)
-  const isDelayed = queueMs >= queueMsMin + a.delayMs + b.delayMs
-  return { rate: forth.receiveRate + back.receiveRate, queueMs, isDelayed }
+): (Traffic & { readonly queueMs: number }) | undefined {
+  const fromB = a.peers.find(({ node }) => node === b.node)
+  const fromA = b.peers.find(({ node }) => node === a.node)
+  if (fromB === undefined || fromA === undefined) return undefined
+  const queueMs = Math.max(fromB.queueMs, fromA.queueMs)
+  if (queueMs < queueMsMin + Math.max(a.delayMs, b.delayMs)) return undefined
+  return { sent: fromA.receiveRate, received: fromB.receiveRate, queueMs }
 }
 
 function findSyncLatency({ nodes, layout }: Observation, writeMs: number): Bottleneck | undefined {
@@ -106,8 +131,13 @@ function findSyncLatency({ nodes, layout }: Observation, writeMs: number): Bottl
   const dir = maxBy(awaited, ({ latencyMs }) => latencyMs)
   if (dir === undefined || !layout.waitsForSync || dir.latencyMs < 0.4 * dir.syncMs)
     return undefined
-  // A write waits for the sync in progress, and then for its own.
-  if (dir.busyShare < busyShare && 2 * dir.syncMs < busyShare * writeMs) return undefined
+  // A write waits for the sync in progress, and then for its own. Beyond that, it queues for the disk or for the CPU.
+  const isQueueing = 2 * dir.syncMs < busyShare * writeMs
+  if (
+    (isQueueing && dir.busyShare < fullShare) ||
+    nodes.some(node => node.activeShare > dir.busyShare)
+  )
+    return undefined
   const reason = `the producers wait for syncs, which take ${formatMs(dir.latencyMs)} regardless of their size`
   return { resource: 'fsync-latency', node: dir.node, directory: dir.path, reason }
 }

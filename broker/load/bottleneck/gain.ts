@@ -15,6 +15,7 @@ import {
   meanByWrites,
   type Observation,
   peerTraffic,
+  type Traffic,
   transferShare,
 } from './observation.ts'
 import type { NodeUsage } from './usage.ts'
@@ -123,11 +124,6 @@ function limitByLinks(
     )
   })
   return { resource: 'link', low: Math.min(...gains), high: Math.max(...gains) }
-}
-
-interface Traffic {
-  sent: number
-  received: number
 }
 
 /** The records that each node would exchange with the others at the current load, in bytes per second. */

@@ -5,6 +5,7 @@ import { lastSegment } from '../../../loglets/chain.ts'
 import { type Net, type NodeId } from '../../../loglets/ports/net.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
+import { median } from '../../../wire/statistics.ts'
 import type { ClusterSecond } from '../history/compare.ts'
 import { mergeLatencies, quantileMs } from '../history/latencies.ts'
 import { describePollError } from '../history/peer-samples.ts'
@@ -34,6 +35,7 @@ export const windowSeconds = 10
 const windowMsMin = 1500
 /** After this many seconds without a write the log is idle, and a node without a report is missing. */
 const silentSecondsMax = 3
+const constantTolerance = 0.02
 
 export class BottleneckMonitor {
   private readonly options: MonitorOptions
@@ -100,6 +102,7 @@ export class BottleneckMonitor {
         ),
       ),
       isSaturated: samples.filter(isSaturated).length > samples.length / 2,
+      isRateConstant: isConstant(samples.map(({ records }) => records)),
       appendMs: quantileMs(mergeLatencies(samples.map(each => each.appendLatencies)), 0.5) ?? 0,
       isMirrored: log.chain.mirror?.acks === 'both',
     }
@@ -145,4 +148,10 @@ export class BottleneckMonitor {
       known.problem = describePollError(error)
     }
   }
+}
+
+function isConstant(values: readonly number[]): boolean {
+  const usual = median(values) ?? 0
+  const close = values.filter(value => Math.abs(value - usual) <= constantTolerance * usual)
+  return close.length > 0.6 * values.length
 }

@@ -21,10 +21,18 @@ export interface Observation {
   readonly nodes: readonly NodeUsage[]
   /** See `isSaturated`. */
   readonly isSaturated: boolean
+  /** Whether most seconds had the same number of records, as they do if the producers pace themselves. */
+  readonly isRateConstant: boolean
   /** The median time that the loglet took for an append. */
   readonly appendMs: number
   /** Whether acks wait for a mirror. */
   readonly isMirrored: boolean
+}
+
+/** In bytes per second. */
+export interface Traffic {
+  readonly sent: number
+  readonly received: number
 }
 
 /** `self` is the node that stores a loglet in its own log directories. */
@@ -63,10 +71,7 @@ export function transferShare({ busyShare, latencyMs, syncMs }: DirUsage): numbe
 }
 
 /** A node's traffic with the other nodes. Receivers count it, because a sender sees only the kernel's buffer. */
-export function peerTraffic(
-  { node, peers }: NodeUsage,
-  nodes: readonly NodeUsage[],
-): { readonly sent: number; readonly received: number } {
+export function peerTraffic({ node, peers }: NodeUsage, nodes: readonly NodeUsage[]): Traffic {
   return {
     sent: sumBy(nodes, other => other.peers.find(peer => peer.node === node)?.receiveRate ?? 0),
     received: sumBy(peers, ({ receiveRate }) => receiveRate),

@@ -1,5 +1,6 @@
 // Reads this node's counters into a `UsageReport`, and serves it to the brokers.
 
+import { readFileSync } from 'node:fs'
 import { availableParallelism, hostname } from 'node:os'
 import type { LogDir } from '../../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../../loglets/file/log-dirs.ts'
@@ -59,6 +60,7 @@ export function startUsageMeter({ dirs, stats, cluster }: UsageSources): () => U
       machine,
       cores,
       activeMs: performance.eventLoopUtilization().active,
+      runnableMs: readRunnableMs(),
       cpuMs: (user + system) / 1000,
       delayMs: cluster?.net.eventLoopDelayMs() ?? 0,
       fetchedBytes: stats?.fetchedBytes ?? 0,
@@ -69,4 +71,15 @@ export function startUsageMeter({ dirs, stats, cluster }: UsageSources): () => U
   }
   cluster?.net.handle(usageVerb, async () => report())
   return report
+}
+
+/** An event loop counts the wait for a core after a wakeup as idle time. See Linux's sched-stats.rst. */
+function readRunnableMs(): number {
+  try {
+    const [runningNs, waitingNs] = readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')
+    return (Number(runningNs) + Number(waitingNs)) / 1e6 || 0
+  } catch {
+    // Only Linux has this file.
+    return 0
+  }
 }

@@ -16,6 +16,8 @@ export type UsageReport = WriteTotals & {
   readonly cores: number
   /** The time in which the event loop was not idle. */
   readonly activeMs: number
+  /** The time in which its thread ran or waited for a core; 0 where the system does not say. */
+  readonly runnableMs: number
   /** The CPU time of all threads. */
   readonly cpuMs: number
   /** The longest recent delay of the event loop. */
@@ -47,6 +49,7 @@ export type PeerReport = readonly [node: NodeId, receivedBytes: number, queueMs:
 export interface NodeUsage extends Pick<UsageReport, 'machine' | 'cores' | 'delayMs'> {
   readonly node: NodeId
   readonly activeShare: number
+  readonly runnableShare: number
   readonly usedCores: number
   readonly writeRate: number
   readonly fetchRate: number
@@ -77,8 +80,9 @@ export interface PeerUsage {
 export function summarizeUsage(node: NodeId, reports: readonly UsageReport[]): NodeUsage {
   const [first, last] = [reports[0], reports.at(-1)] as [UsageReport, UsageReport]
   const ms = last.atMs - first.atMs
-  const perMs = (key: keyof WriteTotals | 'activeMs' | 'cpuMs' | 'fetchedBytes'): number =>
-    Math.max(0, last[key] - first[key]) / ms
+  const perMs = (
+    key: keyof WriteTotals | 'activeMs' | 'runnableMs' | 'cpuMs' | 'fetchedBytes',
+  ): number => Math.max(0, last[key] - first[key]) / ms
   const [dirs, peers] = [reports.flatMap(each => each.dirs), reports.flatMap(each => each.peers)]
   return {
     node,
@@ -86,6 +90,7 @@ export function summarizeUsage(node: NodeId, reports: readonly UsageReport[]): N
     cores: last.cores,
     delayMs: median(reports.map(({ delayMs }) => delayMs)) ?? 0,
     activeShare: perMs('activeMs'),
+    runnableShare: Math.max(perMs('activeMs'), perMs('runnableMs')),
     usedCores: perMs('cpuMs'),
     writeRate: 1000 * perMs('writeBytes'),
     fetchRate: 1000 * perMs('fetchedBytes'),

@@ -98,10 +98,7 @@ export const adviseLog: OpHandler<'adviseLog'> = async ({ broker, applications, 
       rejections.push(`${spec} cannot be used: ${error.message}`)
     }
   }
-  return {
-    ...advise(assessment, candidates, rejections),
-    DEBUG: { assessment, candidates },
-  } as never
+  return { ...advise(assessment, candidates, rejections) }
 }
 
 export const sealLog: OpHandler<'sealLog'> = async context => {

@@ -1,6 +1,6 @@
 // The dashboard for switches, loglets, log directories, the segment chain, cleaning, tiered storage and the mirror.
 
-import { VisibilityMode } from '@grafana/grafana-foundation-sdk/common'
+import { BigValueTextMode, VisibilityMode } from '@grafana/grafana-foundation-sdk/common'
 import {
   FieldColorBuilder,
   FieldColorModeId,
@@ -14,7 +14,9 @@ import {
   eventGraph,
   graph,
   queries,
+  type Series,
   stackedGraph,
+  stat,
   table,
 } from '../presets.ts'
 import {
@@ -48,25 +50,45 @@ const serverRate = (metric: string): string =>
 /** All brokers report the log's state, so it is not summed. */
 const max = (metric: string, by = ''): string => aggregate('max', ofCluster(metric), by)
 
-const openSegment = new TimelineBuilder()
-  .title('Open segment')
-  .description('The loglet that receives appends.')
-  .datasource(datasource)
-  .targets(
-    queries({
-      '{{loglet_kind}}': `max by (loglet_kind) (${ofCluster('logloom_log_segments', 'state="open"')})`,
-    }),
-  )
-  .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.PaletteClassic))
-  .showValue(VisibilityMode.Never)
-  .span(24)
+/** A bar for each series, while it exists. */
+const timeline = (title: string, description: string, series: Series): TimelineBuilder =>
+  new TimelineBuilder()
+    .title(title)
+    .description(description)
+    .datasource(datasource)
+    .targets(queries(series))
+    .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.PaletteClassic))
+    .showValue(VisibilityMode.Never)
+    .span(24)
+    .height(5)
+
+const openSegment = timeline('Open segment', 'The loglet that receives appends.', {
+  '{{loglet_kind}}': `max by (loglet_kind) (${ofCluster('logloom_log_segments', 'state="open"')})`,
+})
+
+const bottleneck = stat(
+  'Bottleneck',
+  'What has limited throughput in the last 10 seconds. `logloom log advise` says whether a switch would help.',
+  'short',
+  { '{{resource}} {{node}} {{path}}': max('logloom_log_bottleneck', 'resource, node, path') },
+)
+  .textMode(BigValueTextMode.Name)
+  .noValue('Not measured')
+  .span(8)
   .height(5)
+
+const pastBottlenecks = timeline('Bottleneck over time', 'The resource that limited throughput.', {
+  '{{resource}}': max('logloom_log_bottleneck', 'resource'),
+}).span(16)
 
 export const log = baseDashboard(
   'logloom-log',
   'Log',
   'The segment chain, and the effect of switching loglets.',
 )
+  .withRow(new RowBuilder('What limits throughput'))
+  .withPanel(bottleneck)
+  .withPanel(pastBottlenecks)
   .withRow(new RowBuilder('Before and after a switch'))
   .withPanel(lastSwitch().span(6))
   .withPanel(lastGain())

@@ -398,6 +398,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   describeCluster: plain,
   checkSwitch: [{ fields: () => ({ spec: 'memory' }) }],
   describeLoad: plain,
+  adviseLog: plain,
   describeBroker: plain,
   listConnections: plain,
   closeConnection: [{ fields: () => ({ connection: 999_999 }) }],

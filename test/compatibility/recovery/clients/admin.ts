@@ -57,13 +57,14 @@ const adminSequences: Readonly<Record<string, Record<string, Step<Admin>>>> = {
     },
   },
   'admin-status': {
-    'Admin.ping.health.describeBroker.describeLog.describeLoad': admin =>
+    'Admin.ping.health.describeBroker.describeLog.describeLoad.adviseLog': admin =>
       Promise.all([
         admin.ping(),
         admin.health(),
         admin.describeBroker(),
         admin.describeLog(),
         admin.describeLoad(),
+        admin.adviseLog(),
       ]),
     'Admin.listConnections.listTransactions.listScramCredentials': admin =>
       Promise.all([

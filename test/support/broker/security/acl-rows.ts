@@ -363,6 +363,7 @@ export const rows: readonly Row[] = [
   { op: 'verifyLog', needs: cluster('alter'), fields: nothing },
   { op: 'describeCluster', needs: cluster('describe'), fields: nothing },
   { op: 'checkSwitch', needs: cluster('alter'), fields: () => ({ spec: 'memory' }) },
+  { op: 'adviseLog', needs: cluster('describe'), fields: nothing },
   { op: 'describeLoad', needs: cluster('describe'), fields: nothing },
   { op: 'describeBroker', needs: cluster('describe'), fields: nothing },
   { op: 'listConnections', needs: cluster('describe'), fields: nothing },
