@@ -13,7 +13,7 @@ interface Sync {
 }
 
 /** A disk writes at least a page, so the duration of a sync up to this size is all latency. */
-const smallBytesMax = 4096
+export const smallBytesMax = 4096
 const smallSyncsKept = 5
 const syncsKept = 32
 /** Sizes must differ by this factor to show how the duration depends on them. */
@@ -40,7 +40,7 @@ export class SyncMeter {
     const small = medianSync(bySize.slice(0, syncsKept / 4))
     const large = medianSync(bySize.slice(-syncsKept / 4))
     const isVaried = small.bytes > smallBytesMax && large.bytes >= sizeRatioMin * small.bytes
-    if (!isVaried) return median(this.smallMs)
+    if (!isVaried) return this.smallLatencyMs()
     const msPerByte = Math.max(0, large.ms - small.ms) / (large.bytes - small.bytes)
     return Math.max(0, small.ms - msPerByte * small.bytes)
   }
@@ -58,6 +58,14 @@ export class SyncMeter {
       if (this.recent.push({ bytes, ms }) > syncsKept) this.recent.shift()
       if (bytes <= smallBytesMax && this.smallMs.push(ms) > smallSyncsKept) this.smallMs.shift()
     }
+  }
+
+  /** The first syncs are those of a start, whose busy event loop prolongs them. */
+  private smallLatencyMs(): number | undefined {
+    const { smallMs } = this
+    return smallMs.length > 0 && smallMs.length < smallSyncsKept
+      ? Math.min(...smallMs)
+      : median(smallMs)
   }
 }
 

@@ -204,7 +204,7 @@ const fixedParts: TestList = {
       'chaos/event-loop': 'commands',
       'chaos/fuzz': 'fuzz',
       'chaos/reliability': 'hostile-frames load',
-      'integration/broker/load': 'connection-limiter overload',
+      'integration/broker/load': 'bottleneck connection-limiter overload',
     }),
   },
   kafka: {

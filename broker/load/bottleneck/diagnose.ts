@@ -132,12 +132,8 @@ function findSyncLatency({ nodes, layout }: Observation, writeMs: number): Bottl
   if (dir === undefined || !layout.waitsForSync || dir.latencyMs < 0.4 * dir.syncMs)
     return undefined
   // A write waits for the sync in progress, and then for its own. Beyond that, it queues for the disk or for the CPU.
-  const isQueueing = 2 * dir.syncMs < busyShare * writeMs
-  if (
-    (isQueueing && dir.busyShare < fullShare) ||
-    nodes.some(node => node.activeShare > dir.busyShare)
-  )
-    return undefined
+  const shareMin = 2 * dir.syncMs < busyShare * writeMs ? fullShare : 0.5
+  if (dir.busyShare < Math.max(shareMin, ...nodes.map(node => node.activeShare))) return undefined
   const reason = `the producers wait for syncs, which take ${formatMs(dir.latencyMs)} regardless of their size`
   return { resource: 'fsync-latency', node: dir.node, directory: dir.path, reason }
 }

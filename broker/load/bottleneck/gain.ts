@@ -9,13 +9,14 @@ import type {
   BottleneckResource,
   SwitchRecommendation,
 } from '../../../wire/bottleneck.ts'
-import { maxBy, sumBy } from '../../../wire/statistics.ts'
+import { maxBy, median, ratio, sumBy } from '../../../wire/statistics.ts'
 import {
   type Layout,
   meanByWrites,
   type Observation,
   peerTraffic,
   type Traffic,
+  totalWriteRate,
   transferShare,
 } from './observation.ts'
 import type { NodeUsage } from './usage.ts'
@@ -33,6 +34,7 @@ interface Limit {
 const rangeRatioMax = 1.83
 /** Below this utilization, a disk's bandwidth cannot be extrapolated. */
 const measurableShare = 0.2
+const bandwidthError = 0.15
 
 export function estimateGain(
   observation: Observation,
@@ -69,6 +71,11 @@ function limitByDisks(
     if (share >= measurableShare) bandwidths.set(device, sumBy(sharing, ({ rate }) => rate) / share)
   }
   if (bandwidths.size === 0) return undefined
+  const usual = median([...bandwidths.values()]) ?? 0
+  // The lowest of several measurements of equal disks would be too low.
+  for (const [device, bandwidth] of bandwidths) {
+    if (Math.abs(bandwidth - usual) <= bandwidthError * usual) bandwidths.set(device, usual)
+  }
   const assumed = Math.min(...bandwidths.values())
   const logRate = sumBy(dirs, ({ rate }) => rate) / countReplicas(layout)
   const gains = [...shareByDevice(nodes, to)].map(
@@ -132,16 +139,26 @@ function predictTraffic(nodes: readonly NodeUsage[], { stripes }: Layout): reado
   const send = (from: NodeId, to: NodeId, rate: number): void => {
     const [sender, receiver] = [traffic.get(from), traffic.get(to)]
     if (sender === undefined || receiver === undefined || from === to) return
-    sender.sent += rate / stripes.length
-    receiver.received += rate / stripes.length
+    sender.sent += rate
+    receiver.received += rate
   }
-  for (const { node, writeRate, fetchRate } of nodes) {
-    for (const { sequencer, servers } of stripes) {
-      send(node, sequencer, writeRate)
+  // A broker fills its own stripes first, and the rest goes to the stripes that are not filled that way.
+  const stripeRate = totalWriteRate(nodes) / stripes.length
+  const countOwn = (node: NodeId): number => stripes.filter(each => each.sequencer === node).length
+  const excesses = nodes.map(({ node, writeRate }) =>
+    Math.max(0, writeRate - countOwn(node) * stripeRate),
+  )
+  for (const { sequencer, servers } of stripes) {
+    const { writeRate = 0 } = nodes.find(({ node }) => node === sequencer) ?? {}
+    const ownRate = Math.min(stripeRate, writeRate / countOwn(sequencer))
+    const excessShare = ratio(stripeRate - ownRate, sumBy(excesses, Number))
+    for (const [i, { node, fetchRate }] of nodes.entries()) {
+      const rate = node === sequencer ? ownRate : excessShare * (excesses[i] ?? 0)
+      send(node, sequencer, rate)
       for (const server of servers) {
         // The writer's own log server has the entry already.
-        if (server !== node) send(sequencer, server, writeRate)
-        if (!servers.includes(node)) send(server, node, fetchRate / servers.length)
+        if (server !== node) send(sequencer, server, rate)
+        if (!servers.includes(node)) send(server, node, fetchRate / stripes.length / servers.length)
       }
     }
   }
@@ -150,12 +167,9 @@ function predictTraffic(nodes: readonly NodeUsage[], { stripes }: Layout): reado
 
 /** Batches grow with the load, and a part of the work is fixed, so CPU time grows more slowly than throughput. */
 function limitByCpu({ nodes }: Observation): Limit {
-  const shares = nodes.map(({ machine, cores, activeShare, usedCores }) => {
+  const shares = nodes.map(({ machine, cores, activeShare }) => {
     const neighbors = nodes.filter(other => other.machine === machine)
-    return Math.max(
-      Math.min(activeShare, usedCores),
-      sumBy(neighbors, other => other.usedCores) / cores,
-    )
+    return Math.max(activeShare, sumBy(neighbors, other => other.usedCores) / cores)
   })
   const gain = 1 / Math.max(...shares)
   return { resource: 'cpu', low: gain ** 2, high: Infinity }

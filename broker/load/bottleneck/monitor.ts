@@ -5,7 +5,7 @@ import { lastSegment } from '../../../loglets/chain.ts'
 import { type Net, type NodeId } from '../../../loglets/ports/net.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
-import { median } from '../../../wire/statistics.ts'
+import { median, sumBy } from '../../../wire/statistics.ts'
 import type { ClusterSecond } from '../history/compare.ts'
 import { mergeLatencies, quantileMs } from '../history/latencies.ts'
 import { describePollError } from '../history/peer-samples.ts'
@@ -102,7 +102,7 @@ export class BottleneckMonitor {
         ),
       ),
       isSaturated: samples.filter(isSaturated).length > samples.length / 2,
-      isRateConstant: isConstant(samples.map(({ records }) => records)),
+      isRateConstant: isRateConstant(samples),
       appendMs: quantileMs(mergeLatencies(samples.map(each => each.appendLatencies)), 0.5) ?? 0,
       isMirrored: log.chain.mirror?.acks === 'both',
     }
@@ -150,8 +150,11 @@ export class BottleneckMonitor {
   }
 }
 
-function isConstant(values: readonly number[]): boolean {
-  const usual = median(values) ?? 0
-  const close = values.filter(value => Math.abs(value - usual) <= constantTolerance * usual)
-  return close.length > 0.6 * values.length
+/** A second may have one write more or less, which matters at a low rate. */
+function isRateConstant(samples: readonly Sample[]): boolean {
+  const usual = median(samples.map(({ records }) => records)) ?? 0
+  const writes = median(samples.map(({ latencies }) => sumBy(latencies.counts, Number))) || 1
+  const tolerance = usual * (constantTolerance + 1 / writes)
+  const close = samples.filter(({ records }) => Math.abs(records - usual) <= tolerance)
+  return close.length > 0.6 * samples.length
 }

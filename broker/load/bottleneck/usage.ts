@@ -2,6 +2,7 @@
 //
 // The counters are totals on the node's own clock, so a lost or late report does not distort a rate.
 
+import { smallBytesMax } from '../../../loglets/file/sync-meter.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { median, ratio } from '../../../wire/statistics.ts'
 import type { WriteTotals } from './write-meter.ts'
@@ -121,6 +122,7 @@ function summarizeDir(reports: readonly DirReport[], ms: number): DirUsage {
   const { path, device, isTarget } = last
   const busyMs = last.busyMs - first.busyMs
   const syncMs = ratio(last.syncMs - first.syncMs, last.syncs - first.syncs) || busyMs
+  const isSmall = last.bytes - first.bytes < smallBytesMax * (last.syncs - first.syncs)
   return {
     path,
     device,
@@ -128,7 +130,9 @@ function summarizeDir(reports: readonly DirReport[], ms: number): DirUsage {
     rate: (1000 * (last.bytes - first.bytes)) / ms,
     busyShare: busyMs / ms,
     syncMs,
-    latencyMs: Math.min(syncMs, median(reports.flatMap(({ latencyMs }) => latencyMs ?? [])) ?? 0),
+    latencyMs: isSmall
+      ? syncMs
+      : Math.min(syncMs, median(reports.flatMap(({ latencyMs }) => latencyMs ?? [])) ?? 0),
   }
 }
 
