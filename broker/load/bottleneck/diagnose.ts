@@ -23,8 +23,10 @@ const pacedFullShare = 0.97
 /** If writes queue and no resource is full, one that is this busy is the limit: stages do not overlap perfectly. */
 const busyShare = 0.6
 const queueMsMin = 5
-/** The part of a node's traffic that must be delayed. A single full link of another node delays about half. */
-const delayedShareMin = 0.65
+/** A queue that is a smaller part of an append's latency is not its cause. */
+const queueShareMin = 0.05
+/** The part of a node's traffic that must be delayed. TCP shares a link unevenly, so only some paths may have a queue. */
+const delayedShareMin = 0.3
 
 export function diagnose(observation: Observation): Bottleneck {
   const { nodes, isSaturated, isRateConstant, appendMs } = observation
@@ -49,7 +51,7 @@ export function diagnose(observation: Observation): Bottleneck {
     findSyncLatency(observation, writeMs) ??
     findDisk(nodes, busyShare) ??
     findBackend(observation, writeMs) ??
-    findCpu(nodes, 'runnableShare', busyShare)
+    findCpu(nodes, 'activeShare', busyShare)
   return (
     found ?? {
       resource: isSaturated ? 'unknown' : 'producers',
@@ -88,23 +90,24 @@ function findDisk(nodes: readonly NodeUsage[], shareMin: number): Bottleneck | u
   return { resource: 'disk-bandwidth', node: dir.node, directory: dir.path, reason }
 }
 
-/** Both ends of a delayed path may qualify. The full link is the one where the most bytes queue. */
-function findLink({ nodes }: Observation): Bottleneck | undefined {
-  const congested = nodes.flatMap(usage => {
-    const delayed = nodes.flatMap(other => findDelay(usage, other) ?? [])
-    const traffic = peerTraffic(usage, nodes)
-    const direction = traffic.sent >= traffic.received ? 'sent' : 'received'
-    const rate = sumBy(delayed, path => path[direction])
-    // A node with a small part of the traffic does not hold back the others.
-    const isInvolved = rate >= totalWriteRate(nodes) / (2 * nodes.length)
-    return isInvolved && rate > delayedShareMin * traffic[direction]
-      ? { node: usage.node, delayed, ...traffic }
-      : []
+/**
+ * A delayed path has two ends, and the full link is the one where more bytes queue. A tie goes to the sender: the queue
+ * before a receiver is in a switch, where it would delay its other paths too.
+ */
+function findLink({ nodes, appendMs }: Observation): Bottleneck | undefined {
+  const links = nodes.map(usage => {
+    const paths = nodes.flatMap(other => findDelay(usage, other) ?? [])
+    const delayed = paths.filter(({ queueMs }) => queueMs >= queueShareMin * appendMs)
+    return { node: usage.node, delayed, ...peerTraffic(usage, nodes) }
   })
-  const link = maxBy(congested, ({ delayed }) =>
-    sumBy(delayed, path => (path.sent + path.received) * path.queueMs),
+  const link = maxBy(
+    links.sort((a, b) => b.sent - a.sent),
+    ({ delayed }) => sumBy(delayed, path => (path.sent + path.received) * path.queueMs),
   )
   if (link === undefined) return undefined
+  const delayedRate = sumBy(link.delayed, path => path.sent + path.received)
+  const rate = Math.max(link.sent, link.received, totalWriteRate(nodes) / nodes.length)
+  if (delayedRate < delayedShareMin * rate) return undefined
   const { node, delayed, sent, received } = link
   const reason =
     `messages queue for up to ${formatMs(Math.max(...delayed.map(path => path.queueMs)))}, ` +
@@ -121,7 +124,8 @@ function findDelay(
   const fromA = b.peers.find(({ node }) => node === a.node)
   if (fromB === undefined || fromA === undefined) return undefined
   const queueMs = Math.max(fromB.queueMs, fromA.queueMs)
-  if (queueMs < queueMsMin + Math.max(a.delayMs, b.delayMs)) return undefined
+  // A ping waits for each event loop twice: to be read, and to be written.
+  if (queueMs < queueMsMin + 2 * (a.delayMs + b.delayMs)) return undefined
   return { sent: fromA.receiveRate, received: fromB.receiveRate, queueMs }
 }
 

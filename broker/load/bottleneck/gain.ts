@@ -49,7 +49,8 @@ export function estimateGain(
   ].filter(limit => limit !== undefined)
   const lowest = maxBy(limits, ({ low }) => -low) as Limit
   // Stripes wait for each other, so a part of the ideal gain is lost.
-  const low = Math.min(0.85 * lowest.low, 1 + 0.6 * (lowest.low - 1))
+  const efficiency = lowest.resource === 'link' ? 0.75 : 0.6
+  const low = Math.min(0.85 * lowest.low, 1 + efficiency * (lowest.low - 1))
   const high = Math.min(rangeRatioMax * low, ...limits.map(limit => 1.15 * limit.high))
   return { gain: { low: round(low), high: round(high) }, nextBottleneck: lowest.resource }
 }

@@ -5,7 +5,8 @@ import { availableParallelism, hostname } from 'node:os'
 import type { LogDir } from '../../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../../loglets/file/log-dirs.ts'
 import type { Net } from '../../../loglets/ports/net.ts'
-import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
+import { sleepUnref } from '../../../loglets/ports/timers.ts'
 import { currentBootId } from '../../host/process-liveness.ts'
 import { findDevice } from '../../host/volume-id.ts'
 import type { DirReport, PeerReport, UsageReport } from './usage.ts'
@@ -19,7 +20,7 @@ export interface UsageSources {
   readonly stats?: { readonly writes: WriteMeter; readonly fetchedBytes: number }
   readonly cluster:
     | {
-        readonly net: Net & { eventLoopDelayMs(): number }
+        readonly net: Net
         readonly roster: { peerUsage(): readonly PeerReport[] }
       }
     | undefined
@@ -31,6 +32,7 @@ export function startUsageMeter({ dirs, stats, cluster }: UsageSources): () => U
   const machine = currentBootId() ?? hostname()
   const cores = availableParallelism()
   const { totals } = stats?.writes ?? new WriteMeter()
+  const delays = { timers: 0, lateMs: 0 }
   const devices = new WeakMap<LogDir, string>()
   const reportDir = (dir: LogDir, isTarget: boolean, now: number): DirReport => {
     if (!devices.has(dir)) {
@@ -51,6 +53,7 @@ export function startUsageMeter({ dirs, stats, cluster }: UsageSources): () => U
   }
   const report = (): UsageReport => {
     const atMs = nodeClock.now()
+    if (cluster !== undefined) void sampleDelay(delays)
     const { user, system } = process.cpuUsage()
     const targets = dirs?.targets() ?? []
     const used = dirs?.all.filter(dir => dir.writtenBytes > 0 || targets.includes(dir)) ?? []
@@ -62,15 +65,24 @@ export function startUsageMeter({ dirs, stats, cluster }: UsageSources): () => U
       activeMs: performance.eventLoopUtilization().active,
       runnableMs: readRunnableMs(),
       cpuMs: (user + system) / 1000,
-      delayMs: cluster?.net.eventLoopDelayMs() ?? 0,
       fetchedBytes: stats?.fetchedBytes ?? 0,
       dirs: used.map(dir => reportDir(dir, targets.includes(dir), atMs)),
       peers: cluster?.roster.peerUsage() ?? [],
+      ...delays,
       ...totals,
     }
   }
   cluster?.net.handle(usageVerb, async () => report())
   return report
+}
+
+/** The time is random, because all nodes are busy with reports at the start of a second. */
+async function sampleDelay(totals: { timers: number; lateMs: number }): Promise<void> {
+  const ms = Math.ceil(1000 * nodeRandom.next())
+  const dueAt = nodeClock.now() + ms
+  await sleepUnref(nodeClock, ms)
+  totals.timers++
+  totals.lateMs += Math.max(0, nodeClock.now() - dueAt)
 }
 
 /** An event loop counts the wait for a core after a wakeup as idle time. See Linux's sched-stats.rst. */

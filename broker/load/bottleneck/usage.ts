@@ -21,8 +21,9 @@ export type UsageReport = WriteTotals & {
   readonly runnableMs: number
   /** The CPU time of all threads. */
   readonly cpuMs: number
-  /** The longest recent delay of the event loop. */
-  readonly delayMs: number
+  /** The number of sampled timers, and the time by which they were late. */
+  readonly timers: number
+  readonly lateMs: number
   readonly fetchedBytes: number
   readonly dirs: readonly DirReport[]
   readonly peers: readonly PeerReport[]
@@ -47,8 +48,10 @@ export type DirReport = {
 export type PeerReport = readonly [node: NodeId, receivedBytes: number, queueMs: number]
 
 /** A node's means over a window. Rates are in bytes per second, and shares are fractions of the time. */
-export interface NodeUsage extends Pick<UsageReport, 'machine' | 'cores' | 'delayMs'> {
+export interface NodeUsage extends Pick<UsageReport, 'machine' | 'cores'> {
   readonly node: NodeId
+  /** The time that an event waits for the event loop. */
+  readonly delayMs: number
   readonly activeShare: number
   readonly runnableShare: number
   readonly usedCores: number
@@ -89,7 +92,7 @@ export function summarizeUsage(node: NodeId, reports: readonly UsageReport[]): N
     node,
     machine: last.machine,
     cores: last.cores,
-    delayMs: median(reports.map(({ delayMs }) => delayMs)) ?? 0,
+    delayMs: ratio(last.lateMs - first.lateMs, last.timers - first.timers),
     activeShare: perMs('activeMs'),
     runnableShare: Math.max(perMs('activeMs'), perMs('runnableMs')),
     usedCores: perMs('cpuMs'),

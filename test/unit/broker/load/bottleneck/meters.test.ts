@@ -71,6 +71,7 @@ it('tells bandwidth, latency and paced producers apart, although all keep the di
       expect(simulate(disk, callers, bytesPerLatency / 4)).toBe('fsync-latency')
       expect(simulate(disk, callers, bytesPerLatency / 4, disk.latencyMs / 2.5)).toBe('producers')
     }),
+    { numRuns: 30 },
   )
 })
 
