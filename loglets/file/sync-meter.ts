@@ -2,8 +2,8 @@
 //
 //   duration of a sync = latency + bytes / bandwidth
 //
-// With group commit, a light load already keeps a sync in flight, so only the second term shows a full disk. The latency
-// is learned from syncs that found the disk idle, since the others include a wait.
+// With group commit, a light load already keeps a sync in flight, so only the second term shows a full disk. The
+// latency is learned from syncs that found the disk idle, since the others include a wait.
 
 import { median } from '../../wire/statistics.ts'
 

@@ -8,6 +8,7 @@ const folders = ['service', 'gateway', 'load', 'security', 'kafka', 'application
 
 /** Files and folders of broker/ that use real time, and why. */
 const exceptions: Readonly<Record<string, string>> = {
+  'load/bottleneck/usage-meter.ts': 'measures the CPU time and the event loop of the real process',
   'applications/sql/duckdb/': 'runs in a child process',
   'applications/sql/http.ts': "the idle timeout of a socket, which only Node's I/O can restart",
   'applications/sql/session/': 'a protocol client that also runs in the CLI',

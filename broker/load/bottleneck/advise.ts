@@ -2,14 +2,14 @@
 // Pure. The candidates keep the loglet, its options and its replication factor.
 
 import { syncOption } from '../../../loglets/file/sync-interval.ts'
-import { formatSpec, leafOf, parseSpec, stripesMax } from '../../../loglets/spec.ts'
+import { formatSpec, isAuto, leafOf, parseSpec, stripesMax } from '../../../loglets/spec.ts'
 import type {
   Bottleneck,
   BottleneckResource,
   LogAdvice,
   SwitchRecommendation,
 } from '../../../wire/bottleneck.ts'
-import { maxBy } from '../../../wire/statistics.ts'
+import { maxBy, sumBy } from '../../../wire/statistics.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatMs } from './diagnose.ts'
 import { countReplicas, type Estimate, estimateGain } from './gain.ts'
@@ -67,8 +67,10 @@ export function listCandidates({
     stripesMax,
     Math.max(...nodes.map(node => node.dirs.filter(dir => dir.isTarget).length)),
   )
-  const specs = [`striped:auto:${inner}`, ...(dirs > 1 ? [`striped:${dirs}:${inner}`] : [])]
-  return specs.filter(each => each !== spec)
+  return [
+    ...(isAuto(parseSpec(spec)) ? [] : [`striped:auto:${inner}`]),
+    ...(dirs > 1 && resource !== 'link' ? [`striped:${dirs}:${inner}`] : []),
+  ].filter(each => each !== spec)
 }
 
 /** `rejections` say why the other specs of {@link listCandidates} cannot be used. */
@@ -148,7 +150,22 @@ function findDoubt(
     stripes.flatMap(stripe => stripe.servers),
   )
   const absent = servers.find(server => !nodes.some(({ node }) => node === server))
-  return absent && `${absent} is down, so its capacity is not known`
+  if (absent !== undefined) return `${absent} is down, so its capacity is not known`
+  const lagging = resource === 'link' ? findLagging(nodes, layout) : undefined
+  return (
+    lagging &&
+    `${lagging} falls behind the other replicas, and stripes would wait for it: check its link`
+  )
+}
+
+/** A node that stores much less for each of its stripes than another. */
+function findLagging(nodes: Observation['nodes'], { stripes }: Layout): string | undefined {
+  const replicas = nodes.flatMap(({ node, dirs }) => {
+    const held = stripes.filter(({ servers }) => servers.includes(node)).length
+    return held === 0 ? [] : { node, rate: sumBy(dirs, dir => dir.rate) / held }
+  })
+  const highest = Math.max(...replicas.map(({ rate }) => rate))
+  return replicas.find(({ rate }) => rate < highest / 2)?.node
 }
 
 function listHints(

@@ -25,7 +25,7 @@ const busyShare = 0.6
 const queueMsMin = 5
 /** A queue that is a smaller part of an append's latency is not its cause. */
 const queueShareMin = 0.05
-/** The part of a node's traffic that must be delayed. TCP shares a link unevenly, so only some paths may have a queue. */
+/** The part of a node's traffic that must be delayed. TCP shares a link unevenly, so only some paths may queue. */
 const delayedShareMin = 0.3
 
 export function diagnose(observation: Observation): Bottleneck {

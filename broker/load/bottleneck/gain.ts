@@ -82,7 +82,11 @@ function limitByDisks(
   const gains = [...shareByDevice(nodes, to)].map(
     ([device, share]) => (bandwidths.get(device) ?? assumed) / (share * logRate),
   )
-  return { resource: 'disk-bandwidth', low: Math.min(...gains), high: Math.min(...gains) }
+  // A limiting disk's idle time is no headroom: another layout would leave it idle too.
+  const usableShare =
+    resource === 'disk-bandwidth' ? Math.max(...dirs.map(dir => dir.busyShare)) : 1
+  const gain = usableShare * Math.min(...gains)
+  return { resource: 'disk-bandwidth', low: gain, high: gain }
 }
 
 /** The most that each device may get of the log's bytes. A node assigns its stripes to its directories in rotation. */

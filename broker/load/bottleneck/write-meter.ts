@@ -4,8 +4,8 @@
 //   closed loop   ack ▲▲▲▲············ ack ▲▲▲▲············ ack      ▲: a write arrives    ·: a wait
 //   open loop     ack  ▲   ▲   ▲   ▲·· ack ▲   ▲   ▲   ▲··· ack
 //
-// A wait is a time without arrivals that an ack ends. A producer with a limit on its requests waits in an open loop too,
-// but its batches then vary with the wait, whereas a closed loop returns to the same bytes in flight.
+// A wait is a time without arrivals that an ack ends. A producer with a limit on its requests waits in an open loop
+// too, but its batches then vary with the wait, whereas a closed loop returns to the same bytes in flight.
 
 /** Totals since the start. */
 export type WriteTotals = {

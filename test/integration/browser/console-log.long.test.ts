@@ -52,6 +52,7 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
       (await client.admin().describeLoad()).points.filter(({ records }) => records > 0).length
     await open(nodes.running.get('n1')?.url)
     await expect.poll(loadedSeconds).toBeGreaterThan(2)
+    await page.getByText(/^Bottleneck: (?!unknown)/).waitFor()
     await chooseSwitch('striped:auto:native')
     await page.getByRole('dialog').getByText('a majority of their log servers').waitFor()
     expect(await page.getByText('Weaker durability').count()).toBe(0)

@@ -80,8 +80,9 @@ it('gets the reports of another broker, and of a node without a broker', async (
   for (const client of [observer, writer]) onTestFinished(() => client.close())
   await writer.admin().createTopic({ topic, partitions: 1 })
   const load = new OpenLoad([writer], { topic, bytes: 100, rate: 5 })
+  // The nodes share one event loop, which is full on a busy machine. Both reasons need all reports.
   await expect
     .poll(async () => (await observer.admin().adviseLog()).bottleneck.reason, polling)
-    .toContain('the log keeps up')
+    .toMatch(/the log keeps up|the event loop has work/)
   await load.stop()
 })

@@ -85,6 +85,11 @@ describe('a disk', () => {
     ).toBe(verdict)
   })
 
+  it('that is idle at times gains nothing from stripes on the same device', () => {
+    const dirs = dirsOn(['a', 'a']).map(dir => ({ ...dir, busyShare: 0.65 * dir.busyShare }))
+    expect(adviseOn(standalone({ dirs }), { stripes: 2 }).verdict).toBe('no-switch')
+  })
+
   it('with slow syncs gets a tradeoff, and no recommendation', () => {
     const advice = adviseOn(standalone({ dirs: dirsOn(['a', 'b'], 190) }))
     expect(advice).toMatchObject({ verdict: 'tradeoff', recommendation: null })
@@ -107,6 +112,8 @@ describe('a disk', () => {
 })
 
 describe('a link', () => {
+  const heartbeatRate = 5000
+
   /** Each broker gets 1 MB/s, and n0 is the sequencer. Data queues on the link of the node `full`. */
   function cluster(count: number, replicas: number, full: number, delayMs = 1): Observation {
     const all = Array.from({ length: count }, (_, i) => i)
@@ -115,7 +122,9 @@ describe('a link', () => {
         .filter(from => from !== to)
         .map(from => ({
           node: `n${from}`,
-          receiveRate: to === 0 ? 1e6 : Number(from === 0 && to < replicas) * (count - 1) * 1e6,
+          receiveRate:
+            heartbeatRate +
+            (to === 0 ? 1e6 : Number(from === 0 && to < replicas) * (count - 1) * 1e6),
           queueMs: from === full || to === full ? 60 : 0,
         }))
       return makeNode(`n${to}`, { peers, delayMs })
@@ -146,6 +155,21 @@ describe('a link', () => {
       bottleneck: { resource: 'link', node: 'n2' },
       verdict: 'no-switch',
     })
+  })
+
+  it('gets no estimate while a replica falls behind', () => {
+    const { layout, nodes } = cluster(3, 3, 0)
+    const dir = { path: '/a', device: 'a', isTarget: true, busyShare: 0, syncMs: 1, latencyMs: 1 }
+    const lagging = nodes.map((node, i) => ({
+      ...node,
+      dirs: [{ ...dir, rate: i === 2 ? 1e6 : 3e6 }],
+    }))
+    const { verdict, notes } = adviseOn(observe(layout, lagging), {
+      nodes: 3,
+      stripes: 3,
+      replicas: 3,
+    })
+    expect([verdict, notes[0]]).toEqual(['unknown', expect.stringContaining('n2 falls behind')])
   })
 
   it('is not blamed for the delays of the event loops', () => {
