@@ -1,6 +1,6 @@
 // The rules and the gain model on observations whose ideal gain is known.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { formatAdvice } from '../../../../../broker/cli/admin/log-advise.ts'
 import { advise, listCandidates } from '../../../../../broker/load/bottleneck/advise.ts'
@@ -51,16 +51,21 @@ describe('a disk', () => {
       }
     })
   const standalone = (fields: Partial<NodeUsage>): Observation =>
-    observe(makeLayout('file'), [makeNode('n0', { dirs: dirsOn([...'abcd']), ...fields })])
+    observe(makeLayout('file'), [makeNode('n0', { dirs: dirsOn(['a', 'b', 'c', 'd']), ...fields })])
 
   it('gains as much as the device with the most directories allows', () => {
     fc.assert(
-      fc.property(fc.array(fc.constantFrom(...'abcdef'), { minLength: 1 }), devices => {
-        const advice = adviseOn(standalone({ dirs: dirsOn(devices) }), { stripes: devices.length })
-        const most = Math.max(...devices.map(a => devices.filter(b => a === b).length))
-        expect(advice.bottleneck).toMatchObject({ resource: 'disk-bandwidth', directory: '/0' })
-        expectGain(advice, devices.length / most)
-      }),
+      fc.property(
+        fc.array(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f'), { minLength: 1 }),
+        devices => {
+          const advice = adviseOn(standalone({ dirs: dirsOn(devices) }), {
+            stripes: devices.length,
+          })
+          const most = Math.max(...devices.map(a => devices.filter(b => a === b).length))
+          expect(advice.bottleneck).toMatchObject({ resource: 'disk-bandwidth', directory: '/0' })
+          expectGain(advice, devices.length / most)
+        },
+      ),
     )
   })
 

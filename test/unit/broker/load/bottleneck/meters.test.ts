@@ -1,6 +1,6 @@
 // The meters and the rules against a simulated disk with group commit, whose bottleneck is known.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { diagnose } from '../../../../../broker/load/bottleneck/diagnose.ts'
 import { summarizeUsage, type UsageReport } from '../../../../../broker/load/bottleneck/usage.ts'
@@ -36,7 +36,9 @@ function simulate(disk: Disk, callers: number, bytes: number, intervalMs?: numbe
     const group = queue
     queue = []
     now = sync(group.length * bytes, now)
-    for (; intervalMs !== undefined && nextAt < now; nextAt += intervalMs) arrive(nextAt)
+    if (intervalMs !== undefined) {
+      for (; nextAt < now; nextAt += intervalMs) arrive(nextAt)
+    }
     for (const at of group) writes.onEnded(bytes, now - at, now)
     const { syncs, syncMs } = meter
     const counters = {
