@@ -364,7 +364,9 @@ export class Client {
   async snapshot(options: { readonly signal?: AbortSignal } = {}): Promise<Lsn> {
     this.#assertOpen()
     const timeoutMs = this.#connection.requestTimeoutMs
-    const response = await this.#connection.call('snapshot', {}, { timeoutMs, ...options })
+    const response = await this.#connection.pinned(() =>
+      this.#connection.call('snapshot', {}, { timeoutMs, ...options }),
+    )
     return uintOf(response, 'position') as Lsn
   }
 

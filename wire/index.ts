@@ -29,7 +29,13 @@ export {
 } from './batches/batch-builder.ts'
 export { murmur2, partitionForKey } from './batches/partitioner.ts'
 export { crc32 } from './bytes/crc32.ts'
-export { type ErrorCode, errorTable, LogloomError, type WireError } from './errors.ts'
+export {
+  type ErrorCode,
+  errorTable,
+  invalidRequest,
+  LogloomError,
+  type WireError,
+} from './errors.ts'
 export {
   array,
   bin,

@@ -14,6 +14,8 @@ export {
  * It is separate so that a bundle that only reads can drop {@link tableLimits}, which must be all literals for that.
  */
 export const rowKeyBytesMax = 1024
+/** It is separate for a bundle that only produces. */
+export const commitTablesMax = 100
 
 /** Apply decides by most of these, so raising one needs a feature level. */
 export const tableLimits = {
@@ -25,7 +27,7 @@ export const tableLimits = {
   commitWritesMax: 1000,
   /** A check counts the rows that it covers, and at least one. */
   commitCheckedRowsMax: 1000,
-  commitTablesMax: 100,
+  commitTablesMax,
   pageRowsMax: 1000,
   pageBytesMax: 1_048_576 as number,
   leaseTtlMsMin: 2000,

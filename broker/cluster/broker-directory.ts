@@ -1,8 +1,10 @@
 // The brokers that this node advertises to clients, and what it can find out about those that it cannot reach.
 
 import type { NodeId } from '../../loglets/ports/net.ts'
+import type { BalanceTarget } from '../service/balance/client-balancer.ts'
 import type { BrokerAddress } from '../service/context.ts'
 import { shouldAvoid } from './links/own-links.ts'
+import { isServing, type NodeDescription } from './node-description.ts'
 import type { NodePorts } from './node-ports.ts'
 import type { Roster } from './roster.ts'
 import type { PeerList } from './rpc/peer-list.ts'
@@ -74,4 +76,15 @@ export class BrokerDirectory {
   private known(): readonly BrokerAddress[] {
     return [...this.urls].map(([nodeId, url]) => ({ nodeId, url }))
   }
+}
+
+/** The members that serve, have good links and support balancing. */
+export function balanceTargets(members: readonly NodeDescription[]): readonly BalanceTarget[] {
+  return members
+    .filter(isServing)
+    .flatMap(({ incarnation, url, rack, clients, penalty }) =>
+      url === undefined || clients === undefined || penalty !== undefined
+        ? []
+        : { incarnation, url, rack, clients },
+    )
 }

@@ -22,12 +22,13 @@ import { describeLogDirs } from '../host/log-dir-status.ts'
 import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
+import { ClientBalancer } from '../service/balance/client-balancer.ts'
 import { disasterRecoveryLevel, featureLevel } from '../state/feature-level.ts'
 import { identifyServers } from './absent-servers.ts'
 import { findApplier } from './applied-entries.ts'
 import { Availability } from './availability.ts'
 import { awaitLog } from './await-log.ts'
-import { BrokerDirectory } from './broker-directory.ts'
+import { BrokerDirectory, balanceTargets } from './broker-directory.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 import { clusterSpace } from './cluster-space.ts'
@@ -95,6 +96,7 @@ export class ClusterNode {
   readonly space: SpaceSource
   readonly replication: Replication
   readonly brokers: BrokerDirectory
+  readonly balancer: ClientBalancer
   readonly checkpoints: CheckpointExchange
   /** The certificate for peer connections; undefined without TLS. */
   readonly certificate: Certificate | undefined
@@ -178,6 +180,13 @@ export class ClusterNode {
           .logServerNodes()
           .filter(node => !peers.joining.has(node) || members().some(each => each.node === node)),
       notifyChain: changed => this.chainNotifier.notify(changed),
+    })
+    this.balancer = new ClientBalancer({
+      clock,
+      incarnation,
+      rack: config.topology.rack,
+      targets: () => balanceTargets(membership.placeable()),
+      isServing: () => this.availability?.state === 'serving',
     })
     this.roster = new Roster({
       net,
@@ -478,11 +487,14 @@ export class ClusterNode {
     await (this.availability?.withdrawForShutdown() ?? this.roster.broadcast())
   }
 
-  private describeBroker(): Pick<NodeDescription, 'url' | 'availability' | 'isBucketFull'> {
+  private describeBroker(): Pick<
+    NodeDescription,
+    'url' | 'clients' | 'availability' | 'isBucketFull'
+  > {
     const { url, broker } = this.announced ?? {}
     const { state = 'serving' } = this.availability ?? {}
     return {
-      ...(url === undefined || state === 'withdrawn' ? {} : { url }),
+      ...(url === undefined || state === 'withdrawn' ? {} : { url, clients: this.balancer.count }),
       ...(state === 'serving' ? {} : { availability: state }),
       ...(broker?.isBucketFull === true ? { isBucketFull: true } : {}),
     }

@@ -33,6 +33,8 @@ export interface NodeDescription extends NodeTopology {
   readonly url?: string
   /** Absent while its broker serves; see availability.ts. */
   readonly availability?: 'stalled' | 'withdrawn'
+  /** Its balanced clients; absent up to release 0.18.0. Changes do not count as changes of the membership. */
+  readonly clients?: number
   /** Identifies the admin token without revealing it; absent if each node has its own. */
   readonly adminToken?: string
   /** True if the node generated that token at its last start, because it had no token file. */
@@ -81,6 +83,7 @@ export function parseDescription(message: Message): NodeDescription | undefined 
     ...(message.availability === 'stalled' || message.availability === 'withdrawn'
       ? { availability: message.availability }
       : {}),
+    ...(typeof message.clients === 'number' ? { clients: message.clients } : {}),
     ...(typeof adminToken === 'string' ? { adminToken } : {}),
     ...(madeToken === true ? { madeToken } : {}),
     ...(typeof level === 'number' ? { level } : {}),

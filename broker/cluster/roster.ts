@@ -317,7 +317,11 @@ export class Roster implements PeerClockSource {
 
 /** The fields whose changes take effect immediately. */
 function fingerprint(member: NodeDescription, report?: LinkReport): string {
-  return JSON.stringify([{ ...member, logDirs: undefined }, report?.sequencing, report?.isStopping])
+  return JSON.stringify([
+    { ...member, logDirs: undefined, clients: undefined },
+    report?.sequencing,
+    report?.isStopping,
+  ])
 }
 
 /** The fields that affect the nodes' conditions. Measurements can wait for the next round. */

@@ -21,6 +21,7 @@ import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
 import { describePrincipal, type Principal } from '../security/principal.ts'
+import type { BalancedClient } from '../service/balance/balanced-client.ts'
 import type { ServiceContext } from '../service/context.ts'
 import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
@@ -75,6 +76,8 @@ export class Connection
   private heartbeats: Heartbeats | undefined
   /** Set after the handshake if the client tracks the log's history. */
   private history: HistoryTracker | undefined
+  /** Set after the handshake if the client takes part in a cluster's balancing. */
+  private balanced: BalancedClient | undefined
   /** Set once the handshake is complete. */
   private authenticated: Authenticated | undefined
 
@@ -272,7 +275,16 @@ export class Connection
     context.load.connectionLimiter.onHandshake(this.socket)
     this.socket.raiseMessageLimit?.(writeFrameBytesMax(context.settings))
     this.handshake.end()
-    this.send({ id, ...helloReply(context, principal), ...this.handshake.history?.check() })
+    const { balance } = this.handshake.client
+    const { client, ...admission } =
+      (balance && context.cluster?.balancer.add(balance, frame => this.send(frame))) ?? {}
+    this.balanced = client
+    this.send({
+      id,
+      ...helloReply(context, principal),
+      ...admission,
+      ...this.handshake.history?.check(),
+    })
     this.history = this.handshake.history
     const { hasHeartbeats, wantsFragments = false } = this.handshake.client
     if (hasHeartbeats) this.heartbeats = new Heartbeats(context.settings)
@@ -305,6 +317,8 @@ export class Connection
       this.close(closeCode.tooLarge, `more than ${frameBytesMax} bytes (frameBytesMax)`)
     else if (frame.op === 'credit') this.credit(frame, authenticated)
     else if (frame.op === 'leave' && frame.id === undefined) this.leave(authenticated)
+    else if (frame.op === 'stay' && frame.id === undefined) this.balanced?.onStay(frame.reason)
+    else if (frame.op === 'arrive' && frame.id === undefined) this.arrive(frame)
     else if (frame.op !== 'heartbeat' || this.heartbeats === undefined)
       this.request(frame, bytes.length, authenticated)
     else if (this.heartbeats.onHeartbeat()) this.output.onProgress()
@@ -313,8 +327,15 @@ export class Connection
   /** The client sends no more requests, and waits for the responses to its last ones. */
   private leave({ session }: Authenticated): void {
     this.isLeaving = true
+    this.balanced?.onLeave()
     session.cancelWaits()
     this.closeIfLeft()
+  }
+
+  private arrive({ seen }: Frame): void {
+    if (this.balanced?.state.type !== 'reserved') return
+    this.balanced.onArrive()
+    if (this.history !== undefined) this.send(this.history.onArrive(seen))
   }
 
   private closeIfLeft(): void {
@@ -345,6 +366,7 @@ export class Connection
       return
     }
     this.inbound.onRequestStart(bytes)
+    const onComplete = this.balanced?.onRequest(String(op), operation.api !== 'fetch')
     const silent = acks === 0 && operation.api === 'produce'
     const parse = (): unknown => {
       // A mirror's `acks` has other values, which its parser checks.
@@ -361,6 +383,7 @@ export class Connection
       const sent = longList === undefined ? undefined : this.replyInSlices(response, longList)
       const finish = (): void => {
         this.inbound.onRequestEnd(bytes)
+        onComplete?.()
         if (sent === undefined && !silent) this.reply(response)
         if (throttleMs > 0) this.inbound.mute(throttleMs)
         this.inbound.resumeIfPossible()
@@ -466,6 +489,7 @@ export class Connection
     this.handshake.end()
     this.inbound.end()
     this.peer.end()
+    if (this.balanced !== undefined) this.context.cluster?.balancer.remove(this.balanced)
     count(this.context.stats.closed, code)
     this.authenticated?.session.end()
     this.output.end()

@@ -9,6 +9,7 @@ import { type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Principal } from '../security/principal.ts'
+import type { BalanceRequest } from '../service/balance/balanced-client.ts'
 import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 
 const protocolVersions = [1]
@@ -27,6 +28,8 @@ export interface ClientInfo {
   readonly hasHeartbeats?: boolean
   /** It reassembles `fragment` pushes. */
   readonly wantsFragments?: boolean
+  /** Set if it handles the `move` push. */
+  readonly balance?: BalanceRequest | undefined
 }
 
 /** @throws HELLO_REQUIRED, UNSUPPORTED_PROTOCOL, INVALID_REQUEST; all are fatal for the connection */
@@ -48,6 +51,18 @@ export function parseHello(frame: Frame): ClientInfo {
     failsOver: frame.failover === true,
     hasHeartbeats: frame.heartbeats === true,
     wantsFragments: frame.fragments === true,
+    balance: parseBalance(frame),
+  }
+}
+
+function parseBalance(hello: Frame): BalanceRequest | undefined {
+  const balance = optMap(hello, 'balance')
+  if (balance === undefined) return undefined
+  const move = optMap(balance, 'move')
+  return {
+    rack: optStr(balance, 'rack')?.slice(0, clientNameLengthMax) || undefined,
+    isDiscovered: balance.discovered === true,
+    move: move && { incarnation: str(move, 'incarnation'), clientsMax: uint(move, 'clientsMax') },
   }
 }
 

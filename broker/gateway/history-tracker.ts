@@ -91,6 +91,12 @@ export class HistoryTracker {
     return { op: 'timeline', timeline: formatTimelineToken(history), seen: this.seen }
   }
 
+  /** Adopts what a client saw on the broker that it has moved from. @returns a push that supersedes those in flight */
+  onArrive(seen: unknown): Frame {
+    if (Number.isSafeInteger(seen)) this.seen = Math.max(this.seen, seen as number)
+    return { op: 'timeline', seen: Math.max(this.seen, this.broker.visiblePosition) }
+  }
+
   /** Adds `seen` to a frame if the log has advanced. */
   stamp(frame: Frame): Frame {
     const seen = this.broker.visiblePosition

@@ -24,6 +24,7 @@ import type { Authorizer } from '../security/authorizer.ts'
 import type { Denial } from '../security/denial-log.ts'
 import type { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import type { ApplicationContext } from './application-context.ts'
+import type { ClientBalancer } from './balance/client-balancer.ts'
 import type { Call, Caller } from './caller.ts'
 import type { JoinBatcher } from './groups/join-batcher.ts'
 import type { BatchConverter } from './read/batch-converter.ts'
@@ -76,6 +77,7 @@ export interface ClusterChanges {
     /** Whether clients should avoid the node's broker, by default this one, because of its links. */
     shouldAvoid(node?: string): boolean
   }
+  readonly balancer: ClientBalancer
   readonly links: { describe(node: string): Pick<ClusterNodeStatus, 'condition' | 'links'> }
   /** False only while this broker is stalled, and has found that the others are too. */
   readonly mayOthersWrite: boolean

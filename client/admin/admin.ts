@@ -803,7 +803,7 @@ export class Admin {
     records: readonly EncodedRecord[],
     options: AdminOptions = {},
   ): Promise<readonly DecodedFields[]> {
-    return decodeRecords(records, this.#connection.link?.limits.writeFrameBytesMax, rows =>
+    return decodeRecords(records, this.#connection.limits?.writeFrameBytesMax, rows =>
       this.#list('decodeRecords', 'results', { topic: unwrapTopic(topic), records: rows }, options),
     )
   }
@@ -823,7 +823,9 @@ export class Admin {
   ): Promise<Responses[Op]> {
     checkAdminOptions(op, options)
     return withoutId(
-      await this.#connection.call(op, fields, { ...options, failFast: true }),
+      await this.#connection.pinned(() =>
+        this.#connection.call(op, fields, { ...options, failFast: true }),
+      ),
     ) as Responses[Op]
   }
 
@@ -860,7 +862,8 @@ export class Admin {
     const link = await this.#connection.waitForLink({ timeoutMs, signal: options.signal })
     try {
       const signal = options.signal ? { signal: options.signal } : {}
-      return withoutId(await link.request(op, fields, { timeoutMs, ...signal })) as Responses[Op]
+      const send = (): Promise<Frame> => link.request(op, fields, { timeoutMs, ...signal })
+      return withoutId(await this.#connection.pinned(send)) as Responses[Op]
     } catch (cause) {
       const code = cause instanceof LogloomError ? cause.code : ''
       if (code !== 'CONNECTION_CLOSED' && code !== 'TIMEOUT') throw cause

@@ -3,7 +3,7 @@
 // It has at most one link (an open socket) at a time. After a disconnect it tries the next URL, and backs off with full
 // jitter once all have failed. A non-retriable rejection (close code 1008, unsupported protocol) closes the connection
 // with that error. keep-alive.ts detects an unresponsive broker. Producers and readers register a callback for new
-// links and resend their own pending work.
+// links and resend their own pending work. A move for balance (move.ts) replaces the link without a disconnect.
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
@@ -11,12 +11,13 @@ import { retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError, onAbort, type RequestChannel, warn } from '../../wire/index.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
+import { loadChunk } from '../base/load-chunk.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'
 import { Credential, type TokenSource } from './credential.ts'
 import { KeepAlive, type KeepAliveOptions } from './keep-alive.ts'
-import { type Link, type LinkOptions, openLink, policyError } from './link.ts'
+import { type BrokerLimits, type Link, type LinkOptions, openLink, policyError } from './link.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
 import { TokenRefresh } from './token-refresh.ts'
@@ -24,6 +25,9 @@ import { TokenRefresh } from './token-refresh.ts'
 export interface ConnectionOptions extends KeepAliveOptions {
   readonly urls: readonly string[]
   readonly clientId: string
+  /** Whether brokers may move this client to another of its URLs. */
+  readonly balance?: boolean
+  readonly rack?: string | undefined
   readonly token?: TokenSource | undefined
   readonly ca?: string | readonly string[] | undefined
   /** Timeout of one connection attempt, in ms. */
@@ -71,6 +75,10 @@ export class Connection {
   hasPipes = false
   /** The latest HISTORY_CHANGED. Offsets, revisions and locks from before a change of this value are outdated. */
   divergence: LogloomError | undefined
+  /** The number of operations in progress that would not survive a move to another broker. */
+  pins = 0
+  /** Set while a move leaves the client without a link for new work. It resolves to the next link, if that is usable. */
+  moving: Promise<Link | undefined> | undefined
   #lastChannel: RequestChannel | undefined
   readonly #options: ConnectionOptions
   readonly #stop = new AbortController()
@@ -87,6 +95,8 @@ export class Connection {
   readonly #search: BrokerSearch
   /** A broker that is known to serve, for the next attempt. */
   #preferredUrl: string | undefined
+  /** Failover continues after this URL. */
+  #lastUrl = ''
   #link: Link | undefined
   #closedBy: LogloomError | undefined
   #lastError: LogloomError | undefined
@@ -118,6 +128,11 @@ export class Connection {
   /** The link for new work; undefined while there is none. */
   get link(): Link | undefined {
     return this.#link?.draining === false ? this.#link : undefined
+  }
+
+  /** The limits of the current broker, even if its link is draining. */
+  get limits(): BrokerLimits | undefined {
+    return this.#link?.limits
   }
 
   /** The timeline of all that it has received since the last divergence; empty if the broker has none. */
@@ -215,7 +230,13 @@ export class Connection {
   async refreshToken(): Promise<void> {
     if (!this.#credential.isFunction)
       throw invalidRequest('refreshToken: the option token is not a function', { field: 'token' })
-    await (await this.waitForLink()).tokenRefresh?.refresh()
+    await this.pinned(async () => (await this.waitForLink()).tokenRefresh?.refresh())
+  }
+
+  /** Runs `work`, and begins no move meanwhile. */
+  pinned<T>(work: () => Promise<T>): Promise<T> {
+    this.pins++
+    return work().finally(() => this.pins--)
   }
 
   /** Closes the connection permanently and rejects pending work with `error`. Idempotent. */
@@ -243,11 +264,10 @@ export class Connection {
     await Promise.resolve()
     let round = 0
     let failed = 0
-    let last = ''
     for (let attempt = 0; !this.#closedBy; attempt++) {
-      const url = this.#preferredUrl ?? this.#nextUrl(last)
+      const url = this.#preferredUrl ?? this.#nextUrl()
       this.#preferredUrl = undefined
-      last = url
+      this.#lastUrl = url
       this.status.publish({ type: 'connecting', url, attempt })
       const openedMs = await this.#runLink(url)
       if (this.#closedBy) return
@@ -274,14 +294,16 @@ export class Connection {
     return [...new Set([...urls, ...discovered])]
   }
 
-  /** The URL to try after `last`. */
-  #nextUrl(last: string): string {
+  #nextUrl(): string {
     const all = this.#candidates()
-    return all[(all.indexOf(last) + 1) % all.length] ?? ''
+    return all[(all.indexOf(this.#lastUrl) + 1) % all.length] ?? ''
   }
 
-  /** Connects once and, on success, waits until the link closes. Resolves with the time at which it opened. */
-  async #runLink(url: string): Promise<number | undefined> {
+  /**
+   * Connects once, unless a move has, and waits until the link and those that it moves to have closed. Resolves with the
+   * time at which it opened.
+   */
+  async #runLink(url: string, moved?: Link): Promise<number | undefined> {
     const { dialTimeoutMs, brokerTimeoutMs, clock } = this.#options
     // If there are other brokers, do not wait long for one that accepts connections but never responds. If all of them
     // time out, the network may be slow.
@@ -291,17 +313,8 @@ export class Connection {
     const startedMs = clock.nowMs()
     let link: Link
     try {
-      await this.#probe.beforeDial(url)
-      link = await this.#openLink(url, {
-        timeoutMs,
-        previous: this.#lastChannel,
-        onUnavailable: (unavailable, withinMs) => void this.#failOver(unavailable, withinMs),
-        onGoaway: draining => this.#drain(draining),
-        onThrottle: (throttleMs, isPaused) => this.#throttled(url, throttleMs, isPaused),
-        onBrokers: brokers => {
-          this.#discovered = brokers
-        },
-      })
+      if (!moved) await this.#probe.beforeDial(url)
+      link = moved ?? (await this.#dial(url, timeoutMs))
     } catch (error) {
       // A browser does not say why an attempt has failed.
       this.#dialTimeouts = clock.nowMs() - startedMs > timeoutMs / 2 ? this.#dialTimeouts + 1 : 0
@@ -336,6 +349,13 @@ export class Connection {
     link.tokenRefresh?.schedule(link.credentialMs)
     const { code, reason } = await link.channel.closed
     stopKeepAlive()
+    const next = this.moving && (await this.moving)
+    this.moving = undefined
+    if (next) {
+      // Failover starts over, so that it tries the earlier URLs before a standby at the end of the list.
+      this.#lastUrl = next.url === this.#options.urls[0] ? next.url : ''
+      return this.#runLink(next.url, next)
+    }
     if (this.#link === link) this.#link = undefined
     const message = `the connection to ${url} closed with code ${code}${reason ? `: ${reason}` : ''}`
     this.#recover(
@@ -345,6 +365,40 @@ export class Connection {
       code === 1008,
     )
     return openedMs
+  }
+
+  /** Opens a link for requests. `move` is the push that it follows. */
+  #dial(url: string, timeoutMs: number, move?: Frame): Promise<Link> {
+    const { urls, balance, rack } = this.#options
+    return this.#openLink(url, {
+      timeoutMs,
+      previous: move ? undefined : this.#lastChannel,
+      balance: balance ? { rack, discovered: !urls.includes(url), move } : undefined,
+      onNotice: (link, push) => this.#onNotice(link, push),
+      onThrottle: (throttleMs, isPaused) => this.#throttled(url, throttleMs, isPaused),
+    })
+  }
+
+  #onNotice(link: Link, push: Frame): void {
+    const { op, timeoutMs } = push
+    if (op === 'goaway') this.#drain(link)
+    // The target of a move is not in use yet.
+    if (link !== this.#link) return
+    if (op === 'brokers') this.#discovered = link.brokers
+    if (op === 'move') void this.#move(link, push)
+    if (op === 'unavailable' || op === 'slow')
+      void this.#failOver(link, timeoutMs as number | undefined)
+  }
+
+  async #move(link: Link, push: Frame): Promise<void> {
+    const { urls, brokerTimeoutMs } = this.#options
+    const loaded = await loadChunk(import('./move.ts'), 'cannot load the balancing code')
+    await loaded?.move(link, push, {
+      connection: this,
+      urls,
+      open: url => this.#dial(url, brokerTimeoutMs, push),
+      drain: () => this.#drain(link),
+    })
   }
 
   async #openLink(
@@ -365,6 +419,7 @@ export class Connection {
         { hint: 'open a new client' },
       )
       link.channel.close()
+      if (o.balance?.['move']) throw error
       this.#terminate(error, error)
     }
     if (!credential.isFunction) return link

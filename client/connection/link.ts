@@ -46,14 +46,12 @@ export interface LinkOptions {
   readonly token?: string | undefined
   /** The channel of the previous link, whose history the broker checks. */
   readonly previous?: RequestChannel | undefined
-  /** Called when the broker announces that it will close the link. */
-  readonly onGoaway?: (link: Link) => void
-  /** Called repeatedly while the broker cannot write or is slow. A slow one says how fast another must respond. */
-  readonly onUnavailable?: (link: Link, timeoutMs?: number) => void
+  /** The `balance` field of the hello (protocol.md 1.9). */
+  readonly balance?: Frame | undefined
+  /** Gets the pushes that are about the connection itself (protocol.md 1.2), or unknown. */
+  readonly onNotice?: (link: Link, push: Frame) => void
   /** Called when a quota is exceeded; see {@link RequestChannelOptions}. */
   readonly onThrottle?: (throttleMs: number, isPaused: boolean) => void
-  /** Called when the broker advertises a new list of brokers. */
-  readonly onBrokers?: (urls: readonly string[]) => void
 }
 
 const protocolVersion = 1
@@ -85,6 +83,8 @@ export class Link {
   readonly principal: string
   /** HISTORY_CHANGED, if the log lacks something that the previous link saw. */
   readonly divergence: LogloomError | undefined
+  /** Whether the broker accepts a move. Undefined unless it is the target of one. */
+  readonly admitted: boolean | undefined
   /** How long the handshake took. */
   roundTripMs = 0
   /** Set after `goaway`. No new work starts on a draining link. */
@@ -99,6 +99,7 @@ export class Link {
     this.#pushes = pushes
     this.serverId = stringOf(hello['serverId'])
     this.version = stringOf(hello['version'])
+    this.admitted = hello['admitted'] as boolean | undefined
     const { features, divergence } = hello
     this.divergence = divergence ? LogloomError.fromWire(divergence as WireError) : undefined
     this.features = new Set(Array.isArray(features) ? (features as string[]) : [])
@@ -226,7 +227,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
   const pushes = new PushRouter()
   const channel = new RequestChannel(socket, {
     onPush: (frame, messageBytes) => pushes.route(frame, messageBytes),
-    ...(o.onThrottle && { onThrottle: o.onThrottle }),
+    onThrottle: o.onThrottle,
   })
   const abort = (): void => channel.close()
   signal.addEventListener('abort', abort)
@@ -237,6 +238,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       client: o.clientId,
       kafkaCodecs,
       failover: true,
+      balance: o.balance,
       heartbeats: true,
       timeline: o.previous?.timeline ?? '',
       seen: o.previous?.seen,
@@ -251,13 +253,9 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       await channel.request('hello', hello, { timeoutMs }),
     )
     link.roundTripMs = clock.nowMs() - sentMs
-    pushes.onNotice = ({ op, brokers, timeoutMs: withinMs }) => {
-      if (op === 'brokers') {
-        link.brokers = advertisedUrls(brokers)
-        o.onBrokers?.(link.brokers)
-      } else if (op === 'unavailable' || op === 'slow') {
-        o.onUnavailable?.(link, withinMs as number | undefined)
-      } else if (op === 'goaway') o.onGoaway?.(link)
+    pushes.onNotice = push => {
+      if (push['op'] === 'brokers') link.brokers = advertisedUrls(push['brokers'])
+      o.onNotice?.(link, push)
     }
     return link
   } catch (error) {

@@ -74,13 +74,13 @@ export class MetadataCache {
   }
 
   get defaultBatchBytesMax(): number {
-    return this.#connection.link?.limits.batchBytesMax ?? wireLimits.batchBytesMax
+    return this.#connection.limits?.batchBytesMax ?? wireLimits.batchBytesMax
   }
 
   /** The largest batch that the broker accepts for any topic. */
   get anyBatchBytesMax(): number {
     // Between two links the limit is unknown, and the next broker enforces its own.
-    return this.#connection.link?.limits.topicBatchBytesMax ?? wireLimits.topicBatchBytesMax
+    return this.#connection.limits?.topicBatchBytesMax ?? wireLimits.topicBatchBytesMax
   }
 
   /** Returns the partition count, fetching it or auto-creating the topic if needed. @throws UNKNOWN_TOPIC, TIMEOUT */

@@ -1,11 +1,13 @@
 // Validates the client options, applies defaults and opens the connection, for all kinds of client.
 
 import { abortable } from '../../wire/async/abortable.ts'
+import { invalidRequest } from '../../wire/errors.ts'
 import { type LogloomError, warn } from '../../wire/index.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { type ClientClock, systemClock, timerMsMax } from '../base/clock.ts'
 import { loadChunk } from '../base/load-chunk.ts'
 import { numberOption } from '../base/validate-number.ts'
+import { typeName } from '../base/values.ts'
 import type { TracingOptions } from '../tracing/api.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { assertNoCredentials, type BrokerAddresses, brokerUrls } from './broker-url.ts'
@@ -26,6 +28,13 @@ export interface ClientOptions {
    * certificate, and replaces the default trust store.
    */
   readonly tls?: { readonly ca?: string | readonly string[] }
+  /**
+   * If true, a client with several URLs moves between those of one cluster, so that its brokers have similar numbers of
+   * clients. If false, it stays on the first broker that works. Default: true.
+   */
+  readonly balance?: boolean
+  /** The client's rack or availability zone. Balancing prefers the brokers that were started with this `--rack`. */
+  readonly rack?: string | undefined
   /** Aborts the initial connection attempt. To close a connected client, use {@link Client.close}. */
   readonly signal?: AbortSignal
   /** How long `connect` waits for the first connection, and the timeout of each attempt, in ms. Default: 10000. */
@@ -59,6 +68,8 @@ export const connectOptions: KnownOptions<ClientOptions> = {
     clientId: true,
     token: true,
     tls: true,
+    balance: [true, false],
+    rack: true,
     signal: true,
     connectTimeoutMs: true,
     requestTimeoutMs: true,
@@ -92,11 +103,16 @@ export async function openConnection(url: BrokerAddresses, o: ClientOptions): Pr
   for (const each of urls) assertNoCredentials(each)
   o.signal?.throwIfAborted()
   const connectTimeoutMs = numberOption('connectTimeoutMs', o.connectTimeoutMs, 10_000, 1)
+  const { rack = '' } = o
+  if (typeof rack !== 'string')
+    throw invalidRequest(`rack must be a string, not ${typeName(rack)}`, { field: 'rack' })
   const clock = o.clock ?? systemClock
   const clientId = o.clientId ?? 'logloom-client'
   const connection = new Connection({
     urls,
     clientId,
+    balance: o.balance !== false && urls.length > 1,
+    rack,
     token: o.token,
     ca: o.tls?.ca,
     dialTimeoutMs: connectTimeoutMs,

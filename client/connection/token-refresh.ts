@@ -36,7 +36,9 @@ export const isDenial = (error: unknown): boolean =>
 export class TokenRefresh {
   readonly #options: TokenRefreshOptions
   readonly #stop = new AbortController()
-  #token: string | undefined
+  #hasMoved = false
+  /** The token that the broker has. */
+  token: string | undefined
   /** The refresh that started last, and the one that waits to start. */
   #latest: Promise<void> = Promise.resolve()
   #queued: Promise<void> | undefined
@@ -45,7 +47,7 @@ export class TokenRefresh {
 
   constructor(options: TokenRefreshOptions) {
     this.#options = options
-    this.#token = options.token
+    this.token = options.token
   }
 
   /** Refreshes after `share` of the token's remaining lifetime. */
@@ -78,7 +80,7 @@ export class TokenRefresh {
 
   /** Call before sending a request. */
   denialHandler(): DenialHandler {
-    const token = this.#token
+    const token = this.token
     const before = this.#latest
     return async ({ signal, timeoutMs } = {}) => {
       const { clock } = this.#options
@@ -90,11 +92,13 @@ export class TokenRefresh {
         if (timeoutMs !== undefined) cancel = clock.schedule(timeoutMs, () => resolve(undefined))
       })
       await abortable(settled, signal).finally(cancel)
-      return this.#token !== token
+      return this.token !== token || this.#hasMoved
     }
   }
 
-  stop(): void {
+  /** After a move, denied requests are retried, because the next link has its own token. */
+  stop(hasMoved = false): void {
+    this.#hasMoved ||= hasMoved
     this.#stop.abort(new LogloomError('CONNECTION_CLOSED', 'the connection has closed'))
     this.#cancelTimer()
   }
@@ -122,7 +126,7 @@ export class TokenRefresh {
       const lifetimeMs = await authenticate(token)
       // On a slow link, the response may have waited for most of the lifetime.
       this.schedule(lifetimeMs && Math.max(lifetimeMs - (clock.nowMs() - sentMs), lifetimeMs / 20))
-      this.#token = token
+      this.token = token
     } catch (error) {
       if ((error as LogloomError).code === 'AUTHENTICATION_REQUIRED') {
         this.stop()

@@ -19,6 +19,7 @@ import { randomId } from '../base/random-id.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Link } from '../connection/link.ts'
+import { pinIfShort, waitForMove } from '../connection/move-guards.ts'
 import { checkAssignment } from '../connection/validate-response.ts'
 import { AssignmentSequencer } from './assignment-sequencer.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
@@ -93,6 +94,7 @@ export class GroupMember {
     this.#connection = connection
     this.#settings = settings
     this.#events = events
+    pinIfShort(connection, settings.sessionTimeoutMs, this.#stop.signal)
     this.#stopListening = connection.onLink(link => {
       if (link?.divergence) this.#replaceMember(link, link.divergence)
       if (link) this.#joining = this.#join(link)
@@ -241,6 +243,7 @@ export class GroupMember {
     await deadline.wait(this.#committing.settled())
     const { groupId: group, groupInstanceId } = this.#settings
     if (!this.#isJoinSent || this.#connection.closedBy) return
+    if (this.#connection.moving) await deadline.wait(waitForMove(this.#connection))
     const link = this.#connection.link
     if (!link) return
     // One short attempt is enough. If it fails, the session timeout removes the member.

@@ -47,7 +47,7 @@ export class JobResults {
 
   /** Once a broker has stopped reading requests, it resumes at half of its limit. Without a link, that is unknown. */
   get #pollsMax(): number {
-    const requestsMax = this.#connection.link?.limits.requestsInFlightMax ?? 1
+    const requestsMax = this.#connection.limits?.requestsInFlightMax ?? 1
     return Math.min(pollsMax, Math.ceil(requestsMax / 4))
   }
 

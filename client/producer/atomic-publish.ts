@@ -242,7 +242,7 @@ function builderFor(
 }
 
 function checkSize(connection: Connection, bytes: number): void {
-  const limit = connection.link?.limits.writeFrameBytesMax
+  const limit = connection.limits?.writeFrameBytesMax
   if (limit === undefined || bytes + frameOverheadBytes <= limit) return
   throw new LogloomError(
     'MESSAGE_TOO_LARGE',

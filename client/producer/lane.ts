@@ -115,7 +115,7 @@ export class Lane {
 
   /** True if another item would have to wait for earlier ones. */
   get isBusy(): boolean {
-    const depthMax = this.#connection.link?.limits.producerInFlightMax ?? 1
+    const depthMax = this.#connection.limits?.producerInFlightMax ?? 1
     return this.#queue.length > 0 || this.#window.length >= depthMax
   }
 

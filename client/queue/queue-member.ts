@@ -8,6 +8,7 @@ import type { CloseDeadline } from '../base/close-deadline.ts'
 import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
+import { pinIfShort, waitForMove } from '../connection/move-guards.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
@@ -52,7 +53,7 @@ export class QueueMember {
   #stopListening: (() => void) | undefined
   #cancelRenewal: (() => void) | undefined
   #cancelCheck: (() => void) | undefined
-  #hasLeft = false
+  readonly #left = new AbortController()
 
   constructor(options: QueueMemberOptions) {
     this.#options = options
@@ -90,7 +91,7 @@ export class QueueMember {
     const dispatcher = new Dispatcher({ ...parts, onSlotFreed: wake })
     const settler = new Settler({
       ...parts,
-      isClosed: () => this.#hasLeft || connection.closedBy !== undefined,
+      isClosed: () => this.#left.signal.aborted || connection.closedBy !== undefined,
       onFailure: error => dispatcher.fail(error),
     })
     const receiver = new Receiver({
@@ -116,11 +117,13 @@ export class QueueMember {
       this.dispatcher.changed.notify()
       this.#fetcher.wake()
     })
-    this.#stopListening = this.#options.connection.onLink(link => {
+    const { connection, settings } = this.#options
+    pinIfShort(connection, settings.recordLockDurationMs, this.#left.signal)
+    this.#stopListening = connection.onLink(link => {
       if (link?.divergence === undefined) return
       // The offsets that it holds may belong to other records now, so their acknowledgments must be refused.
       // Nothing waits for the response. If this fails, the locks expire.
-      const { group } = this.#options.settings
+      const { group } = settings
       link.channel.send({ op: 'leaveShareGroup', id: 0, group, memberId: this.#memberId })
       this.#memberId = randomId()
       for (const held of this.records) this.records.lose(held)
@@ -173,7 +176,7 @@ export class QueueMember {
       this.#leave({ group: this.#options.settings.group, memberId: this.#memberId }),
     )
     await deadline.wait(this.#fetching)
-    this.#hasLeft = true
+    this.#left.abort()
     this.#cancelRenewal?.()
     this.#cancelCheck?.()
     this.#unsubscribe?.()
@@ -186,7 +189,9 @@ export class QueueMember {
 
   /** One short attempt is enough. If it fails, the locks expire. */
   async #leave(request: Frame): Promise<void> {
-    await this.#options.connection.link?.channel.request('leaveShareGroup', request, {
+    const { connection } = this.#options
+    if (connection.moving) await waitForMove(connection)
+    await connection.link?.channel.request('leaveShareGroup', request, {
       timeoutMs: leaveTimeoutMs,
     })
   }
@@ -200,7 +205,7 @@ export class QueueMember {
   }
 
   #scheduleCheck(): void {
-    if (this.#hasLeft) return
+    if (this.#left.signal.aborted) return
     this.#cancelCheck ??= this.#options.connection.clock.schedule(checkIntervalMs, () => {
       this.#cancelCheck = undefined
       this.#check()

@@ -11,7 +11,8 @@ import {
   useMemo,
   useState,
 } from 'react'
-import { invalidRequest } from '../../wire/errors.ts'
+// Through the index, so that bundles start with msgpackr, as that file explains.
+import { invalidRequest } from '../../wire/index.ts'
 import { classTag } from '../base/values.ts'
 import { type Client, connect } from '../client.ts'
 import type { BrokerAddresses } from '../connection/broker-url.ts'

@@ -538,7 +538,7 @@ export class PartitionFeed implements SetMember {
       )
       return
     }
-    this.#reportRetry(error)
+    if (!this.#connection.moving) this.#reportRetry(error)
     // After a disconnect, the new link resumes the feed. Any other error needs a backoff.
     const { clock, backoff } = this.#connection
     this.#cancelRetry?.()

@@ -43,10 +43,16 @@ export async function* fetchPages(
     return page as Promise<unknown> as Promise<SqlPage>
   }
   const first = request('sql', fields)
+  // The cursor exists only on this connection.
+  connection.pins++
   let isEnded = false
+  const end = (): void => {
+    if (!isEnded) connection.pins--
+    isEnded = true
+  }
   const cancel = (): void => {
     if (isEnded) return
-    isEnded = true
+    end()
     const close = ({ cursor }: SqlPage): unknown =>
       cursor !== undefined && channel.request('sqlClose', { cursor })
     // If this fails, the cursor has ended with its statement or its connection.
@@ -56,8 +62,8 @@ export async function* fetchPages(
   try {
     for (let next = first; !isEnded; ) {
       const page = await abortable(next, signal)
-      isEnded = page.cursor === undefined
-      if (!isEnded) next = request('sqlFetch', { cursor: page.cursor })
+      if (page.cursor === undefined) end()
+      else next = request('sqlFetch', { cursor: page.cursor })
       yield page
     }
     signal.throwIfAborted()

@@ -96,7 +96,7 @@ export class StreamWrites {
 
   #checkSize({ length }: Uint8Array): void {
     // The broker applies its exact limit. This keeps a request within a frame.
-    const limit = this.connection.link?.limits.batchBytesMax ?? 2 * requestBytesMax
+    const limit = this.connection.limits?.batchBytesMax ?? 2 * requestBytesMax
     if (length > limit) {
       const message = `the value has ${length} bytes, the limit is ${limit} (batchBytesMax)`
       const hint = 'split it into several values'

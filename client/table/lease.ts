@@ -75,7 +75,7 @@ export class Leases {
   async close(): Promise<void> {
     this.#isClosed = true
     const ended = Promise.allSettled([...this.#open].map(lease => lease.end()))
-    if (this.#connection.link !== undefined) await ended
+    if (this.#connection.link || this.#connection.moving) await ended
   }
 }
 

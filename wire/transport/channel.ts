@@ -25,7 +25,7 @@ export interface RequestChannelOptions {
   /** Called for frames without an id, with their size. If it throws BAD_FRAME, the connection is closed. */
   readonly onPush?: (frame: Frame, messageBytes: number) => void
   /** Called when a quota is exceeded. If `isMuted`, the broker stops reading this connection for `throttleMs`. */
-  readonly onThrottle?: (throttleMs: number, isMuted: boolean) => void
+  readonly onThrottle?: ((throttleMs: number, isMuted: boolean) => void) | undefined
 }
 
 /** An encoded request, optionally followed by its zero-copy field. */

@@ -8,7 +8,8 @@ import type { Client, ClientStatus } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { activeProfile, identity } from './identity.ts'
 
-const options = { clientId: 'logloom-cli', lazy: true } as const
+/** Many commands report on the broker that they are connected to, so they must stay there. */
+const options = { clientId: 'logloom-cli', balance: false, lazy: true } as const
 
 /** Connects, runs `work` and closes the connection. @throws CONNECTION_CLOSED if there is no broker */
 export async function withBroker<T>(url: string, work: (client: Client) => Promise<T>): Promise<T> {

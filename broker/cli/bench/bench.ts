@@ -132,7 +132,7 @@ export async function withTopic(
       .createTopic({ topic, partitions, config }, { ifNotExists: true })
     const others = await Promise.all(
       Array.from({ length: o.clients - 1 }, () =>
-        connect(o.url, { clientId: 'logloom-bench', ...identity() }),
+        connect(o.url, { clientId: 'logloom-bench', balance: false, ...identity() }),
       ),
     )
     try {

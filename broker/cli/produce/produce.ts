@@ -71,6 +71,7 @@ export async function produce(topic: string, o: ProduceOptions): Promise<void> {
   const client = await connect(o.url, {
     ...identity(),
     clientId: 'logloom-produce',
+    balance: false,
     lazy: true,
     deliveryTimeoutMs,
   })
