@@ -26,7 +26,7 @@ export async function warmClients(
   addresses: readonly Parameters<typeof connect>[0][],
   { rate, bytes, warm }: Rate,
 ): Promise<WarmClients> {
-  const clients = await Promise.all(addresses.map(address => connect(address)))
+  const clients = await Promise.all(addresses.map(address => connect(address, { balance: false })))
   context.defer(async () => {
     await Promise.all(clients.map(client => client.close()))
   })

@@ -30,7 +30,7 @@ export function withCluster<T>(
 ): Promise<T> {
   return withDirectory(async directory => {
     const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'))
-    const client = await connect(cluster.urls)
+    const client = await connect(cluster.urls, { balance: false })
     try {
       return await work(cluster, client)
     } finally {

@@ -14,7 +14,7 @@ it('reads each record once and in order, while old and new SDKs fail over betwee
   withRelease('0.9.1', release =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(directory, 3, release)
-      const writer = await current.connect(cluster.urls)
+      const writer = await current.connect(cluster.urls, { balance: false })
       await writer.admin().createTopic(topic, { partitions })
       const clients = await Promise.all(
         [release.client, current].map(({ connect }) => connect(cluster.urls)),

@@ -73,12 +73,12 @@ export class LocalNodes<Name extends string> {
     await Promise.all([...this.running.keys()].map(node => this.stop(node)))
   }
 
-  /** A client of all running nodes, or of one of them. */
+  /** A client of all running nodes, which stays on the first that works, or of one of them. */
   connect(node?: Name): Promise<Client> {
     const brokers = [...this.running].flatMap(([name, { url }]) =>
       node === undefined || node === name ? [url] : [],
     )
-    return connect(brokers)
+    return connect(brokers, { balance: false })
   }
 
   async withClient<T>(use: (client: Client) => Promise<T>): Promise<T> {
