@@ -96,11 +96,11 @@ async function walkThrough(context: StepContext, options: DemoOptions): Promise<
 
 async function summarize({ verifyLoad, findings, format }: StepContext): Promise<void> {
   const report = await verifyLoad()
-  const { acked, lost, duplicated, reordered, errors } = report
+  const { acked, lost, duplicated, reordered, errors, unread, expired, redelivered } = report
   if (lost + duplicated + reordered + errors > 0) process.exitCode = exitCodes.error
   await writeResult(
     format,
-    { event: 'verified', acked, lost, duplicated, reordered, errors },
+    { event: 'verified', acked, lost, duplicated, reordered, errors, unread, expired, redelivered },
     formatSummary(findings, report),
   )
 }
@@ -114,7 +114,7 @@ function announce(urls: readonly string[], data: string, format: Format): Promis
     `Console   ${consoleUrl}
 Cluster   ${urls.join(',')}, with temporary data in ${data}
 Emulated  ${emulation}
-Load      A producer on each node writes as fast as it can, and a consumer verifies each record.
+Load      A producer on each node writes as fast as it can, and a consumer verifies the records.
 
 Measuring the baseline on ${initialSpec}, which uses one disk of each node. Ctrl-C stops the demo.
 `,

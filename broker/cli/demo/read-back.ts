@@ -15,22 +15,28 @@ export async function readBack(
   topic: string,
   orders: readonly StoredOrder[],
 ): Promise<{ readonly checked: number; readonly missing: readonly number[] }> {
-  const partitions =
-    orders.length === 0 ? [] : (await client.admin().describeTopic(topic)).partitions
-  const retained = orders.filter(
-    order => order.offset >= (partitions[order.partition]?.startOffset ?? 0),
-  )
   const missing: number[] = []
-  for (const partition of new Set(retained.map(order => order.partition))) {
-    const expected = retained
+  let checked = 0
+  for (const partition of new Set(orders.map(order => order.partition))) {
+    const expected = orders
       .filter(order => order.partition === partition)
       .sort((a, b) => a.offset - b.offset)
-    const range = { from: expected[0]?.offset ?? 0, until: (expected.at(-1)?.offset ?? 0) + 1 }
+    const describe = async (): Promise<{ startOffset?: number; endOffset?: number }> =>
+      (await client.admin().describeTopic(topic)).partitions[partition] ?? {}
+    const { endOffset = 0 } = await describe()
+    const range = {
+      from: Math.min(expected[0]?.offset ?? 0, endOffset),
+      until: (expected.at(-1)?.offset ?? 0) + 1,
+    }
     const options = { partition, ...range, as: 'json', onLost: 'skip' } as const
     const stored = new Map<number, number | undefined>()
     for await (const { offset, value } of client.read<{ id: number }>(topic, options))
       stored.set(offset, value?.id)
-    for (const { id, offset } of expected) if (stored.get(offset) !== id) missing.push(id)
+    // Retention continues during the read, so only a later start offset explains what was skipped.
+    const { startOffset = 0 } = await describe()
+    const retained = expected.filter(({ offset }) => stored.has(offset) || offset >= startOffset)
+    checked += retained.length
+    for (const { id, offset } of retained) if (stored.get(offset) !== id) missing.push(id)
   }
-  return { checked: retained.length, missing }
+  return { checked, missing }
 }

@@ -1,9 +1,10 @@
-// The steps of the demo: switch the log, then kill a node and restart it. Each prints what it does and what it
-// measured.
+// The steps of the demo: ask for advice, switch the log, then kill a node and restart it. Each prints what it does and
+// what it measured.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin } from '../../../client/index.ts'
 import { settleSeconds } from '../../../wire/load-history.ts'
+import { formatAdvice } from '../admin/log-advise.ts'
 import { type Format, writeResult } from '../base/output.ts'
 import { formatComparison } from '../bench/comparison-table.ts'
 import { trySpec } from '../bench/trial.ts'
@@ -25,7 +26,7 @@ export interface StepContext {
 }
 
 const stripedSpec = `striped:${disksPerNode}:native`
-/** The last node, which serves a producer and the consumer. Like each node, it orders the writes of a stripe. */
+/** The last node, where a producer and the consumer start. */
 const victim = 'n3'
 /** Keeps JIT compilation out of the baseline, where it would inflate the gain. */
 const warmUpMsMax = 3000
@@ -39,7 +40,7 @@ export async function runSteps(context: StepContext): Promise<void> {
   await sleep(Math.min(phaseMs, warmUpMsMax) + phaseMs + settleSeconds * 1000, undefined, {
     signal,
   })
-  await switchLog(context)
+  await switchLog(context, await askAdvice(context))
   await killNode(context)
   await restartNode(context)
 }
@@ -57,44 +58,69 @@ export async function switchBack({ admin, format, signal }: StepContext): Promis
   await admin.switchLog(initialSpec)
 }
 
-async function switchLog({ format, admin, phaseMs, findings, signal }: StepContext): Promise<void> {
-  const tradeoff =
-    'The log uses all disks of each node. An ack still waits for an fsync on two of three nodes.'
+/** @returns the spec to switch to */
+async function askAdvice({ format, admin, signal }: StepContext): Promise<string> {
+  const advice = await admin.adviseLog({ signal })
+  // After another client's switch, the recommendation keeps that spec's durability.
+  const advised = advice.spec === initialSpec ? advice.recommendation?.spec : undefined
+  const fallback = advised === undefined ? `The demo tries ${stripedSpec} regardless.\n` : ''
   await writeResult(
     format,
-    { event: 'switching', spec: stripedSpec, tradeoff },
-    `\nStep 1 of 2: logloom log switch ${stripedSpec}\n${tradeoff}\n\n`,
+    { event: 'advised', ...advice },
+    `\nStep 1 of 3: logloom log advise\n\n${formatAdvice(advice, [])}${fallback}`,
+  )
+  return advised ?? stripedSpec
+}
+
+async function switchLog(
+  { format, admin, phaseMs, findings, signal }: StepContext,
+  spec: string,
+): Promise<void> {
+  const tradeoff =
+    'The stripes spread over the disks of each node. An ack waits for an fsync on two of three nodes.'
+  await writeResult(
+    format,
+    { event: 'switching', spec, tradeoff },
+    `\nStep 2 of 3: logloom log switch ${spec}\n${tradeoff}\n\n`,
   )
   const trial = { seconds: Math.ceil(phaseMs / 1000), keep: true, baseline: false, signal }
-  const { comparison, pauseMs, outcome, openSpec } = await trySpec(admin, stripedSpec, trial)
+  const { comparison, pauseMs, outcome, openSpec } = await trySpec(admin, spec, trial)
   signal.throwIfAborted()
-  if (outcome === 'superseded' || comparison === undefined) {
-    delete findings.switched
+  delete findings.switched
+  if (outcome === 'superseded' || outcome === 'unchanged') {
     const text = `Another client switched the log to ${openSpec}. The demo continues there.\n`
     return writeResult(format, { event: 'superseded', spec: openSpec }, text)
   }
+  if (outcome === 'restored' || comparison === undefined) {
+    const reason =
+      outcome === 'restored'
+        ? `${spec} accepted no writes`
+        : 'the broker has no figures for the switch'
+    const text = `No result: ${reason}. The demo continues on ${openSpec}.\n`
+    return writeResult(format, { event: 'unmeasured', spec: openSpec, reason }, text)
+  }
+  const pause = pauseMs === null ? '' : `The switch paused writes for ${pauseMs} ms.\n`
   const { from, to, before, after } = comparison
   const verdict = verdictOf(from, before.recordsPerSecond, after.recordsPerSecond)
   findings.switched = { from, to, before, after }
   await writeResult(
     format,
     { event: 'measured', ...comparison, pauseMs, verdict },
-    `${formatComparison(comparison)}\nThe switch paused writes for ${pauseMs} ms.\n${verdict}\n`,
+    `${formatComparison(comparison)}\n${pause}${verdict}\n`,
   )
 }
 
 async function killNode(context: StepContext): Promise<void> {
   const { format, cluster, phaseMs, verifyLoad, findings, signal } = context
-  // Clients do not return to it after their failover.
-  const clients =
-    findings.killed === undefined ? ' A producer and the consumer are connected to it.' : ''
+  // This report ends the interval of the earlier gaps between acks.
+  const { nodes } = await verifyLoad()
+  signal.throwIfAborted()
+  const clients = Object.keys(nodes).filter(id => nodes[id] === victim)
   await writeResult(
     format,
-    { event: 'killing', node: victim },
-    `\nStep 2 of 2: kill -9 ${victim}\nIt orders writes and stores replicas.${clients}\n\n`,
+    { event: 'killing', node: victim, clients },
+    `\nStep 3 of 3: kill -9 ${victim}\nThe demo's clients on it: ${clients.join(', ') || 'none'}.\n\n`,
   )
-  // This report ends the interval of the earlier gaps between acks.
-  await verifyLoad()
   await cluster.kill(victim)
   const atKill = await verifyLoad('remember')
   await sleep(Math.min(phaseMs, downtimeMsMax), undefined, { signal })
@@ -106,16 +132,19 @@ async function killNode(context: StepContext): Promise<void> {
     { event: 'killed', node: victim, ...report },
     `The producers waited at most ${report.ackGapMsMax} ms between two acks.
 ${formatRecords(report)}.
-That includes reading the last ${formatCount(report.readBack)} records before the kill from the other two nodes.
+That includes reading ${formatCount(report.readBack)} records from the time of the kill again, from the other two nodes.
 `,
   )
 }
 
-async function restartNode({ format, cluster }: StepContext): Promise<void> {
+async function restartNode({ format, cluster, admin, signal }: StepContext): Promise<void> {
+  signal.throwIfAborted()
   await cluster.startNode(victim)
+  const { status } = await admin.health({ signal })
+  const hint = status === 'ok' ? '' : '; the console says why'
   await writeResult(
     format,
-    { event: 'restarted', node: victim },
-    `\n${victim} is running again. Health is degraded until its replicas are in sync, about a minute on these disks.\n`,
+    { event: 'restarted', node: victim, health: status },
+    `\n${victim} is running again. Health is ${status}${hint}.\n`,
   )
 }

@@ -25,12 +25,21 @@ export function verdictOf(from: string, before: number, after: number): string {
   const durability = from === initialSpec ? ', with the same durability' : ''
   return after / before >= significantRatio
     ? `Gain: ${change}${durability}.`
-    : `No gain on this machine: ${change}. The CPU may be the bottleneck, or busy with other programs.`
+    : `No gain on this machine: ${change}. \`logloom log advise\` looks for the bottleneck.`
 }
 
-export function formatRecords({ acked, lost, duplicated, reordered, errors }: LoadReport): string {
+export function formatRecords(report: LoadReport): string {
+  const { acked, lost, duplicated, reordered, errors, unread, expired, redelivered } = report
   const faults = `${lost} lost, ${duplicated} duplicated, ${reordered} reordered, ${errors} client errors`
-  return `${formatCount(acked)} acked: ${faults}`
+  const caveats = [
+    [unread, 'not verified, as the consumer has not read them yet'],
+    [expired, 'not verified, as retention deleted them before the consumer read them'],
+    [redelivered, 'stored once, but delivered again'],
+  ] as const
+  return [
+    `${formatCount(acked)} acked: ${faults}`,
+    ...caveats.flatMap(([count, text]) => (count > 0 ? `${formatCount(count)} ${text}` : [])),
+  ].join('; ')
 }
 
 export function formatSummary({ switched, killed }: Findings, load: LoadReport): string {

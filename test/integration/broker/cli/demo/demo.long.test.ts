@@ -23,6 +23,7 @@ describe('logloom demo', () => {
     const events = linesOf(stdout).map(line => JSON.parse(line) as { event: string; data: string })
     expect(events).toMatchObject([
       { event: 'ready' },
+      { event: 'advised', spec: 'native' },
       { event: 'switching' },
       { event: 'measured', from: 'native', to: 'striped:4:native' },
       { event: 'killing', node: 'n3' },
@@ -39,6 +40,9 @@ describe('logloom demo', () => {
       duplicated: 0,
       reordered: 0,
       errors: 0,
+      unread: expect.any(Number),
+      expired: 0,
+      redelivered: 0,
     })
     expect([code, existsSync(events[0]?.data ?? '.')]).toEqual([0, false])
   })
@@ -51,6 +55,7 @@ describe('logloom demo', () => {
     demo.child.kill('SIGINT')
     const { code, stdout } = await demo.exited
     const round = [
+      { event: 'advised' },
       { event: 'switching', spec: 'striped:4:native' },
       { event: 'measured', from: 'native', to: 'striped:4:native' },
       { event: 'killing' },
