@@ -77,7 +77,7 @@ export class Connection {
   divergence: LogloomError | undefined
   /** The number of operations in progress that would not survive a move to another broker. */
   pins = 0
-  /** Set while a move leaves the client without a link for new work. It resolves to the next link, if that is usable. */
+  /** Set while a move leaves the client without a link for new work. Resolves to the next link, if usable. */
   moving: Promise<Link | undefined> | undefined
   #lastChannel: RequestChannel | undefined
   readonly #options: ConnectionOptions
@@ -300,8 +300,8 @@ export class Connection {
   }
 
   /**
-   * Connects once, unless a move has, and waits until the link and those that it moves to have closed. Resolves with the
-   * time at which it opened.
+   * Connects once, unless a move has, and waits until the link and those that it moves to have closed. Resolves with
+   * the time at which it opened.
    */
   async #runLink(url: string, moved?: Link): Promise<number | undefined> {
     const { dialTimeoutMs, brokerTimeoutMs, clock } = this.#options

@@ -2,6 +2,7 @@
 // a record from a node before that node was killed.
 
 import type { Client } from '../../../client/index.ts'
+import { hasCode } from '../../../wire/errors.ts'
 
 export interface StoredOrder {
   readonly id: number
@@ -21,22 +22,47 @@ export async function readBack(
     const expected = orders
       .filter(order => order.partition === partition)
       .sort((a, b) => a.offset - b.offset)
-    const describe = async (): Promise<{ startOffset?: number; endOffset?: number }> =>
-      (await client.admin().describeTopic(topic)).partitions[partition] ?? {}
-    const { endOffset = 0 } = await describe()
-    const range = {
-      from: Math.min(expected[0]?.offset ?? 0, endOffset),
+    const { stored, startOffset } = await readIds(client, topic, partition, {
+      from: expected[0]?.offset ?? 0,
       until: (expected.at(-1)?.offset ?? 0) + 1,
-    }
-    const options = { partition, ...range, as: 'json', onLost: 'skip' } as const
-    const stored = new Map<number, number | undefined>()
-    for await (const { offset, value } of client.read<{ id: number }>(topic, options))
-      stored.set(offset, value?.id)
-    // Retention continues during the read, so only a later start offset explains what was skipped.
-    const { startOffset = 0 } = await describe()
+    })
     const retained = expected.filter(({ offset }) => stored.has(offset) || offset >= startOffset)
     checked += retained.length
     for (const { id, offset } of retained) if (stored.get(offset) !== id) missing.push(id)
   }
   return { checked, missing }
+}
+
+/** The ids by offset, and the start offset after the read, since retention continues meanwhile. */
+async function readIds(
+  client: Client,
+  topic: string,
+  partition: number,
+  range: { readonly from: number; readonly until: number },
+): Promise<{
+  readonly stored: ReadonlyMap<number, number | undefined>
+  readonly startOffset: number
+}> {
+  const describe = async (): Promise<{
+    readonly startOffset: number
+    readonly endOffset: number
+  }> =>
+    (await client.admin().describeTopic(topic)).partitions[partition] ?? {
+      startOffset: 0,
+      endOffset: 0,
+    }
+  const { startOffset, endOffset } = await describe()
+  const [from, until] = [Math.max(range.from, startOffset), Math.min(range.until, endOffset)]
+  const stored = new Map<number, number | undefined>()
+  if (from >= until) return { stored, startOffset }
+  const options = { partition, from, until, as: 'json', onLost: 'skip' } as const
+  try {
+    for await (const { offset, value } of client.read<{ id: number }>(topic, options))
+      stored.set(offset, value?.id)
+  } catch (error) {
+    if (!hasCode(error, ['OFFSET_TRIMMED'])) throw error
+    // The start offset has advanced, so this ends.
+    return readIds(client, topic, partition, range)
+  }
+  return { stored, startOffset: (await describe()).startOffset }
 }

@@ -1,7 +1,7 @@
 // Checks that the log has each acked record exactly once, and each key's records in the order they were sent.
 //
-// Records are identified by a number that increases with each send. An acked record that the consumer lacks is lost only
-// on evidence, since the consumer may lag, and retention does not wait for it:
+// Records are identified by a number that increases with each send. An acked record that the consumer lacks is lost
+// only on evidence, since the consumer may lag, and retention does not wait for it:
 //
 //   offset   ── skipped ──┬── read, or skipped ──┬──────────┬──────
 //               expired   │        lost          │  unread  │ lost

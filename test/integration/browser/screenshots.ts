@@ -57,7 +57,7 @@ async function demo({ page }: Browser): Promise<void> {
   try {
     await page.setViewportSize({ ...sizes.desktop, height: 850 })
     await page.goto(`${await until(() => /http:\S+\/console\//.exec(output)?.[0])}#/log`)
-    await until(() => output.includes('Step 2'), 120_000)
+    await until(() => output.includes('Step 3'), 120_000)
     await page.screenshot({ path: join(folder, 'demo.png') })
   } finally {
     await page.goto('about:blank')
