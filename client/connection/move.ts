@@ -7,11 +7,17 @@
 // last. So nothing is sent twice or overtaken. This file is loaded on demand, and must import only types.
 
 import type { Frame } from '../../wire/index.ts'
-import type { Connection } from './connection.ts'
+import type { ClientClock } from '../base/clock.ts'
 import type { Link } from './link.ts'
 
 export interface MoveContext {
-  readonly connection: Pick<Connection, 'clock' | 'link' | 'moving' | 'pins'>
+  /** See `Connection`. */
+  readonly connection: {
+    readonly clock: ClientClock
+    readonly link: Link | undefined
+    readonly pins: number
+    moving: Promise<Link | undefined> | undefined
+  }
   /** The URLs that the client was given. */
   readonly urls: readonly string[]
   /** Opens a link whose hello repeats the push. */

@@ -12,6 +12,9 @@ export class BreakableProxy {
   #isCut = false
   /** Connections attempted during an outage. */
   refused = 0
+  accepted = 0
+  /** Delays each direction of new connections. */
+  latencyMs = 0
 
   private constructor(target: number) {
     this.#server = createServer(near => {
@@ -21,6 +24,8 @@ export class BreakableProxy {
         near.destroy()
         return
       }
+      this.accepted++
+      const { latencyMs } = this
       const far = dial(target, '127.0.0.1')
       far.on('error', () => {})
       this.#toBroker.add(far)
@@ -30,7 +35,8 @@ export class BreakableProxy {
       ] as const) {
         this.#sockets.add(one)
         this.#otherEnds.set(one, other)
-        one.pipe(other)
+        if (latencyMs === 0) one.pipe(other)
+        else one.on('data', bytes => setTimeout(() => other.write(bytes), latencyMs))
         one.on('close', () => {
           this.#sockets.delete(one)
           other.destroy()

@@ -168,6 +168,18 @@ it('uses the given URLs that work, and not those of a copy of the cluster', {
   await untilBalanced(clients, urls.slice(0, 2))
 })
 
+it('does not move to a broker while that is far from the client', async () => {
+  const [near = '', far = ''] = (await startCluster()).urls
+  const proxy = await BreakableProxy.start(Number(new URL(far).port))
+  onTestFinished(() => proxy.stop())
+  proxy.latencyMs = 1000
+  const client = await open([near, proxy.url], { rack: 'r2' })
+  await until(() => proxy.accepted >= 2)
+  expect(urlOf(client)).toBe(near)
+  proxy.latencyMs = 0
+  await untilBalanced([client], [proxy.url])
+})
+
 it.each([
   [{ rack: 3 }, 'rack must be a string, not number'],
   [{ balance: 'no' }, 'balance must be true or false, not "no"'],
