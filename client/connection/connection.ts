@@ -77,6 +77,10 @@ export class Connection {
   divergence: LogloomError | undefined
   /** The number of operations in progress that would not survive a move to another broker. */
   pins = 0
+  /** What expires if a move takes too long. These two are only declared, to keep a reader's bundle small. */
+  declare expiries?: Set<{ readonly timeoutMs: number }>
+  /** Set once it has a producer without idempotence, whose writes in flight a disconnect may lose or duplicate. */
+  declare mayDuplicate?: boolean
   /** Set while a move leaves the client without a link for new work. Resolves to the next link, if usable. */
   moving: Promise<Link | undefined> | undefined
   #lastChannel: RequestChannel | undefined
@@ -350,6 +354,8 @@ export class Connection {
     const { code, reason } = await link.channel.closed
     stopKeepAlive()
     const next = this.moving && (await this.moving)
+    // If the target has failed, it returns to this broker, since the next URL may be a standby's.
+    if (this.moving) this.#preferredUrl = next ? undefined : url
     this.moving = undefined
     if (next) {
       // Failover starts over, so that it tries the earlier URLs before a standby at the end of the list.
@@ -397,7 +403,6 @@ export class Connection {
       connection: this,
       urls,
       open: url => this.#dial(url, brokerTimeoutMs, push),
-      drain: () => this.#drain(link),
     })
   }
 

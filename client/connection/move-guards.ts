@@ -2,14 +2,13 @@
 
 import type { Connection } from './connection.ts'
 
-/** A shorter session or lock could expire during a move. */
-const timeoutMsMin = 2000
-
-/** Keeps the client on its broker until `signal` aborts, if it holds something with a short timeout. */
-export function pinIfShort(connection: Connection, timeoutMs: number, signal: AbortSignal): void {
-  if (timeoutMs >= timeoutMsMin || signal.aborted) return
-  connection.pins++
-  signal.addEventListener('abort', () => connection.pins--)
+/** Until `signal` aborts, keeps a move's pause well below the timeout of a session, lock or lease. */
+export function limitPause(connection: Connection, timeoutMs: number, signal: AbortSignal): void {
+  if (signal.aborted) return
+  const expiry = { timeoutMs }
+  connection.expiries ??= new Set()
+  connection.expiries.add(expiry)
+  signal.addEventListener('abort', () => connection.expiries?.delete(expiry))
 }
 
 /** Resolves when the move in progress has ended, so that `connection.link` is set unless it has failed. */

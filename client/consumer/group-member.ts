@@ -19,7 +19,7 @@ import { randomId } from '../base/random-id.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Link } from '../connection/link.ts'
-import { pinIfShort, waitForMove } from '../connection/move-guards.ts'
+import { limitPause, waitForMove } from '../connection/move-guards.ts'
 import { checkAssignment } from '../connection/validate-response.ts'
 import { AssignmentSequencer } from './assignment-sequencer.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
@@ -94,7 +94,7 @@ export class GroupMember {
     this.#connection = connection
     this.#settings = settings
     this.#events = events
-    pinIfShort(connection, settings.sessionTimeoutMs, this.#stop.signal)
+    limitPause(connection, settings.sessionTimeoutMs, this.#stop.signal)
     this.#stopListening = connection.onLink(link => {
       if (link?.divergence) this.#replaceMember(link, link.divergence)
       if (link) this.#joining = this.#join(link)

@@ -107,6 +107,7 @@ export class Lane {
     this.#connection = connection
     this.#ids = ids
     this.#name = name
+    connection.mayDuplicate ||= !ids
   }
 
   get idle(): boolean {

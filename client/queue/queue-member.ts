@@ -8,7 +8,7 @@ import type { CloseDeadline } from '../base/close-deadline.ts'
 import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
 import type { Connection } from '../connection/connection.ts'
-import { pinIfShort, waitForMove } from '../connection/move-guards.ts'
+import { limitPause, waitForMove } from '../connection/move-guards.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import { AckBatcher } from './ack-batcher.ts'
@@ -118,7 +118,7 @@ export class QueueMember {
       this.#fetcher.wake()
     })
     const { connection, settings } = this.#options
-    pinIfShort(connection, settings.recordLockDurationMs, this.#left.signal)
+    limitPause(connection, settings.recordLockDurationMs, this.#left.signal)
     this.#stopListening = connection.onLink(link => {
       if (link?.divergence === undefined) return
       // The offsets that it holds may belong to other records now, so their acknowledgments must be refused.

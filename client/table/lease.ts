@@ -12,6 +12,7 @@ import { asLogloomError, closedError } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
+import { limitPause } from '../connection/move-guards.ts'
 
 export interface LeaseOptions {
   /** The lease ends after this long without a renewal: from 2,000 to 3,600,000. Default: 10,000. */
@@ -51,9 +52,15 @@ export class Leases {
   }
 
   async grant(requestedMs: number | undefined, signal: AbortSignal | undefined): Promise<Lease> {
-    const connection = this.#connection
     const { leaseTtlMsMin, leaseTtlMsMax } = tableLimits
     const ttlMs = numberOption('ttlMs', requestedMs, 10_000, leaseTtlMsMin, leaseTtlMsMax)
+    const granting = new AbortController()
+    limitPause(this.#connection, ttlMs, granting.signal)
+    return this.#request(ttlMs, signal).finally(() => granting.abort())
+  }
+
+  async #request(ttlMs: number, signal: AbortSignal | undefined): Promise<Lease> {
+    const connection = this.#connection
     let sentAt = instantOf(connection)
     // A lease whose response is lost has no rows, and expires.
     const granted = connection.call('grantLease', { ttlMs }, { signal }).catch(explainUnknownOp)
@@ -97,6 +104,7 @@ export class Lease {
     this.ttlMs = grant.ttlMs
     this.#connection = connection
     this.#renewedAt = grant.sentAt
+    limitPause(connection, grant.ttlMs, this.#ended.signal)
     // The lease may have survived a loss without the rows that it protects.
     const stopListening = connection.onLink(link => {
       if (link?.divergence)

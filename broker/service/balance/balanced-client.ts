@@ -38,27 +38,18 @@ const brokerLocalOps = new Set([
   'renewSnapshot',
 ])
 const brokerLocalMs = 60_000
-/** They show that the client holds something that expires. */
-const expiringOps = new Set([
-  'grantLease',
-  'renewLease',
-  'joinGroup',
-  'shareFetch',
-  'shareAcknowledge',
-  'heartbeatStreams',
-])
-/** A moving client sends nothing, not even a renewal, until its last writes are complete. */
-const pauseMsMax = { expiring: 250, other: 5000 }
 
 export class BalancedClient {
   state: State
+  /** When it last declined a move because it was busy. */
+  busyAt = 0
   readonly request: BalanceRequest
   private readonly push: (frame: Frame) => void
   private readonly clock: Pick<Clock, 'now'>
   /** By the target's incarnation, so that a restart resets the backoff. */
   private readonly failures = new Map<string, { readonly count: number; readonly dueAt: number }>()
   private staysUntil = 0
-  private pauseMsMax = pauseMsMax.other
+  private slowestWrite = { ms: 0, at: 0 }
   /** When the write that is being timed began. */
   private writingSince: number | undefined
 
@@ -71,7 +62,7 @@ export class BalancedClient {
   }
 
   get isMovable(): boolean {
-    return this.state.type === 'settled' && this.clock.now() >= this.staysUntil && !this.isWriteSlow
+    return this.state.type === 'settled' && this.clock.now() >= this.staysUntil
   }
 
   /** The incarnation of the broker that it is expected to move to. */
@@ -97,18 +88,19 @@ export class BalancedClient {
       if (now - dueAt > targetBackoff.maxMs) this.failures.delete(target)
     }
     this.state = { type: 'asked', target: incarnation, at: now }
-    this.push({ op: 'move', incarnation, url, clientsMax, timeoutMs: this.pauseMsMax })
+    this.push({ op: 'move', incarnation, url, clientsMax, writeMs: this.writeMs })
   }
 
   /** Times one write at a time. @returns a function to call when that request has completed */
   onRequest(op: string, isWrite: boolean): (() => void) | undefined {
     if (brokerLocalOps.has(op)) this.stayFor(brokerLocalMs)
-    if (expiringOps.has(op)) this.pauseMsMax = pauseMsMax.expiring
     if (!isWrite || this.writingSince !== undefined) return undefined
-    this.writingSince = this.clock.now()
+    const startedAt = this.clock.now()
+    this.writingSince = startedAt
     return () => {
-      if (this.isWriteSlow) this.stayFor(settleMs)
       this.writingSince = undefined
+      const at = this.clock.now()
+      if (at - startedAt >= this.writeMs) this.slowestWrite = { ms: at - startedAt, at }
     }
   }
 
@@ -116,9 +108,11 @@ export class BalancedClient {
     const { state } = this
     if (state.type !== 'asked') return
     this.state = { type: 'settled' }
-    if (reason === 'busy') this.stayFor(settleMs)
-    // After a refusal, the target's next heartbeat corrects the plan.
-    else if (reason !== 'refused') {
+    if (reason === 'busy') {
+      this.busyAt = this.clock.now()
+      this.stayFor(settleMs)
+    } else if (reason !== 'refused') {
+      // A refusal needs no backoff, since the target's next heartbeat corrects the plan.
       const count = this.failures.get(state.target)?.count ?? 0
       const dueAt = this.clock.now() + backoffMs(targetBackoff, count)
       this.failures.set(state.target, { count: count + 1, dueAt })
@@ -134,8 +128,11 @@ export class BalancedClient {
     this.state = { type: 'leaving' }
   }
 
-  private get isWriteSlow(): boolean {
-    return this.writingSince !== undefined && this.clock.now() - this.writingSince > this.pauseMsMax
+  /** The time of the slowest recent write, which predicts how long a move would pause the client. */
+  private get writeMs(): number {
+    const now = this.clock.now()
+    const { ms, at } = this.slowestWrite
+    return Math.ceil(Math.max(now - (this.writingSince ?? now), now - at < settleMs ? ms : 0))
   }
 
   private stayFor(ms: number): void {

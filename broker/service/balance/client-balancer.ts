@@ -81,8 +81,8 @@ export class ClientBalancer {
   private runRound(): void {
     const { incarnation, rack, isServing } = this.options
     if (!isServing()) return
-    // The newest clients move first.
-    const clients = [...this.clients].reverse()
+    // The newest clients move first. Busy ones take turns after the others, which they would otherwise starve.
+    const clients = [...this.clients].reverse().sort((a, b) => a.busyAt - b.busyAt)
     const moves = clients.flatMap(({ target }) => target ?? [])
     const targets = this.options
       .targets()

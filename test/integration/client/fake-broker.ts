@@ -185,11 +185,13 @@ export class FakeBroker {
         codecs: [],
         features: this.features,
         limits,
+        ...((frame['balance'] as Frame | undefined)?.['move'] ? { admitted: true } : {}),
       })
       return
     }
     if (!peer.greeted) throw new Error(`the first frame was ${op}`)
     this.seen.set(op, this.count(op) + 1)
+    if (['leave', 'stay', 'arrive'].includes(op)) return
     if (op === 'produceMany' && this.features.includes(op)) {
       this.#produceMany(peer, frame)
       return
@@ -265,7 +267,12 @@ export class FakeBroker {
     const name = frame['topic'] as string
     switch (op) {
       case 'ping':
+      case 'authenticate':
+      case 'renewLease':
+      case 'endLease':
         return {}
+      case 'grantLease':
+        return { lease: '1' }
       case 'initProducer':
         return log.newProducer()
       case 'createTopic':

@@ -180,6 +180,25 @@ it('does not move to a broker while that is far from the client', async () => {
   await untilBalanced([client], [proxy.url])
 })
 
+it('spreads producers whose first broker takes 6 s to respond', async () => {
+  const [first = '', ...others] = (await startCluster()).urls
+  const proxy = await BreakableProxy.start(Number(new URL(first).port))
+  onTestFinished(() => proxy.stop())
+  const admin = (await open([first])).admin()
+  await admin.createTopic('t', { partitions: 1 })
+  const urls = [proxy.url, ...others]
+  const clients = await Promise.all(urls.map(() => open(urls)))
+  proxy.delay(3000)
+  let [acked, isBalanced] = [0, false]
+  const writing = clients.map(async client => {
+    for (const producer = client.producer(); !isBalanced; acked++)
+      await producer.send('t', { value: 'v' })
+  })
+  isBalanced = await untilBalanced(clients, urls)
+  await Promise.all(writing)
+  expect((await admin.describeTopic('t')).partitions).toMatchObject([{ endOffset: acked }])
+})
+
 it.each([
   [{ rack: 3 }, 'rack must be a string, not number'],
   [{ balance: 'no' }, 'balance must be true or false, not "no"'],

@@ -1,6 +1,6 @@
 // Real balancers with stale heartbeats, and model clients that follow protocol.md 1.9 with random delays.
 
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { balanceTargets } from '../../../../broker/cluster/broker-directory.ts'
 import { BalancedClient } from '../../../../broker/service/balance/balanced-client.ts'
 import { ClientBalancer } from '../../../../broker/service/balance/client-balancer.ts'
@@ -21,6 +21,7 @@ interface Broker {
 interface Client {
   readonly given: readonly Broker[]
   readonly rack?: string | undefined
+  readonly isBusy?: boolean
   broker: Broker
 }
 
@@ -89,6 +90,7 @@ class Model {
     const delay = (): Promise<void> => this.clock.sleep(1 + this.world.rng.int(300))
     this.requests++
     await delay()
+    if (client.isBusy) return old.onStay('busy')
     const target = client.given.find(({ url }) => url === push.url)
     if (target === undefined) return old.onStay('unreachable')
     const next = this.connect(client, target, push)
@@ -184,24 +186,42 @@ it('offers no member that is stalled, withdrawn, impaired or of an older release
   expect(targets).toMatchObject([{ incarnation: 'good' }])
 })
 
-describe('a client', () => {
-  it.each([
-    ['ping', 1000, true],
-    ['ping', 6000, false],
-    ['renewLease', 100, true],
-    ['renewLease', 1000, false],
-    ['listConnections', 0, false],
-  ])('that has sent %s, and whose writes take %i ms, may move: %s', (op, writeMs, isMovable) => {
-    let now = 0
-    const client = new BalancedClient({}, () => {}, { now: () => now })
-    client.onRequest(op, false)
-    now += 10_000
-    const complete = client.onRequest('produce', true)
-    now += writeMs
-    expect(client.isMovable).toBe(isMovable)
-    complete?.()
-    expect(client.isMovable).toBe(isMovable)
-    now += 60_000
+it('finds the one client that can move behind newer ones that are busy', () =>
+  simulate(testSeed, async model => {
+    model.addBrokers(2)
+    const given = model.brokers
+    const [first, second] = given as [Broker, Broker]
+    for (let i = 0; i < 10; i++) model.addClient({ given, broker: first, isBusy: i > 0 })
+    for (let i = 0; i < 8; i++) model.addClient({ given, broker: second })
+    await model.clock.sleep(30_000)
+    expect(given.map(broker => model.count(broker))).toEqual([9, 9])
+  }))
+
+it('asks a client with slow writes to move, and tells it their recent time', () => {
+  let now = 0
+  const times: unknown[] = []
+  const client = new BalancedClient({}, ({ writeMs }) => times.push(writeMs), { now: () => now })
+  const askAfter = (ms: number): void => {
+    now += ms
     expect(client.isMovable).toBe(true)
-  })
+    client.requestMove('i', 'ws://n', 1)
+    client.onStay('refused')
+  }
+  const complete = client.onRequest('produce', true)
+  askAfter(20_000)
+  complete?.()
+  client.onRequest('ping', true)?.()
+  askAfter(1000)
+  askAfter(1000)
+  expect(times).toEqual([20_000, 20_000, 0])
+})
+
+it('keeps a client for a minute after it has listed connections', () => {
+  let now = 0
+  const client = new BalancedClient({}, () => {}, { now: () => now })
+  client.onRequest('listConnections', false)
+  now = 59_999
+  expect(client.isMovable).toBe(false)
+  now++
+  expect(client.isMovable).toBe(true)
 })
