@@ -49,5 +49,5 @@ export function endWrite(
 ): void {
   load.admission.release(account.parent ?? account, bytes + requestOverheadBytes)
   stats.meter.writeEnded(bytes, now - receivedAt, hasFailed)
-  stats.writes.onEnded(bytes, now - receivedAt, now)
+  stats.writes.onEnded(bytes, now - receivedAt, now, hasFailed)
 }

@@ -1,7 +1,6 @@
 // `logloom log …`: inspect and reconfigure the shared log.
 
 import { type Command, Option } from 'commander'
-import type { LogSwitch } from '../../../client/index.ts'
 import { windowSecondsMax } from '../../../wire/load-history.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'

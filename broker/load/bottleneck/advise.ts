@@ -105,7 +105,8 @@ export function advise(
     const limited = best
       ? [`${best.to.spec} would gain little or nothing, limited by ${best.nextBottleneck}`]
       : []
-    return without('no-switch', ...limited, ...hints)
+    const next = best && best.nextBottleneck !== resource ? [remedies[best.nextBottleneck]] : []
+    return without('no-switch', ...limited, ...next, ...hints)
   }
   const { to, gain } = chosen
   if (to.weaker.length > 0)
@@ -151,10 +152,10 @@ function findDoubt(
   )
   const absent = servers.find(server => !nodes.some(({ node }) => node === server))
   if (absent !== undefined) return `${absent} is down, so its capacity is not known`
-  const lagging = resource === 'link' ? findLagging(nodes, layout) : undefined
+  const lagging = resource === 'fsync-latency' ? undefined : findLagging(nodes, layout)
   return (
     lagging &&
-    `${lagging} falls behind the other replicas, and stripes would wait for it: check its link`
+    `${lagging} falls behind the other replicas, and stripes would wait for it: check its ${resource === 'link' ? 'link' : 'disks'}`
   )
 }
 
@@ -183,8 +184,10 @@ function listHints(
     hints.push(
       `${node} receives ${Math.round(100 * share)}% of the writes: spread the clients over the brokers`,
     )
-  if (resource === 'link' && countReplicas(layout) > 3)
-    hints.push('replicas=3 would send less, but tolerates only one failure')
+  if ((resource === 'link' || resource === 'disk-bandwidth') && countReplicas(layout) > 3)
+    hints.push('replicas=3 would send and store less, but tolerates only one failure')
+  if (resource === 'cpu' && layout.stripes.length > 1)
+    hints.push('stripes cost some CPU time: `logloom log try` shows what a single one would gain')
   return hints
 }
 

@@ -38,7 +38,7 @@ export function diagnose(observation: Observation): Bottleneck {
   const isPaced = isRateConstant && !isWaiting && !(isSaturated && writeMs > 1.5 * appendMs)
   const full =
     findCpu(nodes, 'activeShare', isPaced ? pacedFullShare : fullShare) ??
-    findDisk(nodes, fullShare) ??
+    findDisk(observation, writeMs, fullShare) ??
     findLink(observation) ??
     (isPaced ? undefined : findCpu(nodes, 'runnableShare', fullShare))
   if (full !== undefined) return full
@@ -49,7 +49,7 @@ export function diagnose(observation: Observation): Bottleneck {
     }
   const found =
     findSyncLatency(observation, writeMs) ??
-    findDisk(nodes, busyShare) ??
+    findDisk(observation, writeMs, busyShare) ??
     findBackend(observation, writeMs) ??
     findCpu(nodes, 'activeShare', busyShare)
   return (
@@ -61,8 +61,9 @@ export function diagnose(observation: Observation): Bottleneck {
 }
 
 /** Whether the producers would send more if their acks came sooner; see write-meter.ts. */
-function areProducersWaiting({ nodes, isRateConstant }: Observation): boolean {
+function areProducersWaiting({ nodes, isRateConstant, isUnbatched }: Observation): boolean {
   const waitShare = meanByWrites(nodes, node => node.waitShare)
+  if (isUnbatched && waitShare >= fullShare) return true
   const isSteady = meanByWrites(nodes, node => node.steadyWaitShare) >= 0.7 * waitShare
   // A producer on a timer is silent during its writes too.
   const waitShareMin = isRateConstant ? 0.6 : 0.4
@@ -83,8 +84,13 @@ function findCpu(
   return { resource: 'cpu', node, reason }
 }
 
-function findDisk(nodes: readonly NodeUsage[], shareMin: number): Bottleneck | undefined {
-  const dir = maxBy(writtenDirs(nodes), transferShare)
+function findDisk(
+  { nodes, layout }: Observation,
+  writeMs: number,
+  shareMin: number,
+): Bottleneck | undefined {
+  const hasQuorum = layout.waitsForSync && layout.stripes.some(({ servers }) => servers.length > 2)
+  const dir = maxBy(hasQuorum ? awaitedDirs(nodes, writeMs) : writtenDirs(nodes), transferShare)
   if (dir === undefined || transferShare(dir) < shareMin) return undefined
   const reason = `the disk is busy ${formatShare(dir.busyShare)} of the time with ${formatRate(dir.rate)}`
   return { resource: 'disk-bandwidth', node: dir.node, directory: dir.path, reason }
@@ -130,9 +136,7 @@ function findDelay(
 }
 
 function findSyncLatency({ nodes, layout }: Observation, writeMs: number): Bottleneck | undefined {
-  // A disk whose syncs take longer than a write is not in the quorum.
-  const awaited = writtenDirs(nodes).filter(({ syncMs }) => syncMs <= 1.2 * writeMs)
-  const dir = maxBy(awaited, ({ latencyMs }) => latencyMs)
+  const dir = maxBy(awaitedDirs(nodes, writeMs), ({ latencyMs }) => latencyMs)
   if (dir === undefined || !layout.waitsForSync || dir.latencyMs < 0.4 * dir.syncMs)
     return undefined
   // A write waits for the sync in progress, and then for its own. Beyond that, it queues for the disk or for the CPU.
@@ -156,6 +160,11 @@ function findBackend(
     resource: 'backend',
     reason: `the producers wait for ${backend}, where an append takes ${formatMs(appendMs)}`,
   }
+}
+
+/** A disk whose syncs take longer than a write is not in the quorum. */
+function awaitedDirs(nodes: readonly NodeUsage[], writeMs: number): ReturnType<typeof writtenDirs> {
+  return writtenDirs(nodes).filter(({ syncMs }) => syncMs <= 1.2 * writeMs)
 }
 
 function writtenDirs(nodes: readonly NodeUsage[]): readonly (DirUsage & Pick<NodeUsage, 'node'>)[] {

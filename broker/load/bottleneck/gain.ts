@@ -34,6 +34,8 @@ interface Limit {
 const rangeRatioMax = 1.83
 /** Below this utilization, a disk's bandwidth cannot be extrapolated. */
 const measurableShare = 0.2
+/** With less, the CPU time that stripes cost may cancel their gain. */
+const cpuHeadroomMin = 1.2
 const bandwidthError = 0.15
 
 export function estimateGain(
@@ -177,7 +179,7 @@ function limitByCpu({ nodes }: Observation): Limit {
     return Math.max(activeShare, sumBy(neighbors, other => other.usedCores) / cores)
   })
   const gain = 1 / Math.max(...shares)
-  return { resource: 'cpu', low: gain ** 2, high: Infinity }
+  return { resource: 'cpu', low: gain < cpuHeadroomMin ? 1 : gain ** 2, high: Infinity }
 }
 
 /** Producers that wait for acks gain only as much as their round trip shrinks. */

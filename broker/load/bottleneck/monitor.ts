@@ -103,6 +103,7 @@ export class BottleneckMonitor {
       ),
       isSaturated: samples.filter(isSaturated).length > samples.length / 2,
       isRateConstant: isRateConstant(samples),
+      isUnbatched: sumBy(samples, each => each.records) < 1.1 * sumBy(samples, countWrites),
       appendMs: quantileMs(mergeLatencies(samples.map(each => each.appendLatencies)), 0.5) ?? 0,
       isMirrored: log.chain.mirror?.acks === 'both',
     }
@@ -150,10 +151,14 @@ export class BottleneckMonitor {
   }
 }
 
+function countWrites({ latencies }: Sample): number {
+  return sumBy(latencies.counts, Number)
+}
+
 /** A second may have one write more or less, which matters at a low rate. */
 function isRateConstant(samples: readonly Sample[]): boolean {
   const usual = median(samples.map(({ records }) => records)) ?? 0
-  const writes = median(samples.map(({ latencies }) => sumBy(latencies.counts, Number))) || 1
+  const writes = median(samples.map(countWrites)) || 1
   const tolerance = usual * (constantTolerance + 1 / writes)
   const close = samples.filter(({ records }) => Math.abs(records - usual) <= tolerance)
   return close.length > 0.6 * samples.length

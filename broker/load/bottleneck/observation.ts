@@ -23,6 +23,8 @@ export interface Observation {
   readonly isSaturated: boolean
   /** Whether most seconds had the same number of records, as they do if the producers pace themselves. */
   readonly isRateConstant: boolean
+  /** Whether each write has about one record, so that waiting for acks does not make batches larger. */
+  readonly isUnbatched?: boolean
   /** The median time that the loglet took for an append. */
   readonly appendMs: number
   /** Whether acks wait for a mirror. */

@@ -43,14 +43,15 @@ export class WriteMeter {
     this.lastEventAt = Math.max(this.lastEventAt, now)
   }
 
-  onEnded(bytes: number, latencyMs: number, now: number): void {
+  onEnded(bytes: number, latencyMs: number, now: number, hasFailed = false): void {
     const { totals } = this
     if (now - this.lastEventAt >= waitMsMin) this.onWait(now - this.lastEventAt)
+    this.inFlightBytes -= bytes
+    this.lastEventAt = now
+    if (hasFailed) return
     totals.writes++
     totals.writeBytes += bytes
     totals.writeMs += latencyMs
-    this.inFlightBytes -= bytes
-    this.lastEventAt = now
   }
 
   private onWait(ms: number): void {
