@@ -7,6 +7,8 @@
 /** A replica is waited for if it stores at least this share of the highest recent commit rate. */
 const rateShareMin = 1 / 3
 const intervalMs = 1000
+/** On a full link, retransmissions make single intervals slow. */
+const slowIntervalsMax = 3
 /** The highest rate is halved in this time. The current one is no reference, because waiting lowers it. */
 const peakHalfLifeMs = 60_000
 /** The share of a lagging replica's rate that reduces its lag. New entries get the rest. */
@@ -22,7 +24,7 @@ export interface ReplicaProgress {
 export class ReplicaLag {
   private interval: ReplicaProgress & { readonly since: number }
   private peakBytesPerMs = 0
-  private isTooSlow = false
+  private slowIntervals = 0
   private measuredAt = Number.NEGATIVE_INFINITY
   /** The totals when the replica began to lag. */
   private start: ReplicaProgress | undefined
@@ -38,9 +40,10 @@ export class ReplicaLag {
       // One interval without backpressure shows the rate of the quorum.
       this.measuredAt = now
       this.interval = { ...progress, since: now }
-      this.isTooSlow = true
+      this.slowIntervals = slowIntervalsMax
     }
-    this.start = isLagging && !this.isTooSlow ? (this.start ?? progress) : undefined
+    this.start =
+      isLagging && this.slowIntervals < slowIntervalsMax ? (this.start ?? progress) : undefined
     if (this.start === undefined) return false
     const allowedBytes = (1 - catchUpShare) * (progress.storedBytes - this.start.storedBytes)
     return progress.committedBytes - this.start.committedBytes > allowedBytes
@@ -51,7 +54,8 @@ export class ReplicaLag {
     const ms = now - since
     const decayed = this.peakBytesPerMs * 0.5 ** (ms / peakHalfLifeMs)
     this.peakBytesPerMs = Math.max(decayed, (progress.committedBytes - committedBytes) / ms)
-    this.isTooSlow = (progress.storedBytes - storedBytes) / ms < rateShareMin * this.peakBytesPerMs
+    const isSlow = (progress.storedBytes - storedBytes) / ms < rateShareMin * this.peakBytesPerMs
+    this.slowIntervals = isSlow ? this.slowIntervals + 1 : 0
     this.interval = { ...progress, since: now }
   }
 }

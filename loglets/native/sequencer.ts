@@ -261,7 +261,7 @@ export class Sequencer implements StreamSource {
       if (lag.update({ committedBytes, storedBytes }, isLagging, now))
         until = Math.max(
           until,
-          Math.min(ackedAt + window.targetMs, this.committedAt + backpressureMsMax),
+          Math.min(ackedAt + 2 * window.targetMs, this.committedAt + backpressureMsMax),
         )
     }
     this.cancelBackpressure?.()

@@ -53,6 +53,21 @@ describe('a disk', () => {
   const standalone = (fields: Partial<NodeUsage>): Observation =>
     observe(makeLayout('file'), [makeNode('n0', { dirs: dirsOn(['a', 'b', 'c', 'd']), ...fields })])
 
+  it('limits producers that wait for each record by its latency, whatever their sizes', () => {
+    const observation = standalone({ dirs: dirsOn(['a'], 199), steadyWaitShare: 0, writeMs: 200 })
+    const resourceIf = (isUnbatched: boolean): string =>
+      diagnose({ ...observation, isSaturated: false, isUnbatched }).resource
+    expect([resourceIf(true), resourceIf(false)]).toEqual(['fsync-latency', 'producers'])
+  })
+
+  it('is not named if it is outside the quorum', () => {
+    const nodes = ['n0', 'n1', 'n2'].map(node =>
+      makeNode(node, { writeMs: 3, waitShare: 0.1, dirs: node === 'n2' ? dirsOn(['a']) : [] }),
+    )
+    const layout = makeLayout('native', { nodes: 3, replicas: 3 })
+    expect(diagnose(observe(layout, nodes, { isSaturated: false })).resource).toBe('producers')
+  })
+
   it('gains as much as the device with the most directories allows', () => {
     fc.assert(
       fc.property(
