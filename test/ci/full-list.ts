@@ -171,7 +171,7 @@ const fixedParts: TestList = {
   deployment: {
     files: longFiles({
       'integration/broker/gateway': 'nginx-suites',
-      'integration/deployment': 'bundlers webpack',
+      'integration/deployment': 'bundlers turbopack webpack',
     }),
   },
   faults: {

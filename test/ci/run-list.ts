@@ -29,7 +29,6 @@ export const runList: TestList = {
       'integration/broker/snapshot': 'round-trip',
       'integration/browser': 'browser console samples',
       'integration/client': 'package producer/retries reader/as-of stream/dead-writer',
-      'integration/deployment': 'turbopack',
       'integration/docs': 'python samples',
       'integration/examples': 'postgres-loglet',
       'integration/import': 'guide',
