@@ -60,7 +60,8 @@ export async function* fetchPages(
   }
   signal.addEventListener('abort', cancel)
   try {
-    for (let next = first; !isEnded; ) {
+    for (let next = first; ; ) {
+      if (isEnded) break
       const page = await abortable(next, signal)
       if (page.cursor === undefined) end()
       else next = request('sqlFetch', { cursor: page.cursor })

@@ -155,7 +155,7 @@ function findDoubt(
   const lagging = resource === 'fsync-latency' ? undefined : findLagging(nodes, layout)
   return (
     lagging &&
-    `${lagging} falls behind the other replicas, and stripes would wait for it: check its ${resource === 'link' ? 'link' : 'disks'}`
+    `${lagging} falls behind the other replicas, and stripes would wait for it: check its link and disks`
   )
 }
 

@@ -189,12 +189,13 @@ it('spreads producers whose first broker takes 6 s to respond', async () => {
   const urls = [proxy.url, ...others]
   const clients = await Promise.all(urls.map(() => open(urls)))
   proxy.delay(3000)
-  let [acked, isBalanced] = [0, false]
+  let acked = 0
+  const state = { isBalanced: false }
   const writing = clients.map(async client => {
-    for (const producer = client.producer(); !isBalanced; acked++)
+    for (const producer = client.producer(); !state.isBalanced; acked++)
       await producer.send('t', { value: 'v' })
   })
-  isBalanced = await untilBalanced(clients, urls)
+  state.isBalanced = await untilBalanced(clients, urls)
   await Promise.all(writing)
   expect((await admin.describeTopic('t')).partitions).toMatchObject([{ endOffset: acked }])
 })
