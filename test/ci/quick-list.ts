@@ -48,7 +48,7 @@ const slowTests = testFiles({
     conformance-writers conformance copied-fillers file/full-disk-recovery file/real-disk file/slices
     file/sync-interval handover kafka/conformance kafka/faults metastore native/conformance native/slices
     native/striped-writers s3/hedging striped virtual-log-file virtual-log zookeeper/conformance zookeeper/loglet
-    zookeeper/outcomes`,
+    zookeeper/outcomes native/server-stream`,
   'unit/sql': 'json-fields',
   'unit/wire': `async/in-flight-map async/weighted-semaphore batches/batch-items batches/batch bytes/crc32
     frames/frame frames/pack-sliced text/json-check transport/frame-gate`,
