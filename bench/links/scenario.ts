@@ -59,7 +59,8 @@ export const nodeScaling = scenario<Params, Result>({
 })
 
 function summarize(run: LinkResult, { link }: Params): Summary {
-  const [native, striped] = run.stages as readonly [StageResult, StageResult]
+  const [before, striped, after] = run.stages as readonly [StageResult, StageResult, StageResult]
+  const native = before.megabytesPerSecond > after.megabytesPerSecond ? before : after
   const limit = (link * run.nodes) / replicas
   const rate = striped.megabytesPerSecond
   return { native, striped, limit, share: rate / limit, gain: rate / native.megabytesPerSecond }
@@ -72,7 +73,8 @@ function section({ runs }: Result, p: Params): Section {
       `The log is switched under full load from \`${nativeSpec}\` to \`${stripedSpec}\`, which also has three
       replicas, and back. Each node runs in a network namespace, with TLS, authentication, and its data in memory. The
       kernel (\`tc tbf\`) limits its link to ${p.link} MB/s in each direction, which clients and peers share. The rate is
-      low so that this machine's CPU is not the limit. Each node has an SDK producer with default settings, which keeps
+      low to save CPU time.
+      Each node has an SDK producer with default settings, which keeps
       ${p.inFlightKb} kB of 16 kB records unacknowledged. The scenario needs root on Linux, iproute2 and OpenSSL.`,
       `Throughput comes from the brokers' Prometheus metrics, which are scraped over a separate link. Each figure is a
       single measurement of a stage's last ${p.stageSeconds} s. A stage runs for up to ${p.stageSecondsMax} s, until health is
@@ -82,7 +84,8 @@ function section({ runs }: Result, p: Params): Section {
       `**Throughput** in MB/s. The sequencer of \`native\` sends each byte to the two other replicas, except to one
       whose broker it came from. So its limit is between half a link and a whole one. Each of N
       striped nodes receives 3/N of the bytes, so their limit is N/3 links, of which packet headers take over 4%. The
-      cores are those in use on the whole machine, on stripes.`,
+      cores are those in use on the whole machine, on stripes: close to their total, the CPU is the limit and not the
+      links. The figure for \`native\` is the better of its two stages.`,
       throughputTable(runs, p),
       `**The switch**, in seconds. The time of \`logloom log switch\` includes starting its process and connecting over
       the first node's link. The gaps between acks are the longest from the command's start to the stage's end. Health

@@ -72,8 +72,11 @@ export function emulateDisks(directories: readonly string[], megabytesPerSecond:
   intercept('stat', ([path], done) => (error, result) => {
     const stats = result as fs.BigIntStats | undefined
     // The inode becomes the minor number, so it also differs between processes. No block device has the major 0.
-    if (typeof stats?.ino === 'bigint' && directories.includes(String(path)))
-      stats.dev = ((stats.ino >> 8n) << 20n) | (stats.ino & 0xffn)
+    if (typeof stats?.ino === 'bigint' && directories.includes(String(path))) {
+      // The roots of file systems have equal inodes.
+      const minor = stats.ino + stats.dev
+      stats.dev = ((minor >> 8n) << 20n) | (minor & 0xffn)
+    }
     done(error, result)
   })
   syncBuiltinESMExports()
