@@ -18,7 +18,7 @@ const growthMax = 8
 /** A group commit acks several writes at once, and would take more. Until an ack is late, that grows the window. */
 const groupGrowth = 4
 /** The window shrinks at most once in this time, so that one late ack does not shrink it. */
-const intervalMsMin = 300
+const intervalMsMin = 1000
 /** Probes are frequent while the base latency or the window has changed by `changeFactor`. */
 const probePeriodMs = { changing: 4000, stable: 32_000 }
 const changeFactor = 2

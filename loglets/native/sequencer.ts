@@ -53,8 +53,11 @@ const retainedBytesMax = 32 << 20
 /** The same for all sequencers of a process: a server that is down lags on each stripe. */
 const processRetainedBytesMax = 64 << 20
 const entryOverheadBytes = 256
-/** A replica lags if it lacks more than its window, and an entry that was committed this long ago. */
-const lagMsMax = 500
+/**
+ * A replica lags if it lacks more than its window, and an entry that was committed this long ago. With less, each
+ * retransmission timeout on its connection would leave the link idle.
+ */
+const lagMsMax = 2000
 const leadWindows = 2
 /** The longest wait for a lagging replica between two commits. */
 const backpressureMsMax = 500

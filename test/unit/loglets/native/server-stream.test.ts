@@ -80,8 +80,8 @@ describe.each(seeds)('under full load, with seed %i', seed => {
     const draw = drawFrom(seed)
     const bytesPerMs = draw(500, 8000)
     const slow = { bytesPerMs: bytesPerMs * draw(0.45, 0.95), syncMs: draw(1, 20) }
-    const result = await saturate({ bytesPerMs }, { bytesPerMs }, slow)(30_000)
-    expect(result.lagBytes / slow.bytesPerMs).toBeLessThan(3500)
+    const result = await saturate({ bytesPerMs }, { bytesPerMs }, slow)(60_000)
+    expect(result.lagBytes / slow.bytesPerMs).toBeLessThan(7000)
     expect(result.bytesPerMs / slow.bytesPerMs).toBeGreaterThan(0.9)
     expect(result.gapMs).toBeLessThan(1000)
   })
@@ -91,7 +91,7 @@ describe.each(seeds)('under full load, with seed %i', seed => {
     const run = saturate({ bytesPerMs }, { bytesPerMs }, { bytesPerMs, lost: 2 })
     expect((await run(12_000)).lagBytes / bytesPerMs).toBeGreaterThan(5000)
     await run(50_000)
-    expect((await run(5000)).lagBytes / bytesPerMs).toBeLessThan(1500)
+    expect((await run(5000)).lagBytes / bytesPerMs).toBeLessThan(3000)
   })
 
   it.each(['has stopped', 'is far slower', 'is far away'] as const)(
