@@ -127,7 +127,9 @@ it('warns and continues on its broker if the chunk does not load', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => (vi.doUnmock(path), warn.mockRestore()))
   pushMove()
-  await until(() => warn.mock.calls.some(([text]) => String(text).includes('cannot load the balancing code')))
+  await until(() =>
+    warn.mock.calls.some(([text]) => String(text).includes('cannot load the balancing code')),
+  )
   await send()
   expect(target.connections).toBe(0)
 })

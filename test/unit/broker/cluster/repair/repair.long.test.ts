@@ -344,7 +344,8 @@ describe('a log directory', () => {
   it('that is lost has its replicas restored on another node if its own has no space', () =>
     withCluster({ ...options, nodes: 4, diskBytes: 4 << 20 }, async cluster => {
       await cluster.seal()
-      await cluster.append(20, 20_000)
+      // Larger entries would start on the writer's own stripe, and make the replicas unequal.
+      await cluster.append(40, 10_000)
       await cluster.seal()
       await cluster.untilRepaired()
       cluster.crash('n3')
