@@ -31,11 +31,12 @@ const commits = {
   '0.16.0': 'ea933f895dfc28cade8b86b48f22ba7fa1999f8f',
   '0.17.0': '1aeeef3618c41b662dda4dc3b7f350bb26e9fac4',
   '0.18.0': '969746d2d8a5e97ba0deb85c9153a250ff4ff8a0',
+  '0.19.0': 'd1fe4261f5cd3359b463cb74b30bfcaa9e30790b',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.18.0'
+export const lastRelease = '0.19.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]

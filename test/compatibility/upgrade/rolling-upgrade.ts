@@ -53,6 +53,7 @@ export async function checkRollingUpgrade(
     | '0.15.0'
     | '0.16.0'
     | '0.17.0'
+    | '0.18.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -89,6 +90,7 @@ export async function checkRollingUpgrade(
           '0.15.0': [timelinesGate()],
           '0.16.0': working,
           '0.17.0': working,
+          '0.18.0': working,
           [lastRelease]: working,
         }[version]
         await upgrade(before, cluster, client, clients, gates)

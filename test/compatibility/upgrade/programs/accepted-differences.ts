@@ -16,4 +16,5 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.16.0': from0160,
   '0.17.0': [],
   '0.18.0': [],
+  '0.19.0': [],
 }
