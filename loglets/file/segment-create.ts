@@ -78,6 +78,8 @@ export async function writeWatermark(
   } catch (error) {
     if (!isNoSpace(error)) throw error
     await file.truncate(end)
+    // The next write may be a durable one, which does not cover the truncation.
+    await file.datasync()
     return undefined
   }
 }
