@@ -28,6 +28,7 @@ import {
 import type { Clock, Disk, DiskFile } from '../ports/ports.ts'
 import { fileHeaderBytes, recordHeaderBytes, recordType } from './format.ts'
 import { type Cursor, type Group, layOut, type QueuedRecord } from './group.ts'
+import { Preallocation } from './preallocation.ts'
 import {
   createSegmentFile,
   discardSegmentFile,
@@ -116,6 +117,8 @@ export class Appender {
   /** File offset up to which the latest watermark record covers the file. */
   private watermarkEnd: number
   private index: SparseIndex
+  private readonly rollBytes: number
+  private readonly preallocation: Preallocation
   private queue: QueuedRecord[] = []
   private queueBytes = 0
   private writing: Promise<void> | undefined
@@ -140,6 +143,8 @@ export class Appender {
     this.visible = this.durable
     this.watermarkEnd = point.hasWatermark || point.end === fileHeaderBytes ? point.end : 0
     this.index = point.index
+    this.rollBytes = Math.min(options.segmentBytes, options.fileBytesMax)
+    this.preallocation = new Preallocation(this.rollBytes)
     this.sealing = sealed
     point.segment.useIndex(point.index)
   }
@@ -246,8 +251,7 @@ export class Appender {
       await Promise.resolve()
       while (this.queue.length > 0 && this.failure === undefined) {
         // Do not roll after a seal: recovery expects the seal in the newest file.
-        const { segmentBytes, fileBytesMax } = this.options
-        if (this.written.end >= Math.min(segmentBytes, fileBytesMax) && !this.written.sealed) {
+        if (this.written.end >= this.rollBytes && !this.written.sealed) {
           await this.syncWritten()
           if (this.failure !== undefined) break
           await this.roll()
@@ -305,7 +309,8 @@ export class Appender {
       file = this.file ??= await this.segment.file()
       await file.write(group.buffers, this.written.end)
     } catch (error) {
-      return this.rollBack(items, error)
+      await this.rollBack(items, error)
+      return this.refuse(items, error)
     }
     this.written = group.after
     this.unsynced = plus(this.unsynced, { bytes: group.bytes, entries: items.length })
@@ -334,8 +339,13 @@ export class Appender {
       this.settle([group])
       this.idleLoop ??= this.watchIdle()
     }
-    const writing = file.writeDurably?.(group.buffers, this.written.end)
-    return writing?.then(onDurable, error => this.rollBack(items, error))
+    const zeros = this.preallocation.zerosAfter(this.written.end, group.after.end)
+    const buffers = zeros === undefined ? group.buffers : [...group.buffers, zeros]
+    return file.writeDurably?.(buffers, this.written.end).then(onDurable, async error => {
+      await this.rollBack(items, error)
+      // The group may fit without the zeros.
+      return zeros === undefined ? this.refuse(items, error) : this.writeDurably(file, items)
+    })
   }
 
   /** Whether entries are acked before they are synced. Never the case for a seal or for the repairs that follow it. */
@@ -434,7 +444,7 @@ export class Appender {
   }
 
   /**
-   * Handles a failed write. On a full disk, it truncates the partial write and refuses the group. The truncation is
+   * Handles a failed write. On a full disk, it truncates the partial write; otherwise it throws. The truncation is
    * synced, because complete records of the group may already be on disk, and a power failure must not bring a refused
    * entry back.
    */
@@ -443,11 +453,19 @@ export class Appender {
     await this.syncing
     if (this.failure !== undefined) throw this.failGroup(items, this.failure)
     try {
-      await this.file?.truncate(this.written.end)
-      await this.file?.datasync()
+      await this.truncateToWritten()
     } catch (error) {
       throw this.failGroup(items, error)
     }
+  }
+
+  private async truncateToWritten(): Promise<void> {
+    this.preallocation.reset()
+    await this.file?.truncate(this.written.end)
+    await this.file?.datasync()
+  }
+
+  private refuse(items: readonly QueuedRecord[], cause: unknown): void {
     const refused = new LogletRefusedError(
       'no-space',
       `the disk that holds ${this.options.directory} is full`,
@@ -503,6 +521,7 @@ export class Appender {
     this.written = this.durable
     this.visible = this.durable
     this.watermarkEnd = fileHeaderBytes
+    this.preallocation.reset()
     this.index = new SparseIndex()
     segment.useIndex(this.index)
     onRoll(segment)
@@ -517,10 +536,17 @@ export class Appender {
       })
   }
 
-  /** Writes a watermark record, so that recovery trusts everything that is synced. Excludes all other writes. */
+  /**
+   * Writes a watermark record, so that recovery trusts everything that is synced. A file that is sealed or closing also
+   * loses its preallocated zeros. Excludes all other writes.
+   */
   private async writeWatermarkRecord(): Promise<void> {
     await this.syncWritten()
-    if (this.failure !== undefined || this.durable.end === this.watermarkEnd) return
+    if (this.failure !== undefined) return
+    const isFinal = this.durable.sealed || this.idle.signal.aborted
+    if (isFinal && this.preallocation.hasZerosAfter(this.written.end))
+      await this.truncateToWritten()
+    if (this.durable.end === this.watermarkEnd) return
     this.file ??= await this.segment.file()
     const { end, next, crc: lastCrc } = this.durable
     const { salt } = this.segment

@@ -442,8 +442,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'file: a small group is written without a sync',
     file: 'loglets/file/appender.ts',
-    find: `file.writeDurably?.(group.buffers, this.written.end)`,
-    replace: `file.write(group.buffers, this.written.end) as Promise<void> | undefined`,
+    find: `file.writeDurably?.(buffers, this.written.end)`,
+    replace: `file.write(buffers, this.written.end)`,
     scenario: 'log',
   },
   {

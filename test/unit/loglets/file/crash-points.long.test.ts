@@ -107,6 +107,18 @@ const scripts: Readonly<Record<string, readonly Step[]>> = {
     append(40),
     append(1),
   ],
+  // With O_DSYNC, the fourth append writes 1,820 zeros. The next ones are inside them, and across their end.
+  'with preallocated zeros': [
+    append(700),
+    append(500),
+    append(500),
+    append(100),
+    appendTwo,
+    append(800),
+    append(1),
+    reopen,
+    append(1),
+  ],
   'closed and opened in between': [
     append(500),
     reopen,
