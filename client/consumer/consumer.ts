@@ -218,7 +218,9 @@ export class Consumer<V = string, K = string> {
           for (const { offset } of records) held.finish(offset, seekEpoch)
           this.#body.end()
           const nextSlice = yieldIfNeeded()
-          if (nextSlice !== undefined) await nextSlice
+          if (nextSlice === undefined) continue
+          this.#onYield()
+          await nextSlice
         }
       }
     } finally {
@@ -295,6 +297,7 @@ export class Consumer<V = string, K = string> {
       take: held => this.#takeWhole(held),
       inputError: () => this.#failure,
       onStarved: () => this.#set.suspendBlocked(),
+      onYield: () => this.#onYield(),
       maxBytes: this.#settings.maxBytes,
       clock: this.#connection.clock,
       signal: this.#stop.signal,
@@ -434,6 +437,11 @@ export class Consumer<V = string, K = string> {
     this.#body.end()
     this.#held.clear()
     this.#onClosed(this as unknown as Consumer<never, never>)
+  }
+
+  /** Pushes that arrive during a yield keep the queue from running empty, which must not shrink the window. */
+  #onYield(): void {
+    this.#set.window.size.emptied()
   }
 
   #claim(): void {

@@ -85,6 +85,8 @@ export interface RunnerContext {
   readonly changed: Notifier
   /** Called when a slot is free and no record can use it. */
   readonly onStarved: () => void
+  /** Called when the handlers have used up their time slice. */
+  readonly onYield: () => void
   readonly clock: ClientClock
   readonly maxBytes: number
   /** Aborts when the consumer starts to close. Queued records are then no longer started. */
@@ -199,13 +201,16 @@ export class Runner<V, K> {
   #start(tasks: PartitionTasks, task: Task): void {
     this.#running++
     tasks.running++
-    callHandler(this.#handler, task.record as GroupRecord<V, K>).then(
+    void callHandler(
+      this.#handler,
+      task.record as GroupRecord<V, K>,
       () => this.#onHandled(tasks, task),
       (error: unknown) => this.#onFailed(tasks, task, error),
     )
     const nextSlice = this.#yieldIfNeeded()
     if (nextSlice === undefined) return
     this.#isYielding = true
+    this.#context.onYield()
     void nextSlice.then(() => {
       this.#isYielding = false
       for (const each of this.#interrupted.splice(0)) this.#reuseSlot(each)

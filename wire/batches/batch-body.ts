@@ -93,10 +93,13 @@ export function checkElementCount(elements: number): number {
 
 class BodyReader {
   readonly #bytes: Uint8Array
+  /** Its getter is not inlined. */
+  readonly #buffer: ArrayBufferLike
   #at = 0
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
+    this.#buffer = bytes.buffer
   }
 
   get remaining(): number {
@@ -193,7 +196,7 @@ class BodyReader {
     this.#requireBytes(length, expected)
     this.#at += length
     // The hot spot for small records. Twice as fast as `subarray`, which has to look up the array's species.
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + this.#at - length, length)
+    return new Uint8Array(this.#buffer, this.#bytes.byteOffset + this.#at - length, length)
   }
 
   #requireBytes(length: number, expected: string): void {

@@ -99,7 +99,14 @@ const handlerFrame = {
 const searchedFramesMax = 100
 
 /** Runs a record handler so that {@link isInHandler} can detect calls made from it. */
-export const callHandler = /* @__PURE__ */ (() => handlerFrame.logloomHandler)()
+export function callHandler<R>(
+  handler: (record: R) => unknown,
+  record: R,
+  onHandled?: () => void,
+  onFailed?: (error: unknown) => Promise<void>,
+): Promise<void> {
+  return handlerFrame.logloomHandler(handler, record).then(onHandled, onFailed)
+}
 
 /**
  * True if a handler is awaiting the caller. Browsers have no async context, so this searches the stack trace, where V8
@@ -110,7 +117,7 @@ export function isInHandler(): boolean {
   Reflect.set(Error, 'stackTraceLimit', searchedFramesMax)
   const { stack } = new Error('stack probe')
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
-  return String(stack).includes(callHandler.name)
+  return String(stack).includes(handlerFrame.logloomHandler.name)
 }
 
 /** Does nothing: only Node warns about listener counts. */

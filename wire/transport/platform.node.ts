@@ -115,14 +115,34 @@ export function warn(message: string, code: WarningCode): void {
 /** The async context outlives its handler in timers and sockets that the handler created, hence the flag. */
 const handlerContext = new AsyncLocalStorage<{ isRunning: boolean }>()
 
-/** Runs a record handler so that {@link isInHandler} can detect calls made from it. */
-export async function callHandler<R>(handler: (record: R) => unknown, record: R): Promise<void> {
+/**
+ * Runs a record handler so that {@link isInHandler} can detect calls made from it. The callbacks are like those of
+ * `then`, and save promises, each of which runs async hooks before Node 24.
+ */
+export function callHandler<R>(
+  handler: (record: R) => unknown,
+  record: R,
+  onHandled?: () => void,
+  onFailed?: (error: unknown) => Promise<void>,
+): Promise<void> {
   const call = { isRunning: true }
+  let result: unknown
   try {
-    await handlerContext.run(call, handler, record)
-  } finally {
-    call.isRunning = false
+    result = handlerContext.run(call, handler, record)
+  } catch (error) {
+    result = Promise.reject(error)
   }
+  return Promise.resolve(result).then(
+    () => {
+      call.isRunning = false
+      onHandled?.()
+    },
+    (error: unknown) => {
+      call.isRunning = false
+      if (onFailed === undefined) throw error
+      return onFailed(error)
+    },
+  )
 }
 
 /** True if the caller was started by a handler that is still running, and may therefore be waiting for the caller. */

@@ -80,6 +80,32 @@ it('starts with a small window, which one partition cannot use to delay all othe
   expect(fields['credit']).toBe(128 << 10)
 })
 
+it.each(['run', 'loop'])(
+  'grows the window of a fast %s that yields to the event loop',
+  async how => {
+    // On this clock, the application is fast whatever the machine's speed.
+    const sdk = await connect(broker().url, {
+      clock: { ...clock, nowMs: () => clock.nowMs() / 1000 },
+    })
+    onTestFinished(() => sdk.close())
+    await sdk.admin().createTopic('t', { partitions: 12 })
+    const value = 'x'.repeat(10_000)
+    const records = range(480).map(i => ({ topic: 't', partition: i % 12, value }))
+    await (await client()).producer({ batchSize: 1 }).sendBatch(records)
+    const taken = vi.spyOn(SubscriptionSet.prototype, 'onTaken')
+    const consumer = sdk.consumer({ groupId: 'g', topics: 't', autoOffsetReset: 'earliest' })
+    const windows: number[] = []
+    const handle = (): void => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2)
+      if (windows.push((taken.mock.contexts[0] as SubscriptionSet).window.bytes) === 150)
+        void consumer.close()
+    }
+    if (how === 'run') await consumer.run(handle)
+    else for await (const _ of consumer) handle()
+    expect(windows.at(-1)).toBeGreaterThan(2 << 20)
+  },
+)
+
 it('releases a paused partition while a handler for another one occupies the only slot', async () => {
   const sdk = await client()
   for (const topic of ['busy', 'paused']) await sdk.admin().createTopic(topic)
