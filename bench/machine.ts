@@ -1,8 +1,9 @@
 // Describes the machine and the commit under test.
 
 import { execFileSync } from 'node:child_process'
-import { readFileSync, statfsSync } from 'node:fs'
+import { readFileSync, realpathSync, statfsSync } from 'node:fs'
 import { cpus, release, totalmem } from 'node:os'
+import { basename } from 'node:path'
 import { benchRoot } from './context.ts'
 
 export interface Machine {
@@ -10,13 +11,13 @@ export interface Machine {
   readonly memoryGb: number
   readonly system: string
   readonly node: string
-  /** File system of the data directory. */
+  /** File system of the data directory, and whether it has a journal, which makes a sync more expensive. */
   readonly fileSystem: string
 }
 
+const ext4 = 0xef_53
 const fileSystems: Readonly<Record<number, string>> = {
-  0xef_53: 'ext4',
-  0x58_46_53_42: 'xfs',
+  0x58_46_53_42: 'xfs with a journal',
   0x91_23_68_3e: 'btrfs',
   0x01_02_19_94: 'tmpfs (in memory, so syncs are free)',
   0x79_4c_76_30: 'overlayfs',
@@ -29,7 +30,8 @@ export function machine(): Machine {
     memoryGb: Math.round(totalmem() / 2 ** 30),
     system: `${distribution()}, ${process.platform} ${release()}`,
     node: process.version,
-    fileSystem: fileSystems[type] ?? `0x${type.toString(16)}`,
+    fileSystem:
+      type === ext4 ? describeExt4(benchRoot()) : (fileSystems[type] ?? `0x${type.toString(16)}`),
   }
 }
 
@@ -43,6 +45,18 @@ export function commit(): string {
     return git('rev-parse', '--short=8', 'HEAD') + (changed === '' ? '' : '+')
   } catch {
     return 'unknown'
+  }
+}
+
+function describeExt4(path: string): string {
+  try {
+    const id = execFileSync('findmnt', ['-fno', 'MAJ:MIN', '-T', path], { encoding: 'utf8' }).trim()
+    const device = basename(realpathSync(`/sys/dev/block/${id}`))
+    const task = readFileSync(`/sys/fs/ext4/${device}/journal_task`, 'utf8').trim()
+    return task === '<none>' ? 'ext4 without a journal' : 'ext4 with a journal'
+  } catch {
+    // A container may lack `findmnt`, or hide the device.
+    return 'ext4 (journal unknown)'
   }
 }
 

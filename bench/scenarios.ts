@@ -1,6 +1,7 @@
 // All scenarios, in the order in which they run.
 
 import { advise } from './advise/scenario.ts'
+import { commits } from './commits/scenario.ts'
 import { switchDisks } from './disks/scenario.ts'
 import { kafkaImport } from './import/scenario.ts'
 import { scheduledJobs } from './jobs/scheduled.ts'
@@ -65,6 +66,7 @@ export const scenarios: readonly Scenario[] = [
   http,
   kafka,
   peers,
+  commits,
   kafkaImport,
   jobThroughput,
   scheduledJobs,
