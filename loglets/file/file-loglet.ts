@@ -120,6 +120,13 @@ export class FileLoglet implements Loglet {
     return this.parts.segments.map(({ path }) => path.slice(path.lastIndexOf('/') + 1))
   }
 
+  /** The part of a file's size that does not shrink: the newest file may end with preallocated zeros. */
+  usedBytes(fileName: string, size: number): number {
+    const { segments, appender } = this.parts
+    const isNewest = segments.at(-1)?.path.endsWith(`/${fileName}`)
+    return isNewest ? Math.min(size, appender.readableEnd) : size
+  }
+
   get trimPoint(): number {
     return this.trimmed
   }

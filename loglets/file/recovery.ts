@@ -197,9 +197,10 @@ async function classifyTail(
   const content = after.filter(({ header }) => isContent(header.type))
   const last = after.at(-1)
   if (content.length === 0) {
-    // Watermark records carry no entries, so they may stay even though no later record covers them.
+    // Watermark records carry no entries, so they may stay even though no later record covers them, or zeros follow.
     const hasWatermark =
-      tornIndex < 0 && after.every(({ header }) => header.type === recordType.watermark)
+      (tornIndex < 0 || last !== undefined) &&
+      after.every(({ header }) => header.type === recordType.watermark)
     const durableEnd = hasWatermark && last !== undefined ? last.end : prefixEnd
     const lastCrc = hasWatermark && last !== undefined ? last.header.crc : durable.lastCrc
     return {

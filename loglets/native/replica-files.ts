@@ -196,7 +196,7 @@ export class ReplicaFiles {
       if (this.isClosed) return
       const before = this.sizes
       const open = new Set([...this.loglet.fileNames, ...this.backfills.map(({ name }) => name)])
-      const sizes = await measureFiles(this.location, all || !this.isMeasured ? {} : before)
+      const sizes = await measureFiles(this.loglet, all || !this.isMeasured ? {} : before)
       const names = new Set([...open, ...Object.keys(before), ...Object.keys(sizes)])
       for (const [name, [from, to]] of fileRanges([...names], this.log.to)) {
         const affected = this.untrimmed(span(from, to))

@@ -45,7 +45,7 @@ const slowTests = testFiles({
   'unit/broker/tlog': 'formats',
   'unit/client': 'reader/kafka-decoder schema/round-trip-property',
   'unit/loglets': `block/conformance block/cost block/disk-cache block/grouped block/read-ahead block/requests checksums
-    conformance-writers conformance copied-fillers file/full-disk-recovery file/real-disk file/slices
+    conformance-writers conformance copied-fillers file/full-disk-recovery file/real-disk file/slices file/preallocation
     file/sync-interval handover kafka/conformance kafka/faults metastore native/conformance native/slices
     native/striped-writers s3/hedging striped virtual-log-file virtual-log zookeeper/conformance zookeeper/loglet
     zookeeper/outcomes native/server-stream`,

@@ -1,7 +1,7 @@
 // `gaps.json`, next to a replica's files, records their gaps so that a restart need not read them again. It is only a
 // cache: what it does not cover is read, such as the newest entries, or all files of a release that did not write it.
 
-import type { FileLogletLocation } from '../../file/file-loglet.ts'
+import type { FileLoglet, FileLogletLocation } from '../../file/file-loglet.ts'
 import { readFile, replaceFile } from '../../metastore/atomic-file.ts'
 import { isRanges, type Range, type Ranges } from '../ranges.ts'
 
@@ -45,10 +45,8 @@ export function saveGapIndex(
 }
 
 /** The sizes of the replica's files. Those in `known` are not measured again, except for the last segment file. */
-export async function measureFiles(
-  { disk, directory }: FileLogletLocation,
-  known: FileSizes,
-): Promise<FileSizes> {
+export async function measureFiles(loglet: FileLoglet, known: FileSizes): Promise<FileSizes> {
+  const { disk, directory } = loglet.location
   const growing = Object.keys(known).findLast(name => name.endsWith('.log'))
   const sizes: Record<string, number> = {}
   for (const name of (await disk.exists(directory)) ? await disk.list(directory) : []) {
@@ -61,7 +59,7 @@ export async function measureFiles(
     try {
       const file = await disk.open(`${directory}/${name}`)
       try {
-        sizes[name] = await file.size()
+        sizes[name] = loglet.usedBytes(name, await file.size())
       } finally {
         await file.close()
       }

@@ -10,6 +10,7 @@ import {
   trailerBytes,
 } from '../../../../loglets/file/format.ts'
 import { segmentName } from '../../../../loglets/file/segment-create.ts'
+import { ReplicaFiles } from '../../../../loglets/native/replica-files.ts'
 import { SimDisk, sectorBytes } from '../../../simulation/sim-disk.ts'
 import { Process, type World } from '../../../simulation/world.ts'
 import { inWorld } from './sim-registry.ts'
@@ -79,6 +80,24 @@ it.each(['close', 'seal'] as const)('removes the zeros after a %s', end =>
   }),
 )
 
+it('is not mistaken for damage by a replica when it removes the zeros', () =>
+  inWorld(1, async world => {
+    const disk = newDisk()
+    const loglet = await providerOn(world, disk).create('a', params)
+    let tail = 0
+    const files = new ReplicaFiles(loglet, () => tail)
+    await files.load()
+    while (tail < 30) tail = (await loglet.append([small])) + 1
+    await files.measure(true)
+    await loglet.seal()
+    await new Process(world).sleep(1000)
+    await files.measure(true)
+    expect(files.unchecked).toEqual([])
+    await (await disk.open(firstFile)).truncate(disk.content(firstFile).length - 1)
+    await files.measure(true)
+    expect(files.unchecked).toEqual([[0, 30]])
+  }))
+
 it('ends a full file with its trailer', () =>
   inWorld(1, async world => {
     const disk = newDisk()
@@ -96,7 +115,7 @@ it('refuses only the commit that does not fit without zeros', () =>
     await expect(loglet.append([small])).rejects.toMatchObject({ reason: 'no-space' })
   }))
 
-it('reports a corrupt last entry before the zeros as lost', () =>
+it('reports a corrupt last entry before the zeros as lost, also after an interrupted recovery', () =>
   inWorld(1, async world => {
     const disk = newDisk()
     const loglet = await providerOn(world, disk).create('a', params)
@@ -104,8 +123,12 @@ it('reports a corrupt last entry before the zeros as lost', () =>
     await new Process(world).sleep(1000)
     const copy = disk.fork()
     copy.corrupt(firstFile, fileHeaderBytes + 30 * smallRecordBytes - 1, () => 0)
-    const entries = await readAll(await providerOn(world, copy).open('a', params))
-    expect(entries.slice(28)).toEqual(['200:1', 'lost'])
+    const copies = [copy]
+    copy.onOperation = () => copies.push(copy.fork())
+    for (const each of copies) {
+      const entries = await readAll(await providerOn(world, each).open('a', params))
+      expect(entries.slice(28)).toEqual(['200:1', 'lost'])
+    }
   }))
 
 it('keeps exactly the acked entries through power failures, also on a full disk', async () => {

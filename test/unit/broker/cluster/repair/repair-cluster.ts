@@ -126,9 +126,15 @@ export class RepairCluster {
       .filter(path => /\.(log|backfill)$/.test(path) && path.includes(loglet))
   }
 
+  /** Without preallocated zeros. */
   storedBytes(id: string, dir = dataDirId): number {
     return this.files(id, undefined, dir).reduce(
-      (sum, path) => sum + this.disk(id, dir).content(path).length,
+      (sum, path) =>
+        sum +
+        this.disk(id, dir)
+          .content(path)
+          .findLastIndex(byte => byte !== 0) +
+        1,
       0,
     )
   }
