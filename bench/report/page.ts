@@ -47,6 +47,8 @@ const method = [
   Limited disks are emulated inside the broker's process.`,
   `- Unless noted, brokers use the \`file\` loglet and sync before each ack, records are 1 KiB and batches 64 KiB.
   With one log directory, the default \`striped:auto:file\` is the same loglet; [a scenario](benchmarks/limits.md) compares them.`,
+  `- A page names the file system, and says whether it has a journal. Results that say only ext4 did not record that.
+  Without a journal, a sync that extends a file is cheaper; [\`commits\`](benchmarks/peers.md) runs with one.`,
   `- Figures are the median (min–max) of at least five interleaved rounds, and ratios are the median of the per-round
   ratios. Compare figures only within a section, because the machine's speed varies even within a run.`,
   `- MB is 10⁶ bytes of record values. CPU is the broker's CPU time. *Machine* CPU is that of all processes and the

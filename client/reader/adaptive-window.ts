@@ -5,6 +5,8 @@
 //   ran empty quickly                           doubles
 //   ran empty slowly                            halves: there is little to read
 //   never ran empty                             halves: the reader is not keeping up
+//
+// A yield to the event loop counts as an empty queue, because without it no push would have arrived.
 
 export interface WindowBounds {
   readonly bytesMin: number
@@ -62,7 +64,7 @@ export class AdaptiveWindow {
     if (this.#bytes > 0) this.#set(this.#bytes)
   }
 
-  /** Call this when the reader has emptied the queue. */
+  /** Call this when the reader has emptied the queue, or yields. */
   emptied(): void {
     this.#isEmptied = true
   }
