@@ -5,6 +5,7 @@
 // A broker that disagrees with the majority must stop. In a tie, all brokers must stop.
 
 import { Knob } from '../../loglets/knob.ts'
+import { evictOldest } from '../../wire/lru.ts'
 import type { HashSample } from '../state/state-hash.ts'
 
 /** Log positions between two samples. */
@@ -29,8 +30,7 @@ export class HashChecks {
     this.passed = at
     this.newest = { at, hash: hash() }
     this.samples.set(at, this.newest.hash)
-    const [oldest] = this.samples.keys()
-    if (this.samples.size > samplesMax && oldest !== undefined) this.samples.delete(oldest)
+    if (this.samples.size > samplesMax) evictOldest(this.samples)
   }
 
   get last(): HashSample | undefined {

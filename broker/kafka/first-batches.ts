@@ -9,6 +9,7 @@ import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { at } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { evictOldest } from '../../wire/lru.ts'
 import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
 import type { ProposalOutcome } from '../engine/proposal.ts'
 import type { ServiceContext } from '../service/context.ts'
@@ -111,7 +112,7 @@ export class FirstBatches {
     const { failed } = this
     if (isSequenceAfter(sequence, failed.get(lane)?.sequence ?? sequence)) return
     failed.set(lane, { sequence, error, pipelined: wireLimits.producerInFlightMax - 1 })
-    if (failed.size > trackedMax) failed.delete(failed.keys().next().value as string)
+    if (failed.size > trackedMax) evictOldest(failed)
   }
 }
 

@@ -5,7 +5,7 @@
 // once, and cached schemas stay in use.
 
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
-import { setRecent } from '../../wire/lru.ts'
+import { evictOldest, setRecent } from '../../wire/lru.ts'
 import { TokenBucket } from '../load/token-bucket.ts'
 import type { RegistryClient, RegistryError, SchemaSource } from './registry-client.ts'
 
@@ -112,9 +112,9 @@ export class SchemaCache {
     this.evict(key)
     this.schemas.set(key, { value, expiresAt: performance.now() + schemaTtlMs })
     this.cachedBytes += sizeOf(value)
-    for (const oldest of this.schemas.keys()) {
-      if (this.schemas.size <= entriesMax && this.cachedBytes <= cachedBytesMax) break
-      this.evict(oldest)
+    while (this.schemas.size > entriesMax || this.cachedBytes > cachedBytesMax) {
+      const [, oldest] = evictOldest(this.schemas)
+      this.cachedBytes -= sizeOf(oldest.value)
     }
   }
 

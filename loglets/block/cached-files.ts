@@ -8,6 +8,7 @@
 // Several processes may share the directory. Each accounts only for the files that it knows about.
 
 import { crc32 } from '../../wire/bytes/crc32.ts'
+import { evictOldest } from '../../wire/lru.ts'
 import type { Clock, Disk, DiskFile } from '../ports/ports.ts'
 import type { ByteRange } from './block-store.ts'
 
@@ -143,6 +144,10 @@ export class CachedFiles {
     const file = this.files.get(key)
     if (file === undefined) return
     this.files.delete(key)
+    await this.removeFile(file)
+  }
+
+  private async removeFile(file: CachedFile): Promise<void> {
     await this.options.disk.remove(file.path).catch(() => {})
     this.bytes -= sizeOf(file.length)
   }
@@ -159,9 +164,10 @@ export class CachedFiles {
 
   /** Evicts the least recently used files. Returns false if the cache is still over its limit. */
   private async evict(): Promise<boolean> {
-    for (const key of this.files.keys()) {
-      if (this.bytes <= this.bytesMax && this.files.size < filesMax) break
-      await this.drop(key)
+    const { files } = this
+    while (files.size >= filesMax || (files.size > 0 && this.bytes > this.bytesMax)) {
+      const [, oldest] = evictOldest(files)
+      await this.removeFile(oldest)
     }
     return this.bytes <= this.bytesMax
   }

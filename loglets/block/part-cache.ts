@@ -1,6 +1,8 @@
 // An in-memory LRU cache of object parts, bounded in bytes and shared by all loglets of a provider. Concurrent readers
 // of a part share one fetch. It also bounds the read-ahead of all readers together.
 
+import { evictOldest } from '../../wire/lru.ts'
+
 type Load = () => Promise<Uint8Array | undefined>
 
 /** Read-ahead stops at this many parts in flight, which leaves connections for writes. */
@@ -62,17 +64,18 @@ export class PartCache {
     const isView = part.buffer.byteLength > part.length + partOverheadBytes
     this.parts.set(key, isView ? new Uint8Array(part) : part)
     this.bytes += part.length + partOverheadBytes
-    for (const oldest of this.parts.keys()) {
-      if (this.bytes <= this.bytesMax) break
-      this.drop(oldest)
-    }
+    while (this.bytes > this.bytesMax) this.release(...evictOldest(this.parts))
   }
 
   drop(key: string): void {
     const part = this.parts.get(key)
     if (part === undefined) return
-    this.bytes -= part.length + partOverheadBytes
     this.parts.delete(key)
+    this.release(key, part)
+  }
+
+  private release(key: string, part: Uint8Array): void {
+    this.bytes -= part.length + partOverheadBytes
     this.markRead(key)
   }
 

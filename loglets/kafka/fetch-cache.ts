@@ -1,6 +1,7 @@
 // The most recently used Fetch responses of all loglets. Kafka returns whole batches, so a read usually brings records
 // that the next one needs, and a long poll brings the records that its caller is about to read.
 
+import { evictOldest } from '../../wire/lru.ts'
 import type { Records } from './record-batch.ts'
 
 const bytesMax = 64 << 20
@@ -25,9 +26,9 @@ export class FetchCache {
   add(owner: object, records: Records): void {
     this.owners.set(records, owner)
     this.bytes += records.bytes
-    for (const oldest of this.owners.keys()) {
-      if (this.bytes <= bytesMax && this.owners.size <= responsesMax) break
-      this.delete(oldest)
+    while (this.bytes > bytesMax || this.owners.size > responsesMax) {
+      const [oldest] = evictOldest(this.owners)
+      this.bytes -= oldest.bytes
     }
   }
 

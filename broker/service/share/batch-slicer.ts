@@ -25,6 +25,8 @@ const slicedBytesMin = 512
 const entryOverheadBytes = 1024
 /** An unfinished batch is evicted only if it was not used for this long. */
 const idleMs = 60_000
+/** Eviction has to skip unfinished batches and deleted slots (wire/lru.ts), so it frees more than is needed. */
+const retainedShare = 15 / 16
 
 interface CacheEntry {
   readonly loaded: Promise<void>
@@ -133,16 +135,20 @@ export class BatchSlicer {
 
   private reserve(bytes: number): boolean {
     if (bytes > indexedBytesMax) return false
+    if (this.bytes + bytes > indexedBytesMax) this.evictTo(indexedBytesMax * retainedShare - bytes)
+    if (this.bytes + bytes > indexedBytesMax) return false
+    this.bytes += bytes
+    return true
+  }
+
+  private evictTo(bytesMax: number): void {
     const now = this.clock.now()
     for (const [key, entry] of this.cache) {
-      if (this.bytes + bytes <= indexedBytesMax) break
+      if (this.bytes <= bytesMax) break
       if (entry.evictableAt > now) continue
       this.cache.delete(key)
       this.bytes -= entry.bytes
     }
-    if (this.bytes + bytes > indexedBytesMax) return false
-    this.bytes += bytes
-    return true
   }
 }
 

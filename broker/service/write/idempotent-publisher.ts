@@ -15,6 +15,7 @@
 import { createHash } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { evictOldest } from '../../../wire/lru.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { userKey } from '../../security/subject.ts'
 import { integrityLevel } from '../../state/feature-level.ts'
@@ -191,7 +192,7 @@ export class IdempotentPublisher {
 
   private cache({ keys }: MarkerPartition, id: string, entry: KeyEntry): void {
     keys.set(id, entry)
-    if (keys.size > keysPerPartitionMax) keys.delete(keys.keys().next().value as string)
+    if (keys.size > keysPerPartitionMax) evictOldest(keys)
   }
 
   private async topic(): Promise<TopicState> {
