@@ -20,8 +20,6 @@ export function baseDashboard(uid: string, title: string, description: string): 
   // `label_values` sees only the time range, so the job would vanish during a longer outage.
   const job = variable('job', `query_result(count by (job) (${recentBrokers()}))`)
   const links = new DashboardLinkBuilder('Logloom').type(DashboardLinkType.Dashboards).tags(tags)
-  // The SDK's default placement moves the links into the controls menu, where some Grafana versions omit them.
-  const { placement: _, ...link } = links.asDropdown(true).includeVars(true).keepTime(true).build()
   return new DashboardBuilder(`Logloom / ${title}`)
     .uid(uid)
     .description(description)
@@ -29,13 +27,21 @@ export function baseDashboard(uid: string, title: string, description: string): 
     .tooltip(DashboardCursorSync.Crosshair)
     .refresh('10s')
     .time({ from: 'now-30m', to: 'now' })
-    .link({ build: () => link })
-    .annotation(switchMarks())
+    .link(withoutPlacement(links.asDropdown(true).includeVars(true).keepTime(true).build()))
+    .annotation(withoutPlacement(switchMarks().build()))
     .withVariable(
       new DatasourceVariableBuilder('datasource').label('Data source').type('prometheus'),
     )
     .withVariable(job.regex('/job="([^"]+)"/'))
     .withVariable(labelFilter('instance', ofCluster('logloom_build_info')))
+}
+
+/** The SDK's default placement moves a control into the controls menu, where some Grafana versions omit it. */
+function withoutPlacement<T extends { placement?: unknown }>({
+  placement: _,
+  ...control
+}: T): { build(): Omit<T, 'placement'> } {
+  return { build: () => control }
 }
 
 export function topicFilter(): QueryVariableBuilder {

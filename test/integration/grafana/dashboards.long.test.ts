@@ -49,15 +49,9 @@ describe('the dashboards and rules', () => {
     }
   })
 
-  it('keep their links out of the controls menu', () => {
-    for (const [path, content] of files()) {
-      if (!path.startsWith('dashboards/')) continue
-      const { links } = JSON.parse(content) as { readonly links: readonly object[] }
-      expect(
-        links.map(link => 'placement' in link),
-        path,
-      ).toEqual([false])
-    }
+  it('keep their links and annotations out of the controls menu', () => {
+    for (const [path, content] of files())
+      expect(content.includes('inControlsMenu'), path).toBe(false)
   })
 
   it('use every metric of docs/reference/metrics.md, and no others', () => {
