@@ -9,6 +9,7 @@ import { openS3Store, type S3Store } from '../../../loglets/s3/s3-store.ts'
 import { backendProgram } from '../../support/backends/installed.ts'
 import { type MinioServer, startMinio } from '../../support/backends/minio-server.ts'
 import { TestCa } from '../../support/broker/security/certificates.ts'
+import { noHedging } from '../../support/loglets/s3/fake-s3.ts'
 
 const minio = backendProgram('minio')
 
@@ -24,13 +25,17 @@ describe.skipIf('skip' in minio)('an S3 store on MinIO', () => {
     await server.close()
   })
 
-  /** Opens a store with a unique prefix. */
+  /**
+   * Opens a store with a unique prefix. It does not hedge: a slow create would be sent twice, and its outcome is
+   * unknown if one attempt is rejected while the other is pending (see loglets/s3/s3-store.test.ts).
+   */
   function open(address = server.address(nodeRandom.hex(4))): S3Store {
     const store = openS3Store({
       address: parseS3Address(address),
       credentials: async () => server.credentials,
       clock: nodeClock,
       random: nodeRandom,
+      hedger: noHedging,
     })
     stores.push(store)
     return store
