@@ -95,7 +95,7 @@ export class Gateway {
   private readonly sockets: SocketServer
   private readonly clock: Clock
   private readonly timers: Timers
-  private readonly pipelining = new Pipelining()
+  private readonly pipelining = new Pipelining(socket => this.load.connectionLimiter.onIdle(socket))
   private readonly denials: DenialLog
   private readonly stopListening: () => void
   private readonly connections = new Set<ClientConnection>()

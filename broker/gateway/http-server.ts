@@ -9,8 +9,13 @@ import { WebSocketOnlyRequest } from './websocket-upgrade.ts'
 
 /** Timeout from accept to the last header. It also applies to sockets that never send anything. */
 export const headersTimeoutMsMax = 4000
-/** Idle timeout of an HTTP connection. */
-const keepAliveMsMax = 4000
+/**
+ * Idle timeout of an HTTP connection. A load balancer responds with 502 if the broker closes a connection just as it is
+ * reused, and Google's reuses one for 600 s. The connection limiter closes idle connections earlier to admit new ones.
+ */
+const keepAliveMsMax = 620_000
+/** TCP keepalive detects dead clients, and keeps a NAT from dropping an idle connection. */
+const tcpKeepAliveMs = 60_000
 const httpCheckMs = 500
 
 /** Creates the server. With a certificate it accepts only TLS. */
@@ -25,6 +30,8 @@ export function createHttpServer(
     // http/request.ts applies its own timeout to the bodies that it reads. Other requests never wait for a body.
     requestTimeout: 0,
     keepAliveTimeout: keepAliveMsMax,
+    keepAlive: true,
+    keepAliveInitialDelay: tcpKeepAliveMs,
     connectionsCheckingInterval: httpCheckMs,
   }
   if (certificate === undefined) return createServer(options, handle)

@@ -9,6 +9,12 @@ export const pipelinedRequestsMax = 16
 
 export class Pipelining {
   private readonly inFlight = new WeakMap<Socket, number>()
+  private readonly onIdle: (socket: Socket) => void
+
+  /** `onIdle` is called when an open connection has no request left. */
+  constructor(onIdle: (socket: Socket) => void) {
+    this.onIdle = onIdle
+  }
 
   /** Counts a request until its response closes. Beyond the limit, closes the connection and returns false. */
   enter({ socket }: IncomingMessage, response: ServerResponse): boolean {
@@ -18,7 +24,11 @@ export class Pipelining {
       return false
     }
     this.inFlight.set(socket, count)
-    response.once('close', () => this.inFlight.set(socket, (this.inFlight.get(socket) ?? 1) - 1))
+    response.once('close', () => {
+      const left = (this.inFlight.get(socket) ?? 1) - 1
+      this.inFlight.set(socket, left)
+      if (left === 0 && socket.writable) this.onIdle(socket)
+    })
     return true
   }
 }

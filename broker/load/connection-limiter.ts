@@ -6,11 +6,13 @@
 //    └────────── strangersMax: the oldest is evicted ──────────┘
 //
 // The socket that has been idle longest is closed first, because a legitimate client sends its hello within a round
-// trip or two.
+// trip or two. An HTTP connection may stay open for minutes between requests, so at each limit an idle one is closed
+// to admit a new connection.
 
 import type { Socket } from 'node:net'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { getOrInsert } from '../../wire/get-or-insert.ts'
+import { evictOldest } from '../../wire/lru.ts'
 import type { Settings } from '../config/settings.ts'
 import { addressKey } from '../security/address-key.ts'
 import { isLoopback } from '../security/origin.ts'
@@ -22,6 +24,8 @@ const addressShare = 0.25
 
 interface Address {
   sockets: number
+  /** Its part of {@link ConnectionLimiter.idle}. */
+  readonly idle: Map<string, Socket>
   readonly handshakes: TokenBucket
 }
 
@@ -32,6 +36,9 @@ export class ConnectionLimiter {
   private readonly addresses = new Map<string, Address>()
   /** Sockets with a pending handshake, the longest idle first. */
   private readonly pending = new Map<string, Socket>()
+  /** HTTP connections between requests, the longest idle first. Most are also in `pending`. */
+  private readonly idle = new Map<string, Address>()
+  private sockets = 0
   private readonly clock: Clock
 
   constructor(settings: Settings, rejected: Map<string, number>, clock: Clock) {
@@ -41,42 +48,61 @@ export class ConnectionLimiter {
     this.handshakes = new TokenBucket(settings.handshakesPerSecondMax, this.clock.now())
   }
 
-  /** Number of sockets that have not sent a hello. */
+  /** Number of sockets that have not sent a hello, except idle HTTP connections. */
   get pendingHandshakes(): number {
-    return this.pending.size
+    return [...this.pending.keys()].filter(name => !this.idle.has(name)).length
   }
 
   /** Registers an accepted TCP connection. May destroy it immediately. */
   onAccept(socket: Socket): void {
     const key = addressKey(socket.remoteAddress ?? '')
     const address = this.addressOf(key)
-    const { connectionsPerAddressMax, strangersMax } = this.settings
+    const { connectionsMax, connectionsPerAddressMax, strangersMax } = this.settings
     if (!isLoopback(key) && address.sockets >= connectionsPerAddressMax) {
-      count(this.rejected, 'ADDRESS_LIMIT')
-      socket.destroy()
-      return
+      if (address.idle.size === 0) {
+        count(this.rejected, 'ADDRESS_LIMIT')
+        socket.destroy()
+        return
+      }
+      this.closeLongestIdle(address)
     }
     const name = socketName(socket)
     address.sockets++
+    this.sockets++
     this.pending.set(name, socket)
     socket.once('close', () => {
       if (this.pending.get(name) === socket) this.pending.delete(name)
+      this.endIdle(name)
       address.sockets--
+      this.sockets--
     })
+    // At this number, the listener would drop the next connection.
+    if (this.sockets >= connectionsMax + strangersMax && this.idle.size > 0) {
+      const [, owner] = evictOldest(this.idle)
+      this.closeLongestIdle(owner)
+    }
     if (this.pending.size <= strangersMax) return
-    const [[oldestName, oldest] = []] = this.pending
-    if (oldestName !== undefined) this.pending.delete(oldestName)
-    count(this.rejected, 'STRANGER_LIMIT')
-    oldest?.destroy()
+    const [oldestName, oldest] = evictOldest(this.pending)
+    if (!this.endIdle(oldestName)) count(this.rejected, 'STRANGER_LIMIT')
+    oldest.destroy()
   }
 
   /** Call this when a complete HTTP request arrives on the socket. */
   onRequest(socket: Socket): void {
     const name = socketName(socket)
+    this.endIdle(name)
     const pending = this.pending.get(name)
     if (pending === undefined) return
     this.pending.delete(name)
     this.pending.set(name, pending)
+  }
+
+  /** Call this when an HTTP connection has no request left. */
+  onIdle(socket: Socket): void {
+    const name = socketName(socket)
+    const address = this.addressOf(addressKey(socket.remoteAddress ?? ''))
+    address.idle.set(name, socket)
+    this.idle.set(name, address)
   }
 
   /** Whether the handshake rate limits allow another WebSocket upgrade now. */
@@ -98,10 +124,23 @@ export class ConnectionLimiter {
       if (sockets === 0 && handshakes.isFull(now)) this.addresses.delete(key)
   }
 
+  /** @returns whether the connection was idle */
+  private endIdle(name: string): boolean {
+    this.idle.get(name)?.idle.delete(name)
+    return this.idle.delete(name)
+  }
+
+  private closeLongestIdle(address: Address): void {
+    const [name, socket] = evictOldest(address.idle)
+    this.idle.delete(name)
+    this.pending.delete(name)
+    socket.destroy()
+  }
+
   private addressOf(key: string): Address {
     return getOrInsert(this.addresses, key, () => {
       const rate = Math.max(1, this.settings.handshakesPerSecondMax * addressShare)
-      return { sockets: 0, handshakes: new TokenBucket(rate, this.clock.now()) }
+      return { sockets: 0, idle: new Map(), handshakes: new TokenBucket(rate, this.clock.now()) }
     })
   }
 }
