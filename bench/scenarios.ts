@@ -15,6 +15,7 @@ import { throughput } from './limits/throughput.ts'
 import { nodeScaling } from './links/scenario.ts'
 import { mirrorCost } from './mirror/cost.ts'
 import { promotion } from './mirror/promotion.ts'
+import { mixedClients } from './mixed/scenario.ts'
 import { nodeCosts } from './nodes/scenario.ts'
 import { disaggregated } from './paper/disaggregated.ts'
 import { move } from './paper/move.ts'
@@ -64,6 +65,7 @@ export const scenarios: readonly Scenario[] = [
   throughput,
   securityCost,
   http,
+  mixedClients,
   kafka,
   peers,
   commits,
