@@ -1,6 +1,7 @@
 // Resolves and validates the broker settings listed in settings-table.ts. Precedence: flag, LOGLOOM_* variable,
 // ./logloom.json, default (docs/reference/configuration.md).
 
+import { scaleToMemoryLimit } from '../../loglets/ports/memory-limit.ts'
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import { type DeclaredSettings, type Setting, type SettingName } from './settings-table.ts'
@@ -74,6 +75,8 @@ export function resolveSettingsIn(table: DeclaredSettings, sources: SettingSourc
   }
   if (!isExplicit('topicBatchBytesMax', sources))
     resolved.topicBatchBytesMax = defaultTopicBatchBytesMax(resolved as Settings, sources)
+  for (const name of ['tailCacheBytes', 'logCleanerDedupeBufferSize'] as const)
+    if (!isExplicit(name, sources)) resolved[name] = scaleToMemoryLimit(resolved[name] as number)
   if (resolved.storage !== '') applyStorageDefaults(resolved, name => isExplicit(name, sources))
   else if (resolved.node !== '') applyClusterDefaults(resolved, sources)
   if (resolved.readOnly === true && resolved.storage === '')

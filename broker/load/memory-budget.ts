@@ -10,6 +10,7 @@
 // (subscription-limiter.ts): they are long-lived, so waiting would not free their memory for writes.
 
 import { getHeapStatistics } from 'node:v8'
+import { memoryLimitBytes } from '../../loglets/ports/memory-limit.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { runSoon } from '../../loglets/ports/timers.ts'
 
@@ -108,8 +109,6 @@ export class MemoryBudget {
 
 /** A quarter of the heap limit or the container's memory limit, whichever is lower. */
 export function defaultBudgetBytes(): number {
-  // 0 or a huge number means no limit.
-  const constrained = process.constrainedMemory() || Number.POSITIVE_INFINITY
-  const limit = Math.min(getHeapStatistics().heap_size_limit, constrained)
+  const limit = Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes())
   return Math.round(Math.min(defaultBytesMax, Math.max(defaultBytesMin, limit * defaultShare)))
 }

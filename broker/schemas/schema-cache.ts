@@ -4,6 +4,7 @@
 // one topic's keys, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
 // once, and cached schemas stay in use.
 
+import { scaleToMemoryLimit } from '../../loglets/ports/memory-limit.ts'
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { evictOldest, setRecent } from '../../wire/lru.ts'
 import { TokenBucket } from '../load/token-bucket.ts'
@@ -24,7 +25,7 @@ const schemaTtlMs = 300_000
 const notFoundTtlMs = 10_000
 const errorTtlMs = 1000
 const entriesMax = 10_000
-const cachedBytesMax = 32 << 20
+const cachedBytesMax = scaleToMemoryLimit(32 << 20)
 const lookupsInFlightMax = 4
 const failedLookupsPerSecond = 10
 const rateLimited = 'not looked up, because too many lookups failed (failedLookupsPerSecond)'

@@ -14,6 +14,7 @@ import {
   type PlaceRequest,
   type StoredBlock,
 } from '../contract.ts'
+import { scaleToMemoryLimit } from '../ports/memory-limit.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
@@ -70,9 +71,9 @@ interface SharedStore {
 /** It must release the store unless it throws. */
 type StoreWork<R> = (store: BlockStore, release: () => Promise<void>) => Promise<R>
 
-const cacheBytesDefault = 64 << 20
+const cacheBytesDefault = scaleToMemoryLimit(64 << 20)
 /** The read-ahead of a handle that bypasses the shared cache. */
-const privateCacheBytes = 32 << 20
+const privateCacheBytes = scaleToMemoryLimit(32 << 20)
 
 export class BlockLogletProvider<T> implements LogletProvider {
   readonly kind: string

@@ -2,9 +2,10 @@
 // that the next one needs, and a long poll brings the records that its caller is about to read.
 
 import { evictOldest } from '../../wire/lru.ts'
+import { scaleToMemoryLimit } from '../ports/memory-limit.ts'
 import type { Records } from './record-batch.ts'
 
-const bytesMax = 64 << 20
+const bytesMax = scaleToMemoryLimit(64 << 20)
 /** Bounds the time of a lookup. */
 const responsesMax = 256
 
@@ -26,7 +27,8 @@ export class FetchCache {
   add(owner: object, records: Records): void {
     this.owners.set(records, owner)
     this.bytes += records.bytes
-    while (this.bytes > bytesMax || this.owners.size > responsesMax) {
+    // The newest response stays whatever its size, because its records are about to be read.
+    while ((this.bytes > bytesMax && this.owners.size > 1) || this.owners.size > responsesMax) {
       const [oldest] = evictOldest(this.owners)
       this.bytes -= oldest.bytes
     }

@@ -2,6 +2,7 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { type Entry, type Loglet, LogletUnavailableError } from '../contract.ts'
+import { scaleToMemoryLimit } from '../ports/memory-limit.ts'
 
 type Write = (entry: Entry, at: number) => Promise<number>
 
@@ -30,7 +31,7 @@ export class WriteWindow {
   constructor(copy: Loglet, signal: AbortSignal, write: Write = entry => copy.append(entry)) {
     this.copy = copy
     this.write = write
-    this.bytesMax = Math.max(inFlightBytesMax, copy.copyBytes ?? 0)
+    this.bytesMax = Math.max(inFlightBytesMax, scaleToMemoryLimit(copy.copyBytes ?? 0))
     this.signal = signal
   }
 

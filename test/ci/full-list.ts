@@ -146,7 +146,7 @@ const fixedParts: TestList = {
       'integration/broker/kafka': 'acl-lists client-quotas kafkajs-groups scram-users',
       'integration/broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',
-      'integration/broker/mirror': 'long-run',
+      'integration/broker/mirror': 'long-run memory-limit',
       'integration/broker/schemas': 'decoding',
       'integration/broker/security':
         'replace-ca sdk-revocation secrets subject-commands three-nodes',

@@ -3,6 +3,7 @@
 // Guarantees: a batch is decoded once while members work through it, and not at all if a fetch takes most of
 // it. A batch that does not fit into the cache is sent whole, which costs less than decoding it for each fetch.
 
+import { scaleToMemoryLimit } from '../../../loglets/ports/memory-limit.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -19,7 +20,7 @@ import type { AcquiredRun } from '../../state/share/acquire-records.ts'
 import type { IndexEntry } from '../../state/topics/topics.ts'
 import { batchBytesOf } from '../read/items.ts'
 
-export const indexedBytesMax = 32 << 20
+export const indexedBytesMax = scaleToMemoryLimit(32 << 20)
 /** A smaller batch costs little more than the rest of its response. */
 const slicedBytesMin = 512
 const entryOverheadBytes = 1024

@@ -1,5 +1,6 @@
 // Decodes batches for filters, and caches the records, so that the readers of a batch share one decoding.
 
+import { scaleToMemoryLimit } from '../../../../loglets/ports/memory-limit.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { readStoredHeader, walkStored } from '../../../batches/stored-batch.ts'
@@ -20,7 +21,7 @@ export interface DecodedBatch extends Pick<BatchItem, 'offset' | 'span' | 'lsn' 
   readonly isCompressed: boolean
 }
 
-const cacheBytesMax = 64 << 20
+const cacheBytesMax = scaleToMemoryLimit(64 << 20)
 const entryOverheadBytes = 512
 /** A decompressed batch can take 64 MiB. */
 const decodingsMax = 2

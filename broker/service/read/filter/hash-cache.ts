@@ -3,13 +3,14 @@
 //
 // A committed record never changes, and compaction only removes records, so an entry is never wrong about a match.
 
+import { scaleToMemoryLimit } from '../../../../loglets/ports/memory-limit.ts'
 import type { TopicIdPartition } from '../../../state/topics/topics.ts'
 import { GenerationalCache } from './generational-cache.ts'
 import type { Field } from './record-filter.ts'
 
 const pageOffsets = 1024
 const pageBytes = pageOffsets * Int32Array.BYTES_PER_ELEMENT
-const cacheBytesMax = 32 << 20
+const cacheBytesMax = scaleToMemoryLimit(32 << 20)
 const unknownHash = 0
 /** Bounds the time of one search, to about 0.3 ms. */
 const searchedOffsetsMax = 256 * pageOffsets
