@@ -1,8 +1,14 @@
 // Converts batches between the native (Logloom) format and Kafka's, for consumers that support only one of them.
 // Records and offsets are preserved. Producer fields are dropped, since consumers do not need them.
 
-import { compress } from '#platform'
-import { type BatchProducer, type BatchRecord, compressBatch } from '../../wire/batches/batch.ts'
+import { allocate, compress } from '#platform'
+import {
+  type BatchProducer,
+  type BatchRecord,
+  compressBatch,
+  readBatchHeader,
+  verifyBatch,
+} from '../../wire/batches/batch.ts'
 import { corrupt } from '../../wire/batches/batch-body.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
 import { crc32c } from '../../wire/bytes/crc32c.ts'
@@ -12,9 +18,12 @@ import {
   type KafkaCodec,
   kafkaCodecs,
   kafkaHeaderBytes,
+  type StoredHeader,
 } from '../../wire/kafka/kafka-batch.ts'
+import { decompressNative } from './decompress-stored.ts'
 import { RecordWriter } from './record-writer.ts'
 import { readStoredHeader, walkStored } from './stored-batch.ts'
+import { transcode, transcodeLimits } from './transcode.ts'
 
 /** Smaller bodies are sent uncompressed, because a call to zlib costs about 0.1 ms whatever the size. */
 const gzipBytesMin = 2 << 10
@@ -23,18 +32,22 @@ const fastGzipBytesMax = 4 << 20
 
 /**
  * The gzip level for a converted body, or undefined to send it uncompressed. A producer's choice to compress is kept
- * for the sake of slow links, with gzip because all consumers support it. Level 1 takes half the time of the default
- * level, for 10 to 20% more bytes.
+ * for the sake of slow links, with gzip because all consumers support it. The Fetch version does not show support for
+ * zstd: kafkajs sends version 11 without that codec. Level 1 takes half the time of the default level, for 10 to 20%
+ * more bytes.
  */
 export function gzipLevel(original: KafkaCodec, bodyBytes: number): number | undefined {
   if (original === 'none' || bodyBytes < gzipBytesMin) return undefined
   return bodyBytes <= fastGzipBytesMax ? 1 : 6
 }
 
-/** Converts any batch to a native one, with gzip or uncompressed. @throws BATCH_CORRUPT */
+/**
+ * Converts any batch to a native one, with gzip or uncompressed. `stored` may change once the call has returned.
+ * @throws BATCH_CORRUPT
+ */
 export async function toNative(stored: Uint8Array): Promise<Uint8Array> {
   const { codec } = readStoredHeader(stored)
-  const batch = await rebuild(stored)
+  const batch = await rebuild(new Uint8Array(stored))
   const level = gzipLevel(codec, batch.length)
   if (level !== undefined) return compressBatch(batch, 'gzip', level)
   // The builder's buffer is much larger than a small batch, and the converter's cache counts only the batch.
@@ -77,9 +90,24 @@ export async function rebuild(
   )
 }
 
-/** Converts a native batch to a Kafka batch with base offset 0. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+/**
+ * Converts a native batch to a Kafka batch with base offset 0. `stored` may change once the call has returned.
+ * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC
+ */
 export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
-  const { baseTimestamp, codec, count, maxTimestamp, span } = readStoredHeader(stored)
+  const header = verifyBatch(stored)
+  const plain = header.rawLength <= transcodeLimits.bodyBytes ? decompressNative(stored) : stored
+  const transcoded = transcode(plain, readBatchHeader(plain))
+  if (transcoded === undefined) return reencode(new Uint8Array(stored))
+  const batch = allocate(transcoded.length)
+  batch.set(transcoded)
+  return header.codec === 'none' ? batch : compressRecords(batch.subarray(kafkaHeaderBytes), header)
+}
+
+/** The general form of {@link toKafka}, which decodes each record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+export async function reencode(stored: Uint8Array): Promise<Uint8Array> {
+  const header = readStoredHeader(stored)
+  const { baseTimestamp, count } = header
   const writer = new RecordWriter(stored.length + 4 * count)
   await walkStored(stored, {
     from: 0,
@@ -89,7 +117,12 @@ export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
       return true
     },
   })
-  const plain = writer.done()
+  return compressRecords(writer.done(), header)
+}
+
+/** Builds the Kafka batch for the encoded records of a stored one. See {@link gzipLevel} for its codec. */
+async function compressRecords(plain: Uint8Array, header: StoredHeader): Promise<Uint8Array> {
+  const { baseTimestamp, codec, count, maxTimestamp, span } = header
   const level = gzipLevel(codec, plain.length)
   return kafkaBatch(level === undefined ? plain : await compress('gzip', plain, level), {
     attributes: kafkaCodecs.indexOf(level === undefined ? 'none' : 'gzip'),

@@ -39,14 +39,17 @@ export function decompressStored(
 /** Only in Node 22.15 and later. */
 const { zstdDecompressSync } = zlib as unknown as { zstdDecompressSync: typeof zlib.gunzipSync }
 
-function decompressNative(batch: Uint8Array, { bytesMax, exceeded }: OutputLimit): Uint8Array {
+/** {@link decompressStored} for a native batch. Without a limit, the caller MUST have checked its `rawLength`. */
+export function decompressNative(batch: Uint8Array, limit?: OutputLimit): Uint8Array {
   const { codec, rawLength } = readBatchHeader(batch)
   if (codec === 'none') return batch
   requireCodec(codec)
-  if (rawLength > bytesMax) exceeded()
+  if (limit !== undefined && rawLength > limit.bytesMax) limit.exceeded()
   const decompress = codec === 'gzip' ? zlib.gunzipSync : zstdDecompressSync
   try {
-    const body = decompress(batch.subarray(batchHeaderBytes), { maxOutputLength: rawLength })
+    // One output buffer is enough, if it has a byte to spare.
+    const options = { maxOutputLength: rawLength, chunkSize: Math.max(64, rawLength + 1) }
+    const body = decompress(batch.subarray(batchHeaderBytes), options)
     if (body.length < rawLength) throw new Error(`it has only ${body.length}`)
     return withBody(batch, body, 'none')
   } catch (error) {

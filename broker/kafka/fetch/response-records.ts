@@ -1,13 +1,15 @@
 // Builds the records of one fetch response from planned reads. Batches from Kafka producers are returned unchanged,
-// except for their base offset and leader epoch.
+// except for their base offset and leader epoch. Native batches are converted.
 //
 // Guarantees: only the first batch of the response may exceed a limit (KIP-74). Small batches are copied once, into a
 // few contiguous buffers; large ones from the log are not copied.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { readBatchHeader, verifyBatch } from '../../../wire/batches/batch.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
+import { transcode } from '../../batches/transcode.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import type { WantedRead } from '../../engine/read/read-plan.ts'
 import { batchItem } from '../../engine/read/reader.ts'
@@ -29,6 +31,9 @@ const bufferBytesMax = 256 << 10
 /** From this size, a separate chunk costs less than a copy. */
 const zeroCopyBytesMin = 8192
 const batchesPerStep = 256
+const stepBytesMax = 64 << 10
+/** From this size, consumers near the tail share a batch's conversion. A smaller one costs no more than the lookup. */
+const sharedBytesMin = 2048
 
 export class ResponseRecords {
   /** The size of all partitions' records. */
@@ -73,30 +78,29 @@ export class ResponseRecords {
     let gapEnd = from
     let count = 0
     let records = 0
+    let stepBytes = 0
     let isWaiting = false
     let error: unknown
     try {
       for (; count < read.size; count++) {
-        const wait = count % batchesPerStep === 0 ? yieldIfNeeded() : undefined
-        if (wait !== undefined) await wait
+        if (count % batchesPerStep === 0 || stepBytes >= stepBytesMax) {
+          stepBytes = 0
+          const wait = yieldIfNeeded()
+          if (wait !== undefined) await wait
+        }
         const batch = broker.plannedReads.bytesOf(read, count)
         isWaiting = batch === undefined
         if (batch === undefined) break
         if (batch !== 'gap') {
           const base = read.baseOf(count)
-          const isAdded = isKafkaBatch(batch)
-            ? this.write(batch, wrapperBytes, base, limit, !read.isCached(count))
-            : this.write(
-                await converter.asKafka(
-                  state.topicId,
-                  state.partition,
-                  batchItem(read.entryOf(count), batch),
-                ),
-                0,
-                base,
-                limit,
-                true,
-              )
+          let isAdded = this.writeStored(batch, base, limit, read.isCached(count))
+          stepBytes += batch.length
+          if (isAdded === undefined) {
+            const item = batchItem(read.entryOf(count), batch)
+            const converted = await converter.asKafka(state.topicId, state.partition, item)
+            isAdded = this.write(converted, 0, base, limit, true)
+            stepBytes = stepBytesMax
+          }
           if (!isAdded) break
           records += read.countOf(count)
           next = read.endOf(count)
@@ -126,6 +130,20 @@ export class ResponseRecords {
     return { chunks, bytes: this.bytes - before, records, count, next, isWaiting, error }
   }
 
+  /** Like {@link write} for a stored batch. Undefined if it needs the converter. @throws BATCH_CORRUPT */
+  private writeStored(
+    batch: Uint8Array,
+    offset: number,
+    limit: number,
+    isCached: boolean,
+  ): boolean | undefined {
+    if (isKafkaBatch(batch)) return this.write(batch, wrapperBytes, offset, limit, !isCached)
+    if (isCached && batch.length >= sharedBytesMin) return undefined
+    // A batch from the log was verified when it was loaded.
+    const transcoded = transcode(batch, isCached ? verifyBatch(batch) : readBatchHeader(batch))
+    return transcoded && this.write(transcoded, 0, offset, limit, false)
+  }
+
   /** Appends `source` without its first `skip` bytes, if it fits. With `isStable`, it may be referenced. */
   private write(
     source: Uint8Array,
@@ -140,7 +158,7 @@ export class ResponseRecords {
     const copied = isStable && length >= zeroCopyBytesMin ? at.magic : length
     if (this.used + copied > this.buffer.length) this.nextBuffer(copied)
     const { used, view } = this
-    this.buffer.set(source.subarray(skip, skip + copied), used)
+    this.buffer.set(copied === source.length ? source : source.subarray(skip, skip + copied), used)
     setBaseOffset(view, used, offset)
     this.used += copied
     if (copied < length) {

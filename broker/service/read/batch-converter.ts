@@ -1,26 +1,26 @@
 // Converts batches to the consumer's format, so that native and Kafka clients can read each other's records. An LRU
 // cache lets consumers at the same position share one conversion.
 
+import { scaleToMemoryLimit } from '../../../loglets/ports/memory-limit.ts'
 import { codecOf, supportedCodecs } from '../../../wire/batches/batch.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'
+import { evictOldest } from '../../../wire/lru.ts'
 import { toKafka, toNative } from '../../batches/convert.ts'
-import { readStoredHeader } from '../../batches/stored-batch.ts'
 import type { ReadItem, ReadResult } from '../../engine/read/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
-export const convertedBytesMax = 16 << 20
+export const convertedBytesMax = scaleToMemoryLimit(16 << 20)
+/** The memory that a cached batch takes besides its bytes. */
+const entryOverheadBytes = 256
 
 const hasZstd = supportedCodecs.includes('zstd')
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
 
-interface CacheEntry {
-  readonly batch: Promise<Uint8Array>
-  bytes: number
-}
-
 export class BatchConverter {
-  private readonly cache = new Map<string, CacheEntry>()
+  private readonly cache = new Map<string, Uint8Array>()
+  private readonly inProgress = new Map<string, Promise<Uint8Array>>()
   private bytes = 0
 
   /**
@@ -66,41 +66,33 @@ export class BatchConverter {
 
   private convert(
     partitionKey: string,
-    { batch, isSlice, lsn, offset }: BatchItem,
+    { batch, count, isSlice, lsn, offset }: BatchItem,
     convert: (stored: Uint8Array) => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
     if (isSlice) return convert(batch)
     // The length distinguishes a batch from its version after compaction.
-    const { count } = readStoredHeader(batch)
     const target = convert === toKafka ? 'kafka' : 'native'
     const key = `${partitionKey}/${offset}/${lsn}/${batch.length}/${count}/${target}`
     const cached = this.cache.get(key)
     if (cached !== undefined) {
       this.cache.delete(key)
       this.cache.set(key, cached)
-      return cached.batch
+      return Promise.resolve(cached)
     }
-    const entry: CacheEntry = { batch: convert(new Uint8Array(batch)), bytes: 0 }
-    this.cache.set(key, entry)
-    entry.batch.then(
-      ({ length }) => {
-        if (this.cache.get(key) === entry) this.account(entry, length)
-      },
-      () => this.cache.delete(key),
+    return getOrInsert(this.inProgress, key, () =>
+      convert(batch)
+        .then(converted => this.store(key, converted))
+        .finally(() => this.inProgress.delete(key)),
     )
-    return entry.batch
   }
 
-  /** Accounts for a finished conversion and evicts the least recently used batches. */
-  private account(entry: CacheEntry, length: number): void {
-    entry.bytes = length
-    this.bytes += length
-    for (const [key, { bytes }] of this.cache) {
-      if (this.bytes <= convertedBytesMax) return
-      // Keep conversions in progress, because consumers are waiting for them.
-      if (bytes === 0) continue
-      this.cache.delete(key)
-      this.bytes -= bytes
+  private store(key: string, batch: Uint8Array): Uint8Array {
+    this.cache.set(key, batch)
+    this.bytes += batch.length + entryOverheadBytes
+    while (this.bytes > convertedBytesMax) {
+      const [, oldest] = evictOldest(this.cache)
+      this.bytes -= oldest.length + entryOverheadBytes
     }
+    return batch
   }
 }
