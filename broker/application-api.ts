@@ -102,7 +102,6 @@ export { chargeQuota } from './service/request-pipeline.ts'
 
 // Time, health, logs and metrics.
 
-export { scaleToMemoryLimit } from '../loglets/ports/memory-limit.ts'
 export type { Clock } from '../loglets/ports/ports.ts'
 export { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
 export { type Finding, finding } from './host/health.ts'

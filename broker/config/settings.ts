@@ -1,7 +1,7 @@
 // Resolves and validates the broker settings listed in settings-table.ts. Precedence: flag, LOGLOOM_* variable,
 // ./logloom.json, default (docs/reference/configuration.md).
 
-import { scaleToMemoryLimit } from '../../loglets/ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import { type DeclaredSettings, type Setting, type SettingName } from './settings-table.ts'

@@ -10,7 +10,7 @@
 // (subscription-limiter.ts): they are long-lived, so waiting would not free their memory for writes.
 
 import { getHeapStatistics } from 'node:v8'
-import { memoryLimitBytes } from '../../loglets/ports/memory-limit.ts'
+import { memoryLimitBytes } from '../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { runSoon } from '../../loglets/ports/timers.ts'
 

@@ -4,7 +4,7 @@
 // one topic's keys, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
 // once, and cached schemas stay in use.
 
-import { scaleToMemoryLimit } from '../../loglets/ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { evictOldest, setRecent } from '../../wire/lru.ts'
 import { TokenBucket } from '../load/token-bucket.ts'

@@ -14,7 +14,7 @@ import {
   type PlaceRequest,
   type StoredBlock,
 } from '../contract.ts'
-import { scaleToMemoryLimit } from '../ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../ports/node-memory-limit.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'

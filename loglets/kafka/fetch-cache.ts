@@ -2,7 +2,7 @@
 // that the next one needs, and a long poll brings the records that its caller is about to read.
 
 import { evictOldest } from '../../wire/lru.ts'
-import { scaleToMemoryLimit } from '../ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../ports/node-memory-limit.ts'
 import type { Records } from './record-batch.ts'
 
 const bytesMax = scaleToMemoryLimit(64 << 20)

@@ -2,7 +2,7 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { type Entry, type Loglet, LogletUnavailableError } from '../contract.ts'
-import { scaleToMemoryLimit } from '../ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../ports/node-memory-limit.ts'
 
 type Write = (entry: Entry, at: number) => Promise<number>
 

@@ -249,6 +249,7 @@ describe('time, randomness and files', () => {
     'loglets/ports/node-clock.ts',
     'loglets/ports/timers.ts',
     'loglets/ports/node-frames.ts',
+    'loglets/ports/node-memory-limit.ts',
     'loglets/etcd/grpc.ts',
     'loglets/kafka/connection.ts',
     'loglets/kafka/sasl.ts',

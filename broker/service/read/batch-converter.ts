@@ -1,7 +1,7 @@
 // Converts batches to the consumer's format, so that native and Kafka clients can read each other's records. An LRU
 // cache lets consumers at the same position share one conversion.
 
-import { scaleToMemoryLimit } from '../../../loglets/ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import { codecOf, supportedCodecs } from '../../../wire/batches/batch.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { isKafkaBatch, kafkaCodecOf } from '../../../wire/kafka/kafka-batch.ts'

@@ -3,7 +3,7 @@
 // Guarantees: a batch is decoded once while members work through it, and not at all if a fetch takes most of
 // it. A batch that does not fit into the cache is sent whole, which costs less than decoding it for each fetch.
 
-import { scaleToMemoryLimit } from '../../../loglets/ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../../../loglets/ports/node-memory-limit.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'

@@ -3,7 +3,7 @@
 // A list is kept up to date, because locks and queues list a parent after each change. It also shows that a child does
 // not exist, which saves a create its lookup in the store.
 
-import { lowerBound, scaleToMemoryLimit } from '../../../application-api.ts'
+import { lowerBound } from '../../../application-api.ts'
 import { aclBytes } from './acl.ts'
 import type { Node } from './node.ts'
 import { parentOf, rootPath } from './paths.ts'
@@ -14,7 +14,7 @@ interface Entry {
   children: string[] | undefined
 }
 
-const bytesMax = scaleToMemoryLimit(64 << 20)
+const bytesMax = 64 << 20
 /** Estimates of heap bytes. */
 const entryBytes = 400
 const nameBytes = 48

@@ -1,6 +1,6 @@
 // Decodes batches for filters, and caches the records, so that the readers of a batch share one decoding.
 
-import { scaleToMemoryLimit } from '../../../../loglets/ports/memory-limit.ts'
+import { scaleToMemoryLimit } from '../../../../loglets/ports/node-memory-limit.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { readStoredHeader, walkStored } from '../../../batches/stored-batch.ts'
