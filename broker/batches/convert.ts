@@ -6,7 +6,6 @@ import {
   type BatchProducer,
   type BatchRecord,
   compressBatch,
-  readBatchHeader,
   verifyBatch,
 } from '../../wire/batches/batch.ts'
 import { corrupt } from '../../wire/batches/batch-body.ts'
@@ -97,7 +96,7 @@ export async function rebuild(
 export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
   const header = verifyBatch(stored)
   const plain = header.rawLength <= transcodeLimits.bodyBytes ? decompressNative(stored) : stored
-  const transcoded = transcode(plain, readBatchHeader(plain))
+  const transcoded = transcode(plain)
   if (transcoded === undefined) return reencode(new Uint8Array(stored))
   const batch = allocate(transcoded.length)
   batch.set(transcoded)

@@ -8,9 +8,9 @@
 // `reencode` then converts it in time slices, or says what is wrong with it.
 
 import { isUtf8 } from 'node:buffer'
-import { type BatchHeader, batchHeaderBytes } from '../../wire/batches/batch.ts'
+import { batchHeaderBytes, batchVersion } from '../../wire/batches/batch.ts'
 import { crc32cOfRange } from '../../wire/bytes/crc32c.ts'
-import { getU64, setU64 } from '../../wire/bytes/u64.ts'
+import { getU64 } from '../../wire/bytes/u64.ts'
 import { at, kafkaHeaderBytes } from '../../wire/kafka/kafka-batch.ts'
 
 /** `elements` are records and headers together. */
@@ -18,8 +18,18 @@ export const transcodeLimits = { bodyBytes: 1 << 20, elements: 32_768 } as const
 
 /** The length, the attributes and both deltas. No other field is longer than in msgpack. */
 const recordGrowthBytesMax = 4 + 1 + 8 + 5
-const inputAt =
-  kafkaHeaderBytes + transcodeLimits.bodyBytes + transcodeLimits.elements * recordGrowthBytesMax
+const inputBytesMax = batchHeaderBytes + transcodeLimits.bodyBytes
+const inputAt = transcodedBytesMax(inputBytesMax, transcodeLimits.elements)
+/** See protocol.md 4.1. */
+const nativeAt = {
+  version: 1,
+  codec: 8,
+  flags: 9,
+  bodyLength: 12,
+  count: 16,
+  span: 20,
+  baseTimestamp: 32,
+} as const
 /** Bounds are checked after each field, so a few tags and numbers may be read beyond the input. */
 const paddingBytes = 64
 /** A shorter field is copied faster by a loop than by a call. */
@@ -39,52 +49,94 @@ const uint64 = 0xcf
 const invalid = -2
 
 /** The output, followed by a copy of the input: copying between two buffers would take a view for each field. */
-const memory = new ArrayBuffer(
-  inputAt + batchHeaderBytes + transcodeLimits.bodyBytes + paddingBytes,
-)
+const memory = new ArrayBuffer(inputAt + inputBytesMax + paddingBytes)
 const bytes = new Uint8Array(memory)
 const view = new DataView(memory)
 /** For each expected type and tag, the result of {@link readToken}; only its size if a number follows the tag. */
 const tokens = makeTokens()
 
-// The header fields that are the same for all batches. The attributes and the leader epoch stay zero.
-bytes[at.magic] = 2
-bytes.fill(0xff, at.producerId, at.count)
+/** Whether the stored batch at `start` has the format that the transcoder reads. */
+export function isUncompressedNative(stored: Uint8Array, start: number): boolean {
+  return stored[start + nativeAt.version] === batchVersion && stored[start + nativeAt.codec] === 0
+}
+
+/** An upper bound for the converted size of batches. A stored record has at least five bytes. */
+export function transcodedBytesMax(
+  storedBytes: number,
+  records = Math.ceil(storedBytes / 5),
+): number {
+  return storedBytes + records * recordGrowthBytesMax
+}
 
 /**
- * The caller MUST have verified the batch's CRC, since the result gets a new one.
- * @returns a Kafka batch with base offset 0, which is read-only and valid until the next call
+ * The batch's header MUST be valid, and its CRC verified, since the result gets a new one.
+ * @returns a Kafka batch with base offset 0, which is valid until the next call
  */
-export function transcode(batch: Uint8Array, header: BatchHeader): Uint8Array | undefined {
-  const { baseTimestamp, bodyLength, codec, count, maxTimestamp, span } = header
-  if (codec !== 'none' || bodyLength > transcodeLimits.bodyBytes) return undefined
-  if (count > transcodeLimits.elements || span > 2 ** 31) return undefined
+export function transcode(batch: Uint8Array): Uint8Array | undefined {
+  if (!isUncompressedNative(batch, 0) || batch.length > inputBytesMax) return undefined
   bytes.set(batch, inputAt)
-  const end = transcodeRecords(header, inputAt + batch.length)
-  if (end === invalid) return undefined
-  view.setInt32(at.length, end - at.leaderEpoch)
-  view.setInt32(at.lastOffsetDelta, span - 1)
-  setU64(view, at.baseTimestamp, baseTimestamp)
-  setU64(view, at.maxTimestamp, maxTimestamp)
-  view.setInt32(at.count, count)
-  view.setUint32(at.crc, crc32cOfRange(view, at.attributes, end))
-  return new Uint8Array(memory, 0, end)
+  const length = transcodeBatch(inputAt, inputAt + batch.length, 0)
+  return length === 0 ? undefined : new Uint8Array(memory, 0, length)
+}
+
+/**
+ * Like {@link transcode} for the batches at `starts` of a range, which MUST NOT exceed the limit for one batch.
+ * @returns the results one after another, and the length of each: 0 if there is none
+ */
+export function transcodeAll(
+  range: Uint8Array,
+  starts: readonly number[],
+): { readonly output: Uint8Array; readonly lengths: readonly number[] } {
+  bytes.set(range, inputAt)
+  let end = 0
+  const lengths = starts.map(start => {
+    const length = transcodeBatch(inputAt + start, inputAt + range.length, end)
+    end += length
+    return length
+  })
+  return { output: new Uint8Array(memory, 0, end), lengths }
+}
+
+/** @returns the length of the output at `to`, or 0 */
+function transcodeBatch(from: number, inputEnd: number, to: number): number {
+  if (!isUncompressedNative(bytes, from)) return 0
+  const length = batchHeaderBytes + view.getUint32(from + nativeAt.bodyLength)
+  const count = view.getUint32(from + nativeAt.count)
+  if (count > transcodeLimits.elements || from + length > inputEnd) return 0
+  if (to + transcodedBytesMax(length, count) > inputAt) return 0
+  const end = transcodeRecords(from, (from + length) | 0, to + kafkaHeaderBytes)
+  if (end === invalid) return 0
+  view.setFloat64(to + at.baseOffset, 0)
+  view.setInt32(to + at.length, end - to - at.leaderEpoch)
+  view.setInt32(to + at.leaderEpoch, 0)
+  view.setInt8(to + at.magic, 2)
+  view.setInt16(to + at.attributes, 0)
+  view.setInt32(to + at.lastOffsetDelta, view.getInt32(from + nativeAt.span) - 1)
+  // In both formats, the maximum timestamp follows the base timestamp.
+  copy(to + at.baseTimestamp, from + nativeAt.baseTimestamp, 16, false)
+  for (let i = at.producerId; i < at.count; i += 2) view.setInt16(to + i, -1)
+  view.setInt32(to + at.count, count)
+  view.setUint32(to + at.crc, crc32cOfRange(view, to + at.attributes, end))
+  return end - to
 }
 
 /**
  * It is one function with its positions in local variables, which takes a third less time than a reader and a writer.
  * @returns the end of the output, or `invalid`
  */
-function transcodeRecords(header: BatchHeader, inputEnd: number): number {
-  const { baseTimestamp, count, span, sparse } = header
-  const deltaMax = Number.MAX_SAFE_INTEGER - baseTimestamp
-  let from = inputAt + batchHeaderBytes
+function transcodeRecords(batchAt: number, inputEnd: number, outputAt: number): number {
+  const count = view.getInt32(batchAt + nativeAt.count)
+  // A span that Kafka cannot represent is negative here, so no record is within it.
+  const span = view.getInt32(batchAt + nativeAt.span)
+  const sparse = (view.getUint8(batchAt + nativeAt.flags) & 1) !== 0
+  const deltaMax = Number.MAX_SAFE_INTEGER - getU64(view, batchAt + nativeAt.baseTimestamp)
+  let from = batchAt + batchHeaderBytes
   let token = readToken(from, arrayTags)
   if (token >> 3 !== count) return invalid
   from += token & 7
   let elements = count
   let lastOffsetDelta = -1
-  let start = kafkaHeaderBytes
+  let start = outputAt
   // The size of a record's prefix is known only after its fields. It is usually the same as for the previous record.
   let prefixBytes = 5
   for (let i = 0; i < count; i++) {

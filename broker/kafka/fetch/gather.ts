@@ -7,35 +7,35 @@
 // first copied to the end of the response's buffer, and its batches move within that buffer.
 
 import { viewOf } from '../../../wire/bytes/view.ts'
-import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { isUncompressedNative } from '../../batches/transcode.ts'
 import { column, type Extent, type PlannedBatches } from '../../engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import type { Steps } from '../../state/steps.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
+import { setBaseOffset } from './base-offset.ts'
+import { gatherNative } from './gather-native.ts'
 
 const rowsPerStep = 2048
 
 /**
- * @returns the records as Kafka clients get them, for the reads whose batches are all small, loaded and in Kafka's
+ * @returns the records as Kafka clients get them, for the reads whose batches are all small, loaded and in one
  * format, and not near an aborted transaction
  */
 export function* gather(reads: readonly PlannedRead[]): Steps<Map<PlannedRead, Uint8Array>> {
   const byPlan = new Map<PlannedBatches, PlannedRead[]>()
   for (const read of reads) {
-    if (read.size === 0 || !read.isPlain || read.isLoading || !startsWithKafkaBatch(read)) continue
+    if (read.size === 0 || !read.isPlain || read.isLoading) continue
     if (byPlan.get(read.batches)?.push(read) === undefined) byPlan.set(read.batches, [read])
   }
   const records = new Map<PlannedRead, Uint8Array>()
-  for (const [batches, ofPlan] of byPlan) yield* gatherPlan(batches, ofPlan, records)
+  for (const [batches, ofPlan] of byPlan) {
+    const kafka = ofPlan.filter(read => firstBatchIs(read, isKafkaBatch))
+    if (kafka.length > 0) yield* gatherPlan(batches, kafka, records)
+    const native = ofPlan.filter(read => firstBatchIs(read, isUncompressedNative))
+    if (native.length > 0) yield* gatherNative(batches, native, records)
+  }
   return records
-}
-
-/** Sets the fields of a Kafka batch that its CRC does not cover. */
-export function setBaseOffset(view: DataView, batchAt: number, offset: number): void {
-  view.setInt32(batchAt + at.baseOffset, Math.floor(offset / 2 ** 32))
-  view.setUint32(batchAt + at.baseOffset + 4, offset >>> 0)
-  // The log is never truncated, so there is only one leader epoch.
-  view.setInt32(batchAt + at.leaderEpoch, 0)
 }
 
 function* gatherPlan(
@@ -118,7 +118,10 @@ class Output {
   }
 }
 
-function startsWithKafkaBatch(read: PlannedRead): boolean {
+function firstBatchIs(
+  read: PlannedRead,
+  test: (bytes: Uint8Array, at: number) => boolean,
+): boolean {
   const { content, start } = read.sourceOf(0) as Extent
-  return content instanceof Uint8Array && isKafkaBatch(content, read.startOf(0) - start)
+  return content instanceof Uint8Array && test(content, read.startOf(0) - start)
 }

@@ -5,7 +5,8 @@
 // few contiguous buffers; large ones from the log are not copied.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-import { readBatchHeader, verifyBatch } from '../../../wire/batches/batch.ts'
+import { verifyBatch } from '../../../wire/batches/batch.ts'
+import { getI32 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
@@ -14,8 +15,8 @@ import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import type { WantedRead } from '../../engine/read/read-plan.ts'
 import { batchItem } from '../../engine/read/reader.ts'
 import type { ServiceContext } from '../../service/context.ts'
+import { setBaseOffset } from './base-offset.ts'
 import type { Progress } from './fetch-reader.ts'
-import { setBaseOffset } from './gather.ts'
 
 /** The records of one partition. */
 export interface PartitionRecords extends Progress {
@@ -52,20 +53,32 @@ export class ResponseRecords {
     this.maxBytes = maxBytes
   }
 
-  /** Adds a whole read, whose records are from {@link gather}. Undefined if that is not possible. */
+  /** Adds what fits of a read whose records are from {@link gather}. Undefined if that is not possible. */
   addGathered(
     { from, maxBytes, state }: WantedRead,
     read: PlannedRead,
     gathered: Uint8Array | undefined,
   ): PartitionRecords | undefined {
-    const bytes = gathered?.length ?? 0
-    const { next, records, size: count } = read
-    if (gathered === undefined || bytes > Math.min(maxBytes, this.maxBytes - this.bytes))
-      return undefined
+    if (gathered === undefined) return undefined
     const isLive = from >= state.start && this.context.broker.topicById(state.topicId) !== undefined
-    if (!isLive || read.endOf(count - 1) < next) return undefined
+    if (!isLive || read.endOf(read.size - 1) < read.next) return undefined
+    const { bytes, count, records } = prefixWithin(
+      read,
+      gathered,
+      Math.min(maxBytes, this.maxBytes - this.bytes),
+    )
+    if (count === 0) return undefined
     this.bytes += bytes
-    return { chunks: [gathered], bytes, records, count, next, isWaiting: false, error: undefined }
+    const next = count === read.size ? read.next : read.endOf(count - 1)
+    return {
+      chunks: [gathered.subarray(0, bytes)],
+      bytes,
+      records,
+      count,
+      next,
+      isWaiting: false,
+      error: undefined,
+    }
   }
 
   /** Adds the batches of a partition, up to the first one that is not loaded yet or does not fit. */
@@ -140,7 +153,8 @@ export class ResponseRecords {
     if (isKafkaBatch(batch)) return this.write(batch, wrapperBytes, offset, limit, !isCached)
     if (isCached && batch.length >= sharedBytesMin) return undefined
     // A batch from the log was verified when it was loaded.
-    const transcoded = transcode(batch, isCached ? verifyBatch(batch) : readBatchHeader(batch))
+    if (isCached) verifyBatch(batch)
+    const transcoded = transcode(batch)
     return transcoded && this.write(transcoded, 0, offset, limit, false)
   }
 
@@ -181,5 +195,20 @@ export class ResponseRecords {
   private endChunk(): void {
     if (this.used > this.start) this.chunks.push(this.buffer.subarray(this.start, this.used))
     this.start = this.used
+  }
+}
+
+/** The first batches that fit. A read is planned by its stored size, which conversion may exceed. */
+function prefixWithin(
+  read: PlannedRead,
+  gathered: Uint8Array,
+  bytesMax: number,
+): Pick<PartitionRecords, 'bytes' | 'count' | 'records'> {
+  if (gathered.length <= bytesMax)
+    return { bytes: gathered.length, count: read.size, records: read.records }
+  for (let bytes = 0, count = 0, records = 0; ; records += read.countOf(count++)) {
+    const end = bytes + at.leaderEpoch + getI32(gathered, bytes + at.length)
+    if (end > bytesMax) return { bytes, count, records }
+    bytes = end
   }
 }

@@ -2,13 +2,12 @@
 
 import { describe, expect, it } from 'vitest'
 import { reencode, toKafka } from '../../../../broker/batches/convert.ts'
-import { transcode, transcodeLimits } from '../../../../broker/batches/transcode.ts'
+import { transcode, transcodeAll, transcodeLimits } from '../../../../broker/batches/transcode.ts'
 import {
   batchHeaderBytes,
   compressBatch,
   encodeBatch,
   supportedCodecs,
-  verifyBatch,
   withBody,
 } from '../../../../wire/batches/batch.ts'
 import { BatchBuilder, type RecordInput } from '../../../../wire/batches/batch-builder.ts'
@@ -68,8 +67,7 @@ function corruptBody(batch: Uint8Array, random: FuzzRandom): Uint8Array {
 
 const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes && Buffer.from(bytes).toString('base64')
-const transcoded = (batch: Uint8Array): string | undefined =>
-  text(transcode(batch, verifyBatch(batch)))
+const transcoded = (batch: Uint8Array): string | undefined => text(transcode(batch))
 
 describe('the transcoder', () => {
   it('converts what the SDK and compaction write without a fallback', async () => {
@@ -95,6 +93,22 @@ describe('the transcoder', () => {
     expect(Math.min(counts.agreed, counts.malformed)).toBeGreaterThan(seeds)
     expect(counts.unusual).toBeGreaterThan(0)
     expect(counts.unusual).toBeLessThan(counts.agreed / 2)
+  })
+
+  it('converts the batches of a range like single ones', () => {
+    const random = new FuzzRandom(1)
+    const batches = Array.from({ length: 300 }, () => {
+      const batch = randomBatch(random, 5, false)
+      return random.oneIn(3) ? corruptBody(batch, random) : batch
+    })
+    const expected = batches.map(batch => Buffer.from(transcode(batch) ?? []))
+    const range = Buffer.concat(batches)
+    const { lengths, output } = transcodeAll(
+      range,
+      batches.map(batch => range.indexOf(batch)),
+    )
+    expect(lengths).toEqual(expected.map(({ length }) => length))
+    expect(text(output)).toBe(text(Buffer.concat(expected)))
   })
 
   it('reads the tags that only other msgpack encoders write', async () => {
