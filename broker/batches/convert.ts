@@ -22,12 +22,14 @@ import {
 import { decompressNative } from './decompress-stored.ts'
 import { RecordWriter } from './record-writer.ts'
 import { readStoredHeader, walkStored } from './stored-batch.ts'
-import { transcode, transcodeLimits } from './transcode.ts'
+import { transcode } from './transcode.ts'
 
 /** Smaller bodies are sent uncompressed, because a call to zlib costs about 0.1 ms whatever the size. */
 const gzipBytesMin = 2 << 10
 /** Larger bodies get the default level, so that they stay within the message size limits of clients. */
 const fastGzipBytesMax = 4 << 20
+/** Larger bodies are decompressed in the thread pool. */
+const syncDecompressBytesMax = 256 << 10
 
 /**
  * The gzip level for a converted body, or undefined to send it uncompressed. A producer's choice to compress is kept
@@ -95,7 +97,7 @@ export async function rebuild(
  */
 export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
   const header = verifyBatch(stored)
-  const plain = header.rawLength <= transcodeLimits.bodyBytes ? decompressNative(stored) : stored
+  const plain = header.rawLength <= syncDecompressBytesMax ? decompressNative(stored) : stored
   const transcoded = transcode(plain)
   if (transcoded === undefined) return reencode(new Uint8Array(stored))
   const batch = allocate(transcoded.length)

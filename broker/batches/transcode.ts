@@ -14,7 +14,7 @@ import { getU64 } from '../../wire/bytes/u64.ts'
 import { at, kafkaHeaderBytes } from '../../wire/kafka/kafka-batch.ts'
 
 /** `elements` are records and headers together. */
-export const transcodeLimits = { bodyBytes: 1 << 20, elements: 32_768 } as const
+export const transcodeLimits = { bodyBytes: 1 << 20, elements: 16_384 } as const
 
 /** The length, the attributes and both deltas. No other field is longer than in msgpack. */
 const recordGrowthBytesMax = 4 + 1 + 8 + 5

@@ -37,10 +37,10 @@ export function baseDashboard(uid: string, title: string, description: string): 
 }
 
 /** The SDK's default placement moves a control into the controls menu, where some Grafana versions omit it. */
-function withoutPlacement<T extends { placement?: unknown }>({
-  placement: _,
-  ...control
-}: T): { build(): Omit<T, 'placement'> } {
+function withoutPlacement<T extends { placement?: unknown }>(
+  built: T,
+): { build(): Omit<T, 'placement'> } {
+  const { placement: _, ...control } = built
   return { build: () => control }
 }
 

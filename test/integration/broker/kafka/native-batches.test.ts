@@ -51,7 +51,10 @@ it('gathers small batches, also if they outgrow the response', async () => {
   onTestFinished(() => raw.close())
   await raw.call('createTopic', { topic: 't', partitions: 1 })
   const batches = Array.from({ length: 60 }, (_, i) =>
-    encodeBatch(Array(100).fill({ value: `${i}` }), { now: Date.now() }),
+    encodeBatch(
+      Array.from({ length: 100 }, () => ({ value: `${i}` })),
+      { now: Date.now() },
+    ),
   )
   for (const batch of batches)
     await raw.call('publish', { batches: [{ topic: 't', partition: 0, batch }] })

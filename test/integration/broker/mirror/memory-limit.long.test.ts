@@ -52,7 +52,12 @@ it.runIf(process.platform === 'linux')(
       onTestFinished(() => kafka.close())
       return kafka
     }
-    const batch = await toKafka(encodeBatch(Array(batchRecords).fill(record), { now: Date.now() }))
+    const batch = await toKafka(
+      encodeBatch(
+        Array.from({ length: batchRecords }, () => record),
+        { now: Date.now() },
+      ),
+    )
     const produceWithKafka = async (): Promise<void> => {
       const kafka = openKafka()
       // An overloaded broker may respond with a timeout. Duplicates do not matter here.

@@ -122,7 +122,10 @@ describe('the transcoder', () => {
     ['bodyBytes', size => [{ value: new Uint8Array(size - 10) }]],
     [
       'elements',
-      size => [{ headers: { a: '' } }, ...Array(size - 2).fill({ value: 'x'.repeat(25) })],
+      size => [
+        { headers: { a: '' } },
+        ...Array.from({ length: size - 2 }, () => ({ value: 'x'.repeat(57) })),
+      ],
     ],
   ])('falls back only beyond its limit of %s', async (limit, recordsFor) => {
     const largest = encodeBatch(recordsFor(transcodeLimits[limit]), { now })
