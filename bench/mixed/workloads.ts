@@ -32,7 +32,7 @@ const headers = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, sour
 const readers = ['kafka', 'sdk'] as const
 
 export const workloads: readonly Workload[] = [
-  { name: 'single', label: '1 record', partitions: 100, batchRecords: 1, batches: 800, readers },
+  { name: 'single', label: '1 record', partitions: 100, batchRecords: 1, batches: 640, readers },
   { ...bulk, name: 'bulk', label: '200 records' },
   { ...bulk, name: 'headers', label: '200 records with 2 headers', headers, readers },
   { ...bulk, name: 'gzip', label: '200 records, gzip', codec: 'gzip', batches: 20 },
