@@ -57,7 +57,7 @@ export class ConnectionLimiter {
   onAccept(socket: Socket): void {
     const key = addressKey(socket.remoteAddress ?? '')
     const address = this.addressOf(key)
-    const { connectionsMax, connectionsPerAddressMax, strangersMax } = this.settings
+    const { connectionsPerAddressMax, strangersMax } = this.settings
     if (!isLoopback(key) && address.sockets >= connectionsPerAddressMax) {
       if (address.idle.size === 0) {
         count(this.rejected, 'ADDRESS_LIMIT')
@@ -76,14 +76,11 @@ export class ConnectionLimiter {
       address.sockets--
       this.sockets--
     })
-    // At this number, the listener would drop the next connection.
-    if (this.sockets >= connectionsMax + strangersMax && this.idle.size > 0) {
-      const [, owner] = evictOldest(this.idle)
-      this.closeLongestIdle(owner)
-    }
+    this.keepSlotFree()
+    while (this.pending.size > strangersMax && this.idle.size > 0) this.closeLongestIdle()
     if (this.pending.size <= strangersMax) return
-    const [oldestName, oldest] = evictOldest(this.pending)
-    if (!this.endIdle(oldestName)) count(this.rejected, 'STRANGER_LIMIT')
+    const [, oldest] = evictOldest(this.pending)
+    count(this.rejected, 'STRANGER_LIMIT')
     oldest.destroy()
   }
 
@@ -103,6 +100,7 @@ export class ConnectionLimiter {
     const address = this.addressOf(addressKey(socket.remoteAddress ?? ''))
     address.idle.set(name, socket)
     this.idle.set(name, address)
+    this.keepSlotFree()
   }
 
   /** Whether the handshake rate limits allow another WebSocket upgrade now. */
@@ -115,7 +113,9 @@ export class ConnectionLimiter {
 
   /** Call this after the hello. The socket no longer counts as pending. */
   onHandshake(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): void {
-    this.pending.delete(socketName(socket))
+    const name = socketName(socket)
+    this.pending.delete(name)
+    this.endIdle(name)
   }
 
   /** Removes addresses that have no sockets, once their handshake bucket has refilled. */
@@ -124,13 +124,19 @@ export class ConnectionLimiter {
       if (sockets === 0 && handshakes.isFull(now)) this.addresses.delete(key)
   }
 
-  /** @returns whether the connection was idle */
-  private endIdle(name: string): boolean {
-    this.idle.get(name)?.idle.delete(name)
-    return this.idle.delete(name)
+  /** A full listener drops new connections without an event. */
+  private keepSlotFree(): void {
+    const { connectionsMax, strangersMax } = this.settings
+    if (this.sockets >= connectionsMax + strangersMax && this.idle.size > 0) this.closeLongestIdle()
   }
 
-  private closeLongestIdle(address: Address): void {
+  private endIdle(name: string): void {
+    this.idle.get(name)?.idle.delete(name)
+    this.idle.delete(name)
+  }
+
+  /** Of one address, or of all. */
+  private closeLongestIdle(address: Address = evictOldest(this.idle)[1]): void {
     const [name, socket] = evictOldest(address.idle)
     this.idle.delete(name)
     this.pending.delete(name)

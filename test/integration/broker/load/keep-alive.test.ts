@@ -27,20 +27,29 @@ it('keeps a connection for 620 s, unless its slot is needed or the broker stops'
   await Promise.all(closed)
 })
 
+function createLimiter(flags: Readonly<Record<string, number | undefined>>) {
+  const rejected = new Map<string, number>()
+  const limiter = new ConnectionLimiter(resolveSettings({ flags }), rejected, nodeClock)
+  const destroyed: number[] = []
+  const accept = (remotePort: number): Socket => {
+    const destroy = (): boolean => destroyed.push(remotePort) > 0 && socket.emit('close')
+    const fields = { remoteAddress: '192.0.2.1', remotePort, destroy }
+    const socket = Object.assign(new EventEmitter(), fields) as unknown as Socket
+    limiter.onAccept(socket)
+    return socket
+  }
+  const acceptLongPoll = (remotePort: number): Socket => {
+    const socket = accept(remotePort)
+    limiter.onHandshake(socket)
+    return socket
+  }
+  return { accept, acceptLongPoll, destroyed, limiter, rejected }
+}
+
 it.each([{ connectionsPerAddressMax: 3 }, { connectionsMax: 2, strangersMax: 2 }])(
   'closes the longest idle connection at the limit %o',
   flags => {
-    const rejected = new Map<string, number>()
-    const limiter = new ConnectionLimiter(resolveSettings({ flags }), rejected, nodeClock)
-    const destroyed: number[] = []
-    const acceptLongPoll = (remotePort: number): Socket => {
-      const destroy = (): boolean => destroyed.push(remotePort) > 0 && socket.emit('close')
-      const fields = { remoteAddress: '192.0.2.1', remotePort, destroy }
-      const socket = Object.assign(new EventEmitter(), fields) as unknown as Socket
-      limiter.onAccept(socket)
-      limiter.onHandshake(socket)
-      return socket
-    }
+    const { acceptLongPoll, destroyed, limiter, rejected } = createLimiter(flags)
     const sockets = [1, 2, 3].map(acceptLongPoll).reverse()
     for (const socket of sockets) limiter.onIdle(socket)
     limiter.onRequest(sockets[0] as Socket)
@@ -49,3 +58,19 @@ it.each([{ connectionsPerAddressMax: 3 }, { connectionsMax: 2, strangersMax: 2 }
     expect(rejected.size).toBe(0)
   },
 )
+
+it('closes an idle connection before an older one with a request in flight', () => {
+  const { accept, destroyed, limiter } = createLimiter({ strangersMax: 2 })
+  limiter.onRequest(accept(1))
+  for (const port of [2, 3, 4]) limiter.onIdle(accept(port))
+  expect(destroyed).toEqual([2, 3])
+})
+
+it('closes a connection that becomes idle while the listener is full', () => {
+  const { acceptLongPoll, destroyed, limiter } = createLimiter({
+    connectionsMax: 1,
+    strangersMax: 2,
+  })
+  for (const socket of [1, 2, 3].map(acceptLongPoll)) limiter.onIdle(socket)
+  expect(destroyed).toEqual([1])
+})
