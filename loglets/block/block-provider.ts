@@ -71,9 +71,10 @@ interface SharedStore {
 /** It must release the store unless it throws. */
 type StoreWork<R> = (store: BlockStore, release: () => Promise<void>) => Promise<R>
 
-const cacheBytesDefault = scaleToMemoryLimit(64 << 20)
+/** A grouped block is one entry of up to 8 MiB, and a few readers must not evict each other's. */
+const cacheBytesDefault = Math.max(32 << 20, scaleToMemoryLimit(64 << 20))
 /** The read-ahead of a handle that bypasses the shared cache. */
-const privateCacheBytes = scaleToMemoryLimit(32 << 20)
+const privateCacheBytes = cacheBytesDefault / 2
 
 export class BlockLogletProvider<T> implements LogletProvider {
   readonly kind: string

@@ -2,6 +2,7 @@
 // thousand times has thousands of files, while a process may be limited to a thousand file descriptors.
 
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
+import { evictOldest } from '../../wire/lru.ts'
 import { Knob } from '../knob.ts'
 import type { SegmentFile } from './segment-file.ts'
 
@@ -36,11 +37,7 @@ export class OpenFiles {
     this.used.set(segment, close)
     let busy = 0
     while (this.isOverLimit(this.used.size - busy)) {
-      const [oldest, closeOldest] = this.used.entries().next().value as [
-        SegmentFile,
-        () => Promise<boolean>,
-      ]
-      this.used.delete(oldest)
+      const [oldest, closeOldest] = evictOldest(this.used)
       if (await closeOldest()) continue
       this.used.set(oldest, closeOldest)
       busy++
