@@ -15,6 +15,7 @@ import {
 import { flagName } from '../config/settings.ts'
 import { count } from '../load/count.ts'
 import { LoadControl } from '../load/load-control.ts'
+import type { RenderMetrics } from '../load/metric-registry.ts'
 import { ReadAheadBudget } from '../load/read-ahead-budget.ts'
 import { Timers } from '../load/timers.ts'
 import { SchemaDecoder } from '../schemas/schema-decoder.ts'
@@ -56,7 +57,7 @@ import type { SessionOperation } from './operations.ts'
 import { Pipelining } from './pipelining.ts'
 import { routeByProtocol, type SharedPort } from './protocol-detection.ts'
 import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
-import { type RenderMetrics, respondError, StatusRoutes } from './status-routes.ts'
+import { respondError, StatusRoutes } from './status-routes.ts'
 
 export interface GatewayOptions
   extends Pick<ServiceContext, 'broker' | 'settings' | 'logger' | 'stats' | 'authenticator'>,

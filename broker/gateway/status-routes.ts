@@ -2,6 +2,7 @@
 
 import { type IncomingMessage, type ServerResponse } from 'node:http'
 import type { LogloomError } from '../../wire/errors.ts'
+import type { RenderMetrics } from '../load/metric-registry.ts'
 import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
 import { identityOf } from '../security/principal.ts'
@@ -11,24 +12,20 @@ import { eventSubprotocol, isEventPath } from './cloud-events/event-request.ts'
 import { type ConsoleFile, consoleHeaders, readConsoleFiles } from './console-files.ts'
 import type { InFlightRequests } from './http/in-flight-requests.ts'
 import { bearerOf, respond } from './http/request.ts'
+import { Scrapes } from './scrapes.ts'
 import { statusPage, statusPageHeaders } from './status-page.ts'
-
-/** Renders metrics in the Prometheus text format, optionally under another exporter's metric names. */
-export type RenderMetrics = (
-  names?: string,
-) => Promise<{ readonly contentType: string; readonly text: string }>
 
 export class StatusRoutes {
   private readonly context: ServiceContext
   private readonly requests: InFlightRequests
-  private readonly metrics: RenderMetrics
+  private readonly scrapes: Scrapes
   /** Loaded on the first request. */
   private consoleFiles: ReadonlyMap<string, ConsoleFile> | undefined
 
   constructor(context: ServiceContext, requests: InFlightRequests, metrics: RenderMetrics) {
     this.context = context
     this.requests = requests
-    this.metrics = metrics
+    this.scrapes = new Scrapes(metrics, context.broker.clock, context.settings.slowConsumerMs)
   }
 
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -68,8 +65,7 @@ export class StatusRoutes {
     const names = new URLSearchParams(query).get('names')
     if (names !== null && names !== 'kafka_exporter')
       return respond(response, 400, 'text/plain', 'names: only kafka_exporter is supported\n')
-    const { contentType, text } = await this.metrics(names ?? undefined)
-    respond(response, 200, contentType, text)
+    await this.scrapes.serve(response, names ?? undefined)
   }
 
   private sendConsole(response: ServerResponse, name: string): void {

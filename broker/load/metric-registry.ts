@@ -2,7 +2,26 @@
 
 import type { Histogram } from './stats.ts'
 
-export type Series<L extends string> = Iterable<readonly [Record<L, string>, number]>
+/** A complete page in Prometheus's text format. */
+export interface MetricsPage {
+  readonly contentType: string
+  readonly chunks: readonly Uint8Array[]
+}
+
+/** Pass `kafka_exporter` as `names` to use that exporter's metric names. @returns undefined if it was cancelled */
+export type RenderMetrics = (
+  names: string | undefined,
+  isCancelled: () => boolean,
+) => Promise<MetricsPage | undefined>
+
+type Row<L extends string> = readonly [Record<L, string>, number]
+/**
+ * Rows with equal labels are summed. A long scan also yields undefined. The scrape may pause there, and only there, so
+ * the state may have changed when the scan continues.
+ */
+export type Series<L extends string> = Iterable<Row<L> | undefined>
+/** A part of a scrape, which may pause at each `yield`. */
+export type Steps<T = void> = Generator<undefined, T, void>
 /** Label values and their counts. */
 export type Counts = Iterable<readonly [string | number, number]>
 
@@ -35,7 +54,7 @@ export function* cappedSeries<L extends string, T extends { readonly name: strin
   items: Iterable<T>,
   seriesMax: number,
   valueOf: (item: T) => number,
-): Series<L> {
+): Generator<Row<L>> {
   const labeled = (name: string) => ({ [label]: name }) as Record<L, string>
   let remaining = seriesMax
   let others = 0

@@ -1,11 +1,21 @@
-// Registers metric families whose values are read from plain numbers at scrape time, so that there are no stale series
-// and hot paths never call prom-client.
+// Registers and renders metric families. Their values are read from plain numbers at scrape time, so there are no stale
+// series.
 
-import { Counter, Gauge, type Registry } from 'prom-client'
 import type { BrokerCore } from '../core/api.ts'
-import type { Counts, MetricRegistry, Series } from '../load/metric-registry.ts'
+import type { Counts, MetricRegistry, Series, Steps } from '../load/metric-registry.ts'
 import type { GatewayStats, Histogram } from '../load/stats.ts'
-import { SnapshotHistogram } from './snapshot-histogram.ts'
+import { formatLabels, type MetricType, type TextWriter } from './text-format.ts'
+
+export interface MetricDescription {
+  readonly name: string
+  readonly type: MetricType
+  readonly help: string
+  readonly labels: readonly string[]
+}
+
+interface Family extends MetricDescription {
+  writeSamples(writer: TextWriter): Steps
+}
 
 export interface MetricSources {
   readonly broker: BrokerCore
@@ -35,10 +45,21 @@ export function* uncounted(
 }
 
 export class Families implements MetricRegistry {
-  private readonly registry: Registry
+  private readonly byName = new Map<string, Family>()
 
-  constructor(registry: Registry) {
-    this.registry = registry
+  list(): readonly MetricDescription[] {
+    return [...this.byName.values()]
+  }
+
+  /** Writes each family after an empty line. */
+  *render(writer: TextWriter): Steps {
+    for (const family of this.byName.values()) {
+      // Adjacent scalars are read in one step, because queries subtract them, such as the log's positions.
+      if (family.labels.length > 0) yield
+      writer.write('\n')
+      writer.header(family.name, family.type, family.help)
+      yield* family.writeSamples(writer)
+    }
   }
 
   gauge<L extends string>(
@@ -47,7 +68,7 @@ export class Families implements MetricRegistry {
     labels: readonly L[],
     rows: () => Series<L>,
   ): void {
-    this.table(Gauge, name, help, labels, rows)
+    this.table('gauge', name, help, labels, rows)
   }
 
   counter<L extends string>(
@@ -56,7 +77,7 @@ export class Families implements MetricRegistry {
     labels: readonly L[],
     rows: () => Series<L>,
   ): void {
-    this.table(Counter, name, help, labels, rows)
+    this.table('counter', name, help, labels, rows)
   }
 
   scalarGauge(name: string, help: string, value: () => number | undefined): void {
@@ -82,28 +103,51 @@ export class Families implements MetricRegistry {
     rows: () => Iterable<readonly [string, Histogram]>,
     fixed: Readonly<Record<string, string>> = {},
   ): void {
-    this.registry.registerMetric(new SnapshotHistogram({ name, help, label, bounds, fixed }, rows))
+    const labels = [...Object.keys(fixed), ...(label === undefined ? [] : [label])]
+    this.add({ name, type: 'histogram', help, labels }, function* (writer) {
+      for (const [key, { counts, sum, count }] of Array.from(rows())) {
+        const shared = label === undefined ? fixed : { ...fixed, [label]: key }
+        let cumulative = 0
+        for (const [i, le] of bounds.entries()) {
+          cumulative += counts[i] ?? 0
+          writer.sample(`${name}_bucket`, formatLabels({ le, ...shared }), cumulative)
+        }
+        writer.sample(`${name}_bucket`, formatLabels({ le: '+Inf', ...shared }), count)
+        writer.sample(`${name}_sum`, formatLabels(shared), sum)
+        writer.sample(`${name}_count`, formatLabels(shared), count)
+        yield
+      }
+    })
   }
 
   private table<L extends string>(
-    Type: typeof Counter<L> | typeof Gauge<L>,
+    type: MetricType,
     name: string,
     help: string,
-    labelNames: readonly L[],
+    labels: readonly L[],
     rows: () => Series<L>,
   ): void {
-    const metric = new Type({
-      name,
-      help,
-      labelNames: [...labelNames],
-      registers: [],
-      collect() {
-        this.reset()
-        // prom-client gives an unlabeled metric a default series of 0. Remove it, so that unknown values are absent.
-        if (labelNames.length === 0) this.remove()
-        for (const [labels, value] of rows()) this.inc(labels, value)
-      },
+    this.add({ name, type, help, labels }, function* (writer) {
+      const sums = new Map<string, number>()
+      for (const row of rows()) {
+        if (row === undefined) {
+          yield
+          continue
+        }
+        const [rowLabels, value] = row
+        const key = formatLabels(rowLabels)
+        sums.set(key, (sums.get(key) ?? 0) + value)
+      }
+      for (const [key, sum] of sums) {
+        writer.sample(name, key, sum)
+        if (labels.length > 0) yield
+      }
     })
-    this.registry.registerMetric(metric)
+  }
+
+  private add(description: MetricDescription, writeSamples: Family['writeSamples']): void {
+    const { name } = description
+    if (this.byName.has(name)) throw new Error(`the metric ${name} is already registered`)
+    this.byName.set(name, { ...description, writeSamples })
   }
 }

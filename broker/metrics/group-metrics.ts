@@ -1,18 +1,25 @@
 // Consumer group and share group metrics (docs/reference/metrics.md). Only the broker with the oldest session exports
 // replicated state, so that sums over brokers do not count it twice. Series are built at scrape time, so deleted groups
-// disappear.
+// disappear. A bare `yield` lets the scrape pause (scans.ts).
 
 import type { BrokerCore } from '../core/api.ts'
-import type { Series } from '../load/metric-registry.ts'
-import { classicOwners } from '../service/groups/classic-groups.ts'
+import type { Series, Steps } from '../load/metric-registry.ts'
+import { type ClassicOwner, classicOwners } from '../service/groups/classic-groups.ts'
 import { expiredRecords } from '../service/share/share-admin.ts'
 import { claimKey } from '../state/groups/claim.ts'
 import { memberCount } from '../state/groups/classic.ts'
-import { committed, type Group, partitionsIn } from '../state/groups/group.ts'
-import { holdersIn, type ShareGroup } from '../state/share/share-group.ts'
+import type { Group } from '../state/groups/group.ts'
+import type { ShareGroup } from '../state/share/share-group.ts'
 import type { SharePartition } from '../state/share/share-partition.ts'
 import { type Families, type MetricSources, uncounted } from './families.ts'
 import { groupLabel } from './group-label.ts'
+import {
+  bothExist,
+  committedOffsets,
+  exportedGroups,
+  exportedShareGroups,
+  groupTopics,
+} from './scans.ts'
 
 /** A member counts as stalled if it has had unread records for this long without a commit. */
 const stalledAfterMs = 300_000
@@ -27,7 +34,7 @@ type ShareCounter =
 
 export function groupMetrics(families: Families, options: MetricSources): void {
   const { broker, gateway, perPartition } = options
-  const groups = (): Iterable<Group> => exported(broker.groups(), options)
+  const groups = (): Iterable<Group> => exportedGroups(options)
   families.gauge(
     'logloom_consumer_group_lag_records',
     'Records after the committed offsets',
@@ -76,7 +83,7 @@ export function groupMetrics(families: Families, options: MetricSources): void {
 
 export function shareGroupMetrics(families: Families, options: MetricSources): void {
   const { broker } = options
-  const groups = (): Iterable<ShareGroup> => exported(broker.shareGroups(), options)
+  const groups = (): Iterable<ShareGroup> => exportedShareGroups(options)
   families.gauge(
     'logloom_share_group_lag_records',
     'Unfinished records: new, in flight or awaiting redelivery',
@@ -91,7 +98,7 @@ export function shareGroupMetrics(families: Families, options: MetricSources): v
     () => sumByTopic(broker, groups(), (_, { held }) => held),
   )
   families.gauge('logloom_share_group_members', 'Members with records in flight', ['group'], () =>
-    perGroup(groups(), group => holdersIn(group).size),
+    perGroup(groups(), countHolders),
   )
   const sum = (name: string, help: string, counter: ShareCounter): void =>
     families.counter(name, help, ['group'], () =>
@@ -124,18 +131,17 @@ function* topicLag(
   unit: 'records' | 'seconds',
 ): Series<'group' | 'topic'> {
   for (const group of groups) {
-    const byTopic = new Map<string, number>()
-    for (const [topicId, partition] of partitionsIn(group)) {
-      const topic = broker.topicById(topicId)?.name
-      if (topic === undefined) continue
-      const before = byTopic.get(topic) ?? 0
-      const { offset } = committed(group, topicId, partition) ?? {}
-      if (offset === undefined) byTopic.set(topic, before)
-      else if (unit === 'records')
-        byTopic.set(topic, before + broker.lagRecords(topicId, partition, offset))
-      else byTopic.set(topic, Math.max(before, broker.lagMs(topicId, partition, offset) / 1000))
+    const label = groupLabel(group.name)
+    for (const { id, name: topic } of groupTopics(broker, group)) {
+      let lag = 0
+      for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
+        if (unit === 'records') lag += broker.lagRecords(id, partition, offset)
+        else lag = Math.max(lag, broker.lagMs(id, partition, offset) / 1000)
+        yield
+      }
+      if (bothExist(broker, group, id)) yield [{ group: label, topic }, lag]
+      yield
     }
-    for (const [topic, value] of byTopic) yield [{ group: groupLabel(group.name), topic }, value]
   }
 }
 
@@ -145,46 +151,66 @@ function* partitionLag(
 ): Series<'group' | 'topic' | 'partition'> {
   for (const group of groups) {
     const label = groupLabel(group.name)
-    for (const [topicId, partition] of partitionsIn(group)) {
-      const topic = broker.topicById(topicId)?.name
-      const { offset } = committed(group, topicId, partition) ?? {}
-      if (topic === undefined || offset === undefined) continue
-      const lag = broker.lagRecords(topicId, partition, offset)
-      yield [{ group: label, topic, partition: String(partition) }, lag]
+    for (const { id, name: topic } of groupTopics(broker, group)) {
+      for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
+        const lag = broker.lagRecords(id, partition, offset)
+        yield [{ group: label, topic, partition: String(partition) }, lag]
+        yield
+      }
     }
+    yield
   }
 }
 
 function* perGroup<G extends Group | ShareGroup>(
   groups: Iterable<G>,
-  pick: (group: G) => number,
+  pick: (group: G) => number | Steps<number>,
 ): Series<'group'> {
-  for (const group of groups) yield [{ group: groupLabel(group.name) }, pick(group)]
-}
-
-function countStalled(broker: BrokerCore, group: Group): number {
-  const members = new Set<string>()
-  const readings = classicOwners(broker, group)
-  for (const [topicId, partition] of partitionsIn(group)) {
-    const key = claimKey(topicId, partition)
-    const reader = readings.get(key)?.member.id
-    const owner = group.claims.get(key)?.owner ?? reader
-    const last = committed(group, topicId, partition)
-    if (owner === undefined || last === undefined || members.has(owner)) continue
-    // Skip disconnected native members. Kafka members are live as long as they send heartbeats.
-    if (reader === undefined && group.members.get(owner)?.session === undefined) continue
-    const isIdle = Math.abs(broker.now - last.committedAt) >= stalledAfterMs
-    if (isIdle && broker.lagMs(topicId, partition, last.offset) >= stalledAfterMs)
-      members.add(owner)
+  for (const group of groups) {
+    const value = pick(group)
+    yield [{ group: groupLabel(group.name) }, typeof value === 'number' ? value : yield* value]
+    yield
   }
-  return members.size
 }
 
-function sumCounter(broker: BrokerCore, group: ShareGroup, counter: ShareCounter): number {
+function* countStalled(broker: BrokerCore, group: Group): Steps<number> {
+  if (memberCount(group) === 0) return 0
+  const stalled = new Set<string>()
+  let classic: ReadonlyMap<string, ClassicOwner> | undefined
+  const connectedOwner = (key: string): string | undefined => {
+    const owner = group.claims.get(key)?.owner
+    if (owner !== undefined && group.members.get(owner)?.session !== undefined) return owner
+    // Classic members are live as long as they send heartbeats.
+    classic ??= classicOwners(broker, group)
+    return classic.get(key)?.member.id
+  }
+  for (const { id } of groupTopics(broker, group)) {
+    for (const [partition, { offset, committedAt }] of committedOffsets(broker, group, id)) {
+      const isIdle = Math.abs(broker.now - committedAt) >= stalledAfterMs
+      if (isIdle && broker.lagRecords(id, partition, offset) > 0) {
+        const owner = connectedOwner(claimKey(id, partition))
+        const isCandidate = owner !== undefined && !stalled.has(owner)
+        if (isCandidate && broker.lagMs(id, partition, offset) >= stalledAfterMs) stalled.add(owner)
+      }
+      yield
+    }
+  }
+  return stalled.size
+}
+
+function* countHolders(group: ShareGroup): Steps<number> {
+  const holders = new Set<string>()
+  yield* forEachPartition(group, partition => {
+    if (partition.held > 0) for (const holder of partition.holders()) holders.add(holder)
+  })
+  return holders.size
+}
+
+function* sumCounter(broker: BrokerCore, group: ShareGroup, counter: ShareCounter): Steps<number> {
   let sum = 0
-  for (const partition of group.partitions.values()) {
+  yield* forEachPartition(group, partition => {
     sum += counter === 'expired' ? expiredRecords(broker, partition) : partition[counter]
-  }
+  })
   return sum
 }
 
@@ -194,22 +220,26 @@ function* sumByTopic(
   count: (group: ShareGroup, partition: SharePartition) => number,
 ): Series<'group' | 'topic'> {
   for (const group of groups) {
-    const byTopic = new Map<string, number>()
-    for (const partition of group.partitions.values()) {
-      const topic = broker.topicById(partition.topicId)?.name
-      if (topic === undefined) continue
-      byTopic.set(topic, (byTopic.get(topic) ?? 0) + count(group, partition))
+    const sums = new Map<number, number>()
+    yield* forEachPartition(group, partition => {
+      const { topicId } = partition
+      if (broker.topicById(topicId) === undefined) return
+      sums.set(topicId, (sums.get(topicId) ?? 0) + count(group, partition))
+    })
+    if (broker.shareGroup(group.name) !== group) continue
+    const label = groupLabel(group.name)
+    for (const [topicId, sum] of sums) {
+      const topic = broker.topicById(topicId)?.name
+      if (topic !== undefined) yield [{ group: label, topic }, sum]
+      yield
     }
-    for (const [topic, value] of byTopic) yield [{ group: groupLabel(group.name), topic }, value]
   }
 }
 
-/** The groups for which this broker exports series. */
-function* exported<G>(groups: Iterable<G>, { broker, gateway }: MetricSources): Generator<G> {
-  if (!broker.isOldest) return
-  let remaining = gateway.topicsMax
-  for (const group of groups) {
-    if (remaining-- <= 0) return
-    yield group
+/** Visits the partitions that the group has at the start, also those that are deleted meanwhile. */
+function* forEachPartition(group: ShareGroup, visit: (partition: SharePartition) => void): Steps {
+  for (const partition of Array.from(group.partitions.values())) {
+    visit(partition)
+    yield
   }
 }

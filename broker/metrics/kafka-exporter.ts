@@ -1,111 +1,108 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
-import type { ReplicaCount } from '../cluster/segment-replicas.ts'
-import type { BrokerCore } from '../core/api.ts'
+import type { Steps } from '../load/metric-registry.ts'
 import { memberCount } from '../state/groups/classic.ts'
-import { committed, partitionsIn } from '../state/groups/group.ts'
-import type { PartitionState } from '../state/topics/topics.ts'
 import type { MetricSources } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import type { LogSources } from './log-metrics.ts'
+import {
+  bothExist,
+  committedOffsets,
+  exportedGroups,
+  exportedTopics,
+  groupTopics,
+} from './scans.ts'
+import { formatLabels, TextWriter } from './text-format.ts'
 
-type Labels = Readonly<Record<string, string | number>>
+/** Each family has its own text, so that one pass reads the values of a partition at the same moment. */
+class Gauge {
+  readonly writer = new TextWriter()
+  private readonly name: string
 
-class Page {
-  private readonly lines: string[] = []
-
-  family(name: string, help: string, rows: Iterable<readonly [Labels, number]>): void {
-    this.lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} gauge`)
-    for (const [labels, value] of rows) {
-      const text = Object.entries(labels)
-        .map(([key, label]) => `${key}="${escape(String(label))}"`)
-        .join(',')
-      this.lines.push(text === '' ? `${name} ${value}` : `${name}{${text}} ${value}`)
-    }
+  constructor(name: string, help: string) {
+    this.name = name
+    this.writer.header(name, 'gauge', help)
   }
 
-  toString(): string {
-    return `${this.lines.join('\n')}\n`
+  add(labels: string, value: number): void {
+    this.writer.sample(this.name, labels, value)
   }
 }
 
-export function kafkaExporterPage(sources: MetricSources & LogSources): string {
-  const { broker, gateway, replication } = sources
-  const page = new Page()
-  if (!broker.isOldest) return page.toString()
-  page.family('kafka_brokers', 'Number of brokers', [[{}, broker.liveSessions]])
-  topics(page, broker, gateway.topicsMax, replication?.counts() ?? [])
-  groups(page, broker, gateway.topicsMax)
-  return page.toString()
+export function* kafkaExporterPage(
+  sources: MetricSources & LogSources,
+): Steps<readonly Uint8Array[]> {
+  const { broker } = sources
+  if (!broker.isOldest) return [Buffer.from('\n')]
+  const brokers = new Gauge('kafka_brokers', 'Number of brokers')
+  brokers.add('', broker.liveSessions)
+  // Committed offsets are read before end offsets, so that a query that subtracts them gets no negative lag.
+  const groups = yield* groupGauges(sources)
+  const topics = yield* topicGauges(sources)
+  return [brokers, ...topics, ...groups].flatMap(({ writer }) => writer.finish())
 }
 
-function topics(
-  page: Page,
-  broker: BrokerCore,
-  max: number,
-  replicas: readonly ReplicaCount[],
-): void {
-  const exported = [...broker.topics()].slice(0, max)
-  const gauge = (name: string, help: string, value: (p: PartitionState) => number): void => {
-    const rows = exported.flatMap(({ name: topic, partitions }) =>
-      partitions.map(p => [{ topic, partition: p.partition }, value(p)] as const),
-    )
-    page.family(name, help, rows)
-  }
-  // All partitions share one log, so their replicas are those of the open segment.
-  const open = replicas.find(({ state }) => state === 'open')
-  const replicationFactor = open?.replicas ?? 1
-  const inSync = open?.inSync ?? 1
-  page.family(
-    'kafka_topic_partitions',
-    'Number of partitions',
-    exported.map(({ name, partitions }) => [{ topic: name }, partitions.length]),
-  )
-  gauge('kafka_topic_partition_current_offset', 'Offset of the next record', p => p.next)
-  gauge('kafka_topic_partition_oldest_offset', 'First readable offset', p => p.start)
-  gauge(
+function* topicGauges(sources: MetricSources & LogSources): Steps<readonly Gauge[]> {
+  const counts = new Gauge('kafka_topic_partitions', 'Number of partitions')
+  const ends = new Gauge('kafka_topic_partition_current_offset', 'Offset of the next record')
+  const starts = new Gauge('kafka_topic_partition_oldest_offset', 'First readable offset')
+  const leaders = new Gauge(
     'kafka_topic_partition_leader',
     'Always 0: every broker accepts records for every partition',
-    () => 0,
   )
-  gauge(
-    'kafka_topic_partition_replicas',
-    'Replication factor for new records',
-    () => replicationFactor,
+  const replicas = new Gauge('kafka_topic_partition_replicas', 'Replication factor for new records')
+  const inSync = new Gauge(
+    'kafka_topic_partition_in_sync_replica',
+    'Replicas whose log server is up',
   )
-  gauge('kafka_topic_partition_in_sync_replica', 'Replicas whose log server is up', () => inSync)
-  gauge('kafka_topic_partition_under_replicated_partition', '1 if a replica is missing', () =>
-    Number(inSync < replicationFactor),
+  const underReplicated = new Gauge(
+    'kafka_topic_partition_under_replicated_partition',
+    '1 if a replica is missing',
   )
-}
-
-function groups(page: Page, broker: BrokerCore, max: number): void {
-  const offsets: (readonly [Labels, number])[] = []
-  const lags: (readonly [Labels, number])[] = []
-  const sums: (readonly [Labels, number])[] = []
-  const members: (readonly [Labels, number])[] = []
-  for (const group of [...broker.groups()].slice(0, max)) {
-    const consumergroup = groupLabel(group.name)
-    members.push([{ consumergroup }, memberCount(group)])
-    const byTopic = new Map<string, number>()
-    for (const [topicId, partition] of partitionsIn(group)) {
-      const topic = broker.topicById(topicId)?.name
-      const offset = committed(group, topicId, partition)?.offset
-      if (topic === undefined || offset === undefined) continue
-      const lag = broker.lagRecords(topicId, partition, offset)
-      offsets.push([{ consumergroup, topic, partition }, offset])
-      lags.push([{ consumergroup, topic, partition }, lag])
-      byTopic.set(topic, (byTopic.get(topic) ?? 0) + lag)
+  // All partitions share one log, so their replicas are those of the open segment.
+  const segments = sources.replication?.counts() ?? []
+  const open = segments.find(({ state }) => state === 'open') ?? { replicas: 1, inSync: 1 }
+  for (const { name: topic, partitions } of exportedTopics(sources)) {
+    for (const { partition, start, next } of partitions) {
+      const labels = formatLabels({ topic, partition })
+      ends.add(labels, next)
+      starts.add(labels, start)
+      leaders.add(labels, 0)
+      replicas.add(labels, open.replicas)
+      inSync.add(labels, open.inSync)
+      underReplicated.add(labels, Number(open.inSync < open.replicas))
+      yield
     }
-    for (const [topic, lag] of byTopic) sums.push([{ consumergroup, topic }, lag])
+    counts.add(formatLabels({ topic }), partitions.length)
   }
-  page.family('kafka_consumergroup_current_offset', 'Committed offset', offsets)
-  page.family('kafka_consumergroup_lag', 'Consumer lag in records', lags)
-  page.family('kafka_consumergroup_lag_sum', 'Consumer lag summed over partitions', sums)
-  page.family('kafka_consumergroup_members', 'Group members', members)
+  return [counts, ends, starts, leaders, replicas, inSync, underReplicated]
 }
 
-function escape(text: string): string {
-  return text.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')
+function* groupGauges(sources: MetricSources): Steps<readonly Gauge[]> {
+  const { broker } = sources
+  const offsets = new Gauge('kafka_consumergroup_current_offset', 'Committed offset')
+  const lags = new Gauge('kafka_consumergroup_lag', 'Consumer lag in records')
+  const sums = new Gauge('kafka_consumergroup_lag_sum', 'Consumer lag summed over partitions')
+  const members = new Gauge('kafka_consumergroup_members', 'Group members')
+  for (const group of exportedGroups(sources)) {
+    const consumergroup = groupLabel(group.name)
+    members.add(formatLabels({ consumergroup }), memberCount(group))
+    for (const { id, name: topic } of groupTopics(broker, group)) {
+      let sum: number | undefined
+      for (const [partition, { offset }] of committedOffsets(broker, group, id)) {
+        const labels = formatLabels({ consumergroup, topic, partition })
+        const lag = broker.lagRecords(id, partition, offset)
+        offsets.add(labels, offset)
+        lags.add(labels, lag)
+        sum = (sum ?? 0) + lag
+        yield
+      }
+      if (sum !== undefined && bothExist(broker, group, id)) {
+        sums.add(formatLabels({ consumergroup, topic }), sum)
+      }
+    }
+    yield
+  }
+  return [offsets, lags, sums, members]
 }

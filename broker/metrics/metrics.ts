@@ -1,13 +1,13 @@
-// Prometheus metrics (docs/reference/metrics.md). Only this folder uses prom-client: hot paths update plain numbers,
-// which are read at scrape time.
+// Prometheus metrics (docs/reference/metrics.md). Hot paths update plain numbers, which a scrape reads in time slices.
+// prom-client provides only the metrics of the process.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
-import type { MetricRegistry } from '../load/metric-registry.ts'
+import type { MetricRegistry, RenderMetrics, Steps } from '../load/metric-registry.ts'
 import { latencyBuckets } from '../load/stats.ts'
 import { type BackendSources, backendMetrics } from './backend-metrics.ts'
 import { bottleneckMetrics } from './bottleneck-metrics.ts'
 import type { CanaryStats } from './canary.ts'
-import { Families, type MetricSources } from './families.ts'
+import { Families, type MetricDescription, type MetricSources } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { healthMetrics } from './health-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
@@ -15,8 +15,10 @@ import { type LinkSources, linkMetrics } from './link-metrics.ts'
 import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { type LogSources, logMetrics } from './log-metrics.ts'
 import { mirrorMetrics } from './mirror-metrics.ts'
+import { runScrape } from './run-scrape.ts'
 import { type SecuritySources, securityMetrics } from './security-metrics.ts'
 import { switchMetrics } from './switch-metrics.ts'
+import { TextWriter } from './text-format.ts'
 import { topicMetrics } from './topic-metrics.ts'
 import { connectionMetrics, loadMetrics, trafficMetrics } from './traffic-metrics.ts'
 import { transactionMetrics } from './transaction-metrics.ts'
@@ -42,42 +44,25 @@ export interface MetricsOptions
   readonly dataPath?: string
 }
 
-export interface MetricDescription {
-  readonly name: string
-  readonly type: string
-  readonly help: string
-  readonly labels: readonly string[]
-}
-
-interface LabeledMetric {
-  readonly labelNames: readonly string[]
-}
-
-export interface MetricsPage {
-  readonly contentType: string
-  readonly text: string
-}
-
 /** The content of `/metrics`. */
 export interface Metrics {
-  /** Pass `kafka_exporter` as `names` to use that exporter's metric names. */
-  render(names?: string): Promise<MetricsPage>
-  /** Lists all metrics, for the test that generates their reference. */
-  list(): Promise<readonly MetricDescription[]>
+  readonly render: RenderMetrics
+  /** Lists the broker's own metrics, for the test that generates their reference. */
+  list(): readonly MetricDescription[]
 }
 
-/** The collectors cannot be stopped, so in a broker's registry they would keep it in memory after its close. */
+/** The collectors cannot be stopped, so the brokers of a process share them. */
 let processRegistry: Registry | undefined
 
-/** Uses its own registry, so that several brokers can run in one process. */
+/** Several brokers can run in one process, each with its own metrics. */
 export function createMetrics(options: MetricsOptions): Metrics {
   if (processRegistry === undefined) {
     processRegistry = new Registry()
     collectDefaultMetrics({ register: processRegistry })
   }
-  const registry = Registry.merge([processRegistry])
+  const registry = processRegistry
   const { broker, gateway } = options
-  const families = new Families(registry)
+  const families = new Families()
   nodeMetrics(families, options)
   trafficMetrics(families, options)
   topicMetrics(families, options)
@@ -97,20 +82,23 @@ export function createMetrics(options: MetricsOptions): Metrics {
   loadMetrics(families, gateway)
   options.applications?.(families)
   return {
-    render: async names => ({
-      contentType: registry.contentType,
-      text: names === 'kafka_exporter' ? kafkaExporterPage(options) : await registry.metrics(),
-    }),
-    list: async () => {
-      const labeled = registry.getMetricsAsArray() as unknown as readonly LabeledMetric[]
-      return (await registry.getMetricsAsJSON()).map(({ name, type, help }, i) => ({
-        name,
-        type: String(type),
-        help,
-        labels: labeled[i]?.labelNames ?? [],
-      }))
+    render: async (names, isCancelled) => {
+      const steps =
+        names === 'kafka_exporter'
+          ? kafkaExporterPage(options)
+          : defaultPage(await registry.metrics(), families)
+      const chunks = await runScrape(steps, isCancelled)
+      return chunks && { contentType: registry.contentType, chunks }
     },
+    list: () => families.list(),
   }
+}
+
+function* defaultPage(processText: string, families: Families): Steps<readonly Uint8Array[]> {
+  const writer = new TextWriter()
+  writer.write(processText)
+  yield* families.render(writer)
+  return writer.finish()
 }
 
 function nodeMetrics(families: Families, options: MetricsOptions): void {

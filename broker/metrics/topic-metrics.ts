@@ -4,6 +4,7 @@
 import { cappedSeries, type Series } from '../load/metric-registry.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import type { Families, MetricSources } from './families.ts'
+import { exportedTopics } from './scans.ts'
 
 export function topicMetrics(families: Families, options: MetricSources): void {
   const { broker, perPartition } = options
@@ -24,11 +25,11 @@ export function topicMetrics(families: Families, options: MetricSources): void {
   const partitionGauge = (name: string, help: string, pick: 'start' | 'next' | 'bytes'): void =>
     families.gauge(name, help, ['topic', 'partition'], function* () {
       if (!perPartition) return
-      let remaining = topicsMax
-      for (const { name: topic, partitions } of topics()) {
-        if (remaining-- <= 0) return
-        for (const state of partitions)
+      for (const { name: topic, partitions } of exportedTopics(options)) {
+        for (const state of partitions) {
           yield [{ topic, partition: String(state.partition) }, state[pick]]
+          yield
+        }
       }
     })
   partitionGauge('logloom_partition_start_offset', 'First readable offset', 'start')

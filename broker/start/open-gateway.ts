@@ -66,11 +66,11 @@ export function createGateway(core: Core, parts: GatewayParts): Gateway {
     ...(cluster === undefined ? {} : { nodes: () => cluster.membership.nodes(), cluster }),
     // A single broker lets clients keep the address that they connected to.
     brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers.live() ?? [])),
-    metrics: async names => {
+    metrics: async (names, isCancelled) => {
       // Loaded at the first scrape, so that a broker without monitoring starts faster.
       const { createMetrics } = await import('../metrics/metrics.ts')
       metrics ??= createMetrics(collectMetricSources(core, parts, gateway, authenticator))
-      return metrics.render(names)
+      return metrics.render(names, isCancelled)
     },
   })
   return gateway

@@ -1,7 +1,7 @@
 // Job metrics (docs/reference/metrics.md). All brokers have the same state, so only the maintenance leader reports the
 // counts.
 
-import { listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
+import { type JobQueueListing, listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
 import {
   type ApplicationContext,
   cappedSeries,
@@ -24,10 +24,12 @@ export function jobMetrics(
     'Jobs that are scheduled, waiting, running or failed',
     ['topic', 'state'],
     function* () {
-      const queues = reportedTopics().map(topic => ({
-        name: topic.name,
-        ...describeQueue(broker, topic),
-      }))
+      const queues: (JobQueueListing & { readonly name: string })[] = []
+      for (const topic of reportedTopics()) {
+        if (broker.topicById(topic.id) === undefined) continue
+        queues.push({ name: topic.name, ...describeQueue(broker, topic) })
+        yield
+      }
       for (const state of listedStates)
         for (const [labels, count] of cappedSeries(
           'topic',

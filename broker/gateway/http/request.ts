@@ -252,13 +252,23 @@ export function respond(
   body: string | Uint8Array,
   headers: Readonly<Record<string, string>> = {},
 ): void {
+  writeHead(response, status, contentType, headers)
+  response.end(body)
+}
+
+/** Starts an uncacheable response. */
+export function writeHead(
+  response: ServerResponse,
+  status: number,
+  contentType: string,
+  headers: Readonly<Record<string, string>> = {},
+): void {
   response.writeHead(status, {
     'content-type': contentType,
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
     ...headers,
   })
-  response.end(body)
 }
 
 /** The bearer token of a request (RFC 6750). */

@@ -111,7 +111,7 @@ class Fixture {
       version: '0',
       serverId: 'fuzz',
       logger,
-      metrics: () => Promise.resolve({ contentType: '', text: '' }),
+      metrics: () => Promise.resolve({ contentType: '', chunks: [] }),
       stats: new GatewayStats(settings.metricsTopicsMax),
       authenticator: new Authenticator({
         clock: nodeClock,

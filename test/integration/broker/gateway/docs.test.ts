@@ -8,8 +8,9 @@ import { applications } from '../../../../broker/applications/index.ts'
 import type { Application, ApplicationService } from '../../../../broker/gateway/application.ts'
 import { GatewayStats } from '../../../../broker/load/stats.ts'
 import { CanaryStats } from '../../../../broker/metrics/canary.ts'
+import type { MetricDescription } from '../../../../broker/metrics/families.ts'
 import { LogStats } from '../../../../broker/metrics/log-stats.ts'
-import { createMetrics, type MetricDescription } from '../../../../broker/metrics/metrics.ts'
+import { createMetrics } from '../../../../broker/metrics/metrics.ts'
 import { startBrokerWith } from '../../../../broker/start/start-broker.ts'
 
 const path = new URL('../../../../docs/reference/metrics.md', import.meta.url)
@@ -56,7 +57,7 @@ describe('docs/reference/metrics.md', () => {
       log: new LogStats(),
       dataPath: '/',
     })
-    const exported = (await metrics.list()).filter(({ name }) => name.startsWith('logloom_'))
+    const exported = metrics.list()
     const page = readFileSync(path, 'utf8')
     const documented = [...page.matchAll(item)].map(([, name = '']) => name)
     expect(documented.sort()).toEqual(exported.map(({ name }) => name).sort())

@@ -33,7 +33,8 @@ it("reports the open segment's replicas under kafka_exporter's names", async () 
       stats: () => [],
     },
   })
-  const { text } = await metrics.render('kafka_exporter')
+  const page = await metrics.render('kafka_exporter', () => false)
+  const text = Buffer.concat(page?.chunks ?? []).toString()
   expect(text.match(/^kafka_\w+replica\w*\{topic="t".*/gm)).toEqual([
     'kafka_topic_partition_replicas{topic="t",partition="0"} 3',
     'kafka_topic_partition_in_sync_replica{topic="t",partition="0"} 2',

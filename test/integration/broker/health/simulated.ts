@@ -1,12 +1,12 @@
 // Runs a provocation in simulated time, for conditions that take long to arise, or last only for moments.
 
-import { Registry } from 'prom-client'
 import { expect } from 'vitest'
 import { Broker } from '../../../../broker/broker.ts'
 import { Families } from '../../../../broker/metrics/families.ts'
 import { healthMetrics } from '../../../../broker/metrics/health-metrics.ts'
 import { SimDisk } from '../../../simulation/sim-disk.ts'
 import { Process, World } from '../../../simulation/world.ts'
+import { renderFamilies } from '../../../support/broker/render-families.ts'
 import { hasFinding, type Observation, type Provocation } from './provocation.ts'
 
 export interface Simulated {
@@ -33,9 +33,9 @@ export function simulated<T extends Simulated>(
         // The interval grows, so that a run of hours stays cheap.
         await clock.sleep(1 + world.now / 5000)
       }
-      const registry = new Registry()
-      healthMetrics(new Families(registry), setup.observed)
-      observation = { health: setup.observed.health(), metrics: await registry.metrics() }
+      const families = new Families()
+      healthMetrics(families, setup.observed)
+      observation = { health: setup.observed.health(), metrics: renderFamilies(families) }
     }, runMsMax)
     return observation as Observation
   }

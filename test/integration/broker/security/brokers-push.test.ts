@@ -30,7 +30,7 @@ beforeAll(async () => {
     version: '0',
     serverId: 'test',
     logger,
-    metrics: () => Promise.resolve({ contentType: '', text: '' }),
+    metrics: () => Promise.resolve({ contentType: '', chunks: [] }),
     stats: new GatewayStats(settings.metricsTopicsMax),
     authenticator: new Authenticator({
       clock: nodeClock,
