@@ -20,8 +20,6 @@ type Row<L extends string> = readonly [Record<L, string>, number]
  * the state may have changed when the scan continues.
  */
 export type Series<L extends string> = Iterable<Row<L> | undefined>
-/** A part of a scrape, which may pause at each `yield`. */
-export type Steps<T = void> = Generator<undefined, T, void>
 /** Label values and their counts. */
 export type Counts = Iterable<readonly [string | number, number]>
 

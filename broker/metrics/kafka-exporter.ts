@@ -1,8 +1,8 @@
 // Exports topic and group metrics under kafka_exporter's names, for dashboards and autoscalers built for it
 // (docs/reference/metrics.md). Only one broker per cluster exports them, because those dashboards sum over all targets.
 
-import type { Steps } from '../load/metric-registry.ts'
 import { memberCount } from '../state/groups/classic.ts'
+import type { Steps } from '../state/steps.ts'
 import type { MetricSources } from './families.ts'
 import { groupLabel } from './group-label.ts'
 import type { LogSources } from './log-metrics.ts'

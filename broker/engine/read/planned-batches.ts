@@ -5,6 +5,7 @@ import { batchHeaderBytes } from '../../../wire/batches/batch.ts'
 import { sortByKeys } from '../../../wire/radix-sort.ts'
 import { jointBytesMax } from '../../batches/joint-crc.ts'
 import { column as entryColumn } from '../../state/index/index-entries.ts'
+import type { Steps } from '../../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange } from '../../state/transactions/history.ts'
 import type { Location } from './batch-reads.ts'
@@ -44,6 +45,8 @@ const extentGapBytesMax = 64
 /** Not a power of two, so that the columns do not compete for the same cache sets. */
 const firstRows = 33
 const growth = 8
+/** With more rows, each pass over them is a step of its own. */
+const singleStepRowsMax = 2048
 const noRows = new Int32Array()
 
 export class PlannedBatches {
@@ -103,24 +106,18 @@ export class PlannedBatches {
   }
 
   /** Sorts the rows and builds the extents. `firsts` has each read's start in `inReadOrder`, and is overwritten. */
-  finish(firsts: Int32Array): void {
+  *finish(firsts: Int32Array): Steps {
     if (this.size === 0) return
-    const inReadOrder = new Int32Array(this.size)
-    const uncached = new Int32Array(this.size)
-    const [reads, sources] = [this.columnOf(column.read), this.columnOf(column.source)]
-    let count = 0
-    for (let row = 0; row < reads.length; row++) {
-      const read = (reads[row] as number) | 0
-      const at = firsts[read] as number
-      firsts[read] = at + 1
-      inReadOrder[at] = row
-      if (sources[row] === sourceCodes.uncached) uncached[count++] = row
-    }
-    this.inReadOrder = inReadOrder
-    const starts = this.columnOf(column.start)
-    const byStart = sortByKeys(uncached.subarray(0, count), starts, batchHeaderBytes)
+    const isLarge = this.size > singleStepRowsMax
+    if (isLarge) yield
+    const uncached = this.orderByRead(firsts)
+    if (isLarge) yield
+    const byStart = sortByKeys(uncached, this.columnOf(column.start), batchHeaderBytes)
+    if (isLarge) yield
     this.inLogOrder = sortByKeys(byStart, this.columnOf(column.lsn))
+    if (isLarge) yield
     this.buildExtents()
+    if (isLarge) yield
   }
 
   /** Ends the wait for an extent. */
@@ -161,6 +158,23 @@ export class PlannedBatches {
       timestamp: this.field(row, column.timestamp),
       maxTimestamp: this.field(row, column.maxTimestamp),
     }
+  }
+
+  /** Sets `inReadOrder`. @returns the rows of the uncached batches */
+  private orderByRead(firsts: Int32Array): Int32Array {
+    const inReadOrder = new Int32Array(this.size)
+    const uncached = new Int32Array(this.size)
+    const [reads, sources] = [this.columnOf(column.read), this.columnOf(column.source)]
+    let count = 0
+    for (let row = 0; row < reads.length; row++) {
+      const read = (reads[row] as number) | 0
+      const at = firsts[read] as number
+      firsts[read] = at + 1
+      inReadOrder[at] = row
+      if (sources[row] === sourceCodes.uncached) uncached[count++] = row
+    }
+    this.inReadOrder = inReadOrder
+    return uncached.subarray(0, count)
   }
 
   private buildExtents(): void {

@@ -76,12 +76,14 @@ export function* planReads(
   options: PlanOptions,
 ): Steps<ReadPlan> {
   const plan = new PlanBuilder(sources, wanted, options)
+  while (plan.addScans()) yield
   while (plan.takeCached()) yield
   while (plan.nextRound()) {
     while (plan.takeUpToCut()) yield
+    if (plan.mustUndo) yield* plan.undoRound()
     yield
   }
-  return plan.finish()
+  return yield* plan.finish()
 }
 
 /** A batch's size without the header that Kafka clients do not get. */
@@ -95,9 +97,13 @@ export function visibleEnd(state: PartitionState, uncommitted: boolean): number 
 }
 
 class PlanBuilder {
+  /** True if the current round does not fit. */
+  mustUndo = false
+  private readonly sources: PlanSources
+  private readonly wanted: readonly WantedRead[]
   private readonly options: PlanOptions
   private readonly batches: PlannedBatches
-  private readonly scans: readonly IndexScan[]
+  private readonly scans: IndexScan[] = []
   /** For each scan, the position of its next batch; infinite if it takes no part in the rounds. */
   private readonly heads: Float64Array
   private bytesLeft: number
@@ -113,15 +119,24 @@ class PlanBuilder {
   private usedBefore = 0
 
   constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
-    const { cursors, maxBytes, uncommitted } = options
+    this.sources = sources
+    this.wanted = wanted
     this.options = options
     this.batches = new PlannedBatches(wanted.map(({ state }) => state))
-    this.scans = wanted.map(read => {
-      const cursor = cursors?.get(read.state)?.borrow() ?? new IndexCursor()
-      return new IndexScan(sources, this.batches, read, uncommitted, cursor)
-    })
     this.heads = new Float64Array(wanted.length).fill(Number.POSITIVE_INFINITY)
-    this.bytesLeft = maxBytes
+    this.bytesLeft = options.maxBytes
+  }
+
+  /** Creates a scan for each wanted read. @returns whether to call this again */
+  addScans(): boolean {
+    const { batches, options, scans, sources, wanted } = this
+    const end = Math.min(wanted.length, scans.length + workPerStep)
+    while (scans.length < end) {
+      const read = wanted[scans.length] as WantedRead
+      const cursor = options.cursors?.get(read.state)?.borrow() ?? new IndexCursor()
+      scans.push(new IndexScan(sources, batches, read, options.uncommitted, cursor))
+    }
+    return end < wanted.length
   }
 
   /** Takes cached batches, and the first one of the leading partitions. @returns whether to call this again */
@@ -171,9 +186,11 @@ class PlanBuilder {
       if ((heads[this.at] as number) >= cut) continue
       const scan = scans[this.at] as IndexScan
       let hasMore = true
+      // The partition's next batch may be in another row of the index.
+      work += seekWork
       while (hasMore && scan.entry.lsn < cut) {
         if (!this.fits(scan)) {
-          if (positions > 1) this.undoRound()
+          if (positions > 1) this.mustUndo = true
           else this.isFull = true
           return false
         }
@@ -186,7 +203,7 @@ class PlanBuilder {
     return false
   }
 
-  finish(): ReadPlan {
+  *finish(): Steps<ReadPlan> {
     const { batches, options, scans } = this
     const firsts = new Int32Array(scans.length)
     let first = 0
@@ -199,12 +216,12 @@ class PlanBuilder {
       else options.cursors?.delete(read.state)
       return read
     })
-    batches.finish(firsts)
+    yield* batches.finish(firsts)
     return { reads, batches }
   }
 
   /** Otherwise the last partitions would fall behind the others, and later plans would read the log several times. */
-  private undoRound(): void {
+  *undoRound(): Steps {
     const { batches, round } = this
     const undone = new Set<number>()
     while (batches.size > round.firstRow) {
@@ -220,12 +237,15 @@ class PlanBuilder {
       this.bytesLeft += sizeOf(length)
       batches.removeLast()
       undone.add(index)
+      if (row % workPerStep === 0) yield
     }
     for (const index of undone) {
       const scan = this.scans[index] as IndexScan
       scan.rewind()
       this.heads[index] = this.hasMore(scan) ? scan.entry.lsn : Number.POSITIVE_INFINITY
+      yield
     }
+    this.mustUndo = false
     this.covered -= round.positions
     this.overshoot = round.cut
   }

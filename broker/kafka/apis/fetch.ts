@@ -34,6 +34,7 @@ export const clientBackoffMsMax = 1000
 const zeroWaitReadMsMax = 500
 /** How long records that are ready wait for others from the log. */
 const holdBackMsMax = 100
+const partitionsPerStep = 256
 
 export const fetch = defineHandler({
   api,
@@ -100,6 +101,7 @@ class Fetch {
       const found: PartitionRecords[] = []
       let isUrgent = hasErrors
       for (let i = 0; i < readable.length; i++) {
+        if ((i + 1) % partitionsPerStep === 0) await yieldIfNeeded()
         const partition = readable[i] as ReadablePartition
         const end = visibleEnd(partition.state, limits.uncommitted)
         const read = reads[i] as PlannedRead
@@ -189,14 +191,16 @@ class Fetch {
       ? [...session.topics.values()].flatMap(topic => [...topic.partitions.values()])
       : [...session.changed]
     const served = new Map<FetchPartition, readonly Uint8Array[]>()
-    readable.forEach((partition, i) => {
+    for (let i = 0; i < readable.length; i++) {
+      if ((i + 1) % partitionsPerStep === 0) await yieldIfNeeded()
+      const partition = readable[i] as ReadablePartition
       const { bytes, chunks, records } = found[i] as PartitionRecords
       const topic = ctx.context.broker.topicById(partition.state.topicId)
-      if (bytes === 0 || topic === undefined) return
+      if (bytes === 0 || topic === undefined) continue
       served.set(partition, chunks)
       session.rotate(partition)
       ctx.context.stats.fetched(topic.name, records, bytes)
-    })
+    }
     const byTopic = new Map<FetchTopic, PartitionData[]>()
     for (const partition of partitions) {
       const wait = yieldIfNeeded()

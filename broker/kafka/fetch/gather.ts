@@ -45,13 +45,16 @@ function* gatherPlan(
 ): Steps {
   const targets = new Int32Array(batches.size).fill(-1)
   const total = assignTargets(reads, targets)
+  if (reads.length > rowsPerStep) yield
   const output = new Output(batches, targets, total)
   while (output.copySome()) yield
   let start = 0
+  let done = 0
   for (const read of reads) {
     const end = start + read.bytes - read.size * wrapperBytes
     if (!output.failed.has(read.state)) records.set(read, output.bytes.subarray(start, end))
     start = end
+    if (++done % rowsPerStep === 0) yield
   }
 }
 

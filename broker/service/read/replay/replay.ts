@@ -11,7 +11,7 @@
 // Guarantees: memory comes from the read-ahead budget, and is freed when a reader is no longer used.
 
 import { runSoon } from '../../../../loglets/ports/timers.ts'
-import { runSliced } from '../../../../wire/async/time-slice.ts'
+import { runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
 import type { IndexCursor } from '../../../state/index/index-cursor.ts'
@@ -32,6 +32,7 @@ const checksPerEviction = 10
 /** A scan is delayed while more readers keep arriving, in steps of `lingerMs`. */
 const lingerMs = 5
 const lingersMax = 20
+const readersPerStep = 128
 
 type Context = Pick<ServiceContext, 'readAhead' | 'onInternalError'> & {
   readonly broker: Pick<BrokerCore, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
@@ -160,8 +161,8 @@ export class Replay implements Scanner {
         if (!this.loading.has(reader)) this.release(reader)
       }
       const chunks = broker.plannedReads.load(plan)
-      this.fillLoaded()
-      await Promise.all(chunks.map(chunk => chunk.then(() => this.fillLoaded())))
+      const fill = (): Promise<void> => this.fillLoaded()
+      await Promise.all([fill(), ...chunks.map(chunk => chunk.then(fill))])
     } finally {
       readAhead.add(-2 * maxBytes)
     }
@@ -180,12 +181,14 @@ export class Replay implements Scanner {
   }
 
   /** A reader waits only for its own batches, so slow storage under one partition does not delay the others. */
-  private fillLoaded(): void {
+  private async fillLoaded(): Promise<void> {
+    let filled = 0
     for (const [reader, { part, read }] of this.loading) {
       if (read.isLoading) continue
       this.loading.delete(reader)
       part.fill(read)
       this.wake(reader)
+      if (++filled % readersPerStep === 0) await yieldIfNeeded()
     }
   }
 

@@ -1,7 +1,6 @@
 // The test runs a scrape step by step, and changes the broker's state between the steps.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import type { Steps } from '../../../../broker/load/metric-registry.ts'
 import { GatewayStats } from '../../../../broker/load/stats.ts'
 import { Families } from '../../../../broker/metrics/families.ts'
 import { groupMetrics, shareGroupMetrics } from '../../../../broker/metrics/group-metrics.ts'
@@ -10,6 +9,7 @@ import { LogStats } from '../../../../broker/metrics/log-stats.ts'
 import { TextWriter } from '../../../../broker/metrics/text-format.ts'
 import { topicMetrics } from '../../../../broker/metrics/topic-metrics.ts'
 import { startBroker } from '../../../../broker/start/start-broker.ts'
+import type { Steps } from '../../../../broker/state/steps.ts'
 import { connect } from '../../../../client/index.ts'
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'

@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import type { Steps } from '../../../../broker/load/metric-registry.ts'
 import { runScrape } from '../../../../broker/metrics/run-scrape.ts'
+import type { Steps } from '../../../../broker/state/steps.ts'
 import { sliceClock } from '../../../../wire/async/time-slice.ts'
 
 afterEach(() => void vi.restoreAllMocks())
