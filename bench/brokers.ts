@@ -20,12 +20,11 @@ const machineUrl = new URL('emulate/machine.js', import.meta.url).href
 const disksUrl = new URL('emulate/disks.js', import.meta.url).href
 const fsyncUrl = new URL('emulate/fsync.js', import.meta.url).href
 const gaugesUrl = new URL('emulate/gauges.js', import.meta.url).href
-const liveHeapUrl = new URL('emulate/live-heap.js', import.meta.url).href
 
 export interface Server {
   readonly url: string
   readonly process: BenchProcess
-  gauges(): Promise<Gauges>
+  gauges<T = Gauges>(): Promise<T>
   stop(signal?: NodeJS.Signals): Promise<void>
 }
 
@@ -38,14 +37,17 @@ export interface Gauges {
   readonly heapBytes: number
 }
 
+/** A string names a module in emulate/. */
+type GaugeKind = boolean | 'live-heap' | 'turns'
+
 export interface BrokerOptions {
   /** By default, the broker's own default. */
   readonly loglet?: string
   /**
    * False disables `Server.gauges`, whose 1 ms timer adds to the CPU time of a light load. With `live-heap`, there
-   * is no timer, and the only gauge is `heapBytes` after a full GC.
+   * is no timer, and the only gauge is `heapBytes` after a full GC. With `turns`, they are a `LongestTurn`.
    */
-  readonly gauges?: boolean | 'live-heap'
+  readonly gauges?: GaugeKind
   readonly args?: readonly string[]
   /** Emulation; see machine.ts, disks.ts and fsync.ts in emulate/. */
   readonly env?: Readonly<Record<string, string>>
@@ -108,7 +110,7 @@ async function serve(
   data: string,
   env: Readonly<Record<string, string>>,
   args: readonly string[],
-  { program, gauges: kind }: { program: string; gauges: boolean | 'live-heap' } = {
+  { program, gauges: kind }: { program: string; gauges: GaugeKind } = {
     program: cli,
     gauges: true,
   },
@@ -121,7 +123,9 @@ async function serve(
     env: { ...launcherEnvOf(program), BENCH_GAUGES_FILE: gauges, ...env },
     preload: [
       withParent,
-      ...(kind === false ? [] : [kind === true ? gaugesUrl : liveHeapUrl]),
+      ...(kind === false
+        ? []
+        : [kind === true ? gaugesUrl : new URL(`emulate/${kind}.js`, import.meta.url).href]),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
       ...('BENCH_DISKS' in env ? [disksUrl] : []),
       ...('BENCH_FSYNC_MS' in env ? [fsyncUrl] : []),
@@ -135,7 +139,7 @@ function serverOf(process: BenchProcess, url: string, file: string): Server {
   return {
     url,
     process,
-    gauges: () => readOnSignal<Gauges>(process.pid, file),
+    gauges: () => readOnSignal(process.pid, file),
     stop: signal => process.stop(signal),
   }
 }

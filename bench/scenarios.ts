@@ -1,6 +1,7 @@
 // All scenarios, in the order in which they run.
 
 import { advise } from './advise/scenario.ts'
+import { background } from './background/scenario.ts'
 import { commits } from './commits/scenario.ts'
 import { switchDisks } from './disks/scenario.ts'
 import { kafkaImport } from './import/scenario.ts'
@@ -88,6 +89,7 @@ export const scenarios: readonly Scenario[] = [
   logLength,
   retainedBatches,
   compaction,
+  background,
   sendMemory,
   storage,
   storageStart,

@@ -76,8 +76,9 @@ export async function startKafka(
   jars: string,
   folder: string,
   settings: KafkaProperties = {},
+  jvmOptions: readonly string[] = [],
 ): Promise<KafkaServer> {
-  return (await startKafkaCluster(jars, [folder], settings))[0] as KafkaServer
+  return (await startKafkaCluster(jars, [folder], settings, jvmOptions))[0] as KafkaServer
 }
 
 /** Starts a node in each folder. By default, topics have a replica on each node. See {@link startKafka}. */
@@ -85,6 +86,7 @@ export async function startKafkaCluster(
   jars: string,
   folders: readonly string[],
   settings: KafkaProperties = {},
+  jvmOptions: readonly string[] = [],
 ): Promise<readonly KafkaServer[]> {
   const ports = await freePorts(2 * folders.length)
   const nodes = folders.map((folder, i) => ({
@@ -106,7 +108,7 @@ export async function startKafkaCluster(
     })
   return Promise.all(
     nodes.map(async ({ folder, bootstrap }) => {
-      const server = launchKafka(jars, folder, serverOptions)
+      const server = launchKafka(jars, folder, [...serverOptions, ...jvmOptions])
       await server.ready
       return { bootstrap, pid: server.pid, stop: () => server.stop('SIGKILL') }
     }),
