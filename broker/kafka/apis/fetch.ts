@@ -34,7 +34,7 @@ export const clientBackoffMsMax = 1000
 const zeroWaitReadMsMax = 500
 /** How long records that are ready wait for others from the log. */
 const holdBackMsMax = 100
-const partitionsPerStep = 256
+const partitionsPerStep = 128
 
 export const fetch = defineHandler({
   api,

@@ -16,7 +16,7 @@ import type { PartitionState } from '../../state/topics/topics.ts'
 import { setBaseOffset } from './base-offset.ts'
 import { gatherNative } from './gather-native.ts'
 
-const rowsPerStep = 2048
+const rowsPerStep = 512
 
 /**
  * @returns the records as Kafka clients get them, for the reads whose batches are all small, loaded and in one

@@ -71,9 +71,12 @@ export class LocationWindow {
   ranges(): OffsetRange[] {
     const ranges: OffsetRange[] = []
     for (const id of Float64Array.from(this.bounds.keys()).sort()) {
-      const [topicId, partition] = [Math.floor(id / partitionIds), id % partitionIds]
-      for (const [from, to] of mergeOverlaps(this.bounds.get(id) as number[]))
-        ranges.push({ topicId, partition, from, to })
+      const topicId = Math.floor(id / partitionIds)
+      const partition = id % partitionIds
+      const bounds = mergeOverlaps(this.bounds.get(id) as number[])
+      for (let i = 0; i < bounds.length; i += 2) {
+        ranges.push({ topicId, partition, from: bounds[i] as number, to: bounds[i + 1] as number })
+      }
     }
     return ranges
   }
@@ -143,7 +146,10 @@ export function compareLocations(a: LogLocation, b: LogLocation): number {
   return a.lsn - b.lsn || a.start - b.start
 }
 
-function mergeOverlaps(bounds: readonly number[]): [from: number, to: number][] {
+/** Takes and returns `from, to` pairs. */
+function mergeOverlaps(bounds: readonly number[]): readonly number[] {
+  // A window has thousands of partitions, and most of them have one range.
+  if (bounds.length === 2) return bounds
   const pairs: [number, number][] = []
   for (let i = 0; i < bounds.length; i += 2) pairs.push(bounds.slice(i, i + 2) as [number, number])
   const merged: [number, number][] = []
@@ -152,5 +158,5 @@ function mergeOverlaps(bounds: readonly number[]): [from: number, to: number][] 
     if (last === undefined || pair[0] > last[1]) merged.push(pair)
     else last[1] = Math.max(last[1], pair[1])
   }
-  return merged
+  return merged.flat()
 }

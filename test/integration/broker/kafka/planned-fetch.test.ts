@@ -4,6 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { kafkaCodeOf, kafkaError } from '../../../../broker/kafka/errors.ts'
 import { FetchReader } from '../../../../broker/kafka/fetch/fetch-reader.ts'
+import { ResponseRecords } from '../../../../broker/kafka/fetch/response-records.ts'
+import { FetchSession } from '../../../../broker/kafka/fetch/session.ts'
 import { ReadAheadBudget } from '../../../../broker/load/read-ahead-budget.ts'
 import { LogletUnavailableError } from '../../../../loglets/contract.ts'
 import { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
@@ -12,6 +14,7 @@ import { fetch as fetchApi, listOffsets } from '../../../../wire/kafka/messages/
 import { requestOnce, sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { batchOf } from '../../../support/kafka/batches.ts'
 import { begin, end, makeTopic, transactional, write } from '../../../support/kafka/steps.ts'
+import { expireSlices, trackPerIteration } from '../../../support/time-slice.ts'
 import { fetchFrom, fromStart, SessionClient } from './raw-fetch.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
@@ -72,6 +75,23 @@ describe('a replay', () => {
     expect(seen).toEqual(range(30).map(() => range(8)))
     const first = log.reads[0]?.[0] ?? 0
     expect(log.reads).toEqual(range(4).map(i => range(60).map(j => first + 60 * i + j)))
+  })
+
+  it('builds a response for many partitions over several event loop iterations', async () => {
+    const count = 300
+    const { append, client, topic } = await setUp(count)
+    await append(range(count))
+    const passes = [
+      vi.spyOn(ResponseRecords.prototype, 'addGathered'),
+      vi.spyOn(FetchSession.prototype, 'rotate'),
+    ]
+    const largestSteps = passes.map(({ mock }) => trackPerIteration(() => mock.calls.length))
+    expireSlices()
+    const { partitions } = await fetchFrom(client, topic, fromStart(count), longWait)
+    expect(Object.values(partitions).map(({ offsets }) => offsets)).toEqual(
+      range(count).map(() => [0]),
+    )
+    for (const largestStep of largestSteps) expect(largestStep()).toBeLessThan(count)
   })
 
   it('respects the limit of each partition', async () => {

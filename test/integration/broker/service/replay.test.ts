@@ -10,6 +10,7 @@ import { connect } from '../../../../client/index.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import { VirtualLog } from '../../../../loglets/virtual-log/virtual-log.ts'
 import { RawClient, rawBatch } from '../../../support/broker/gateway/raw-client.ts'
+import { expireSlices, trackPerIteration } from '../../../support/time-slice.ts'
 import { until } from '../../../support/until.ts'
 
 const partitions = 50
@@ -22,10 +23,10 @@ const readSlices = vi.spyOn(VirtualLog.prototype, 'readSlices')
 let running: RunningBroker
 let client: RawClient
 
-async function fill(topic: string, count: number): Promise<void> {
+async function fill(topic: string, count: number, depth = entries): Promise<void> {
   await client.call('createTopic', { topic, partitions: count })
   const batches = Array.from({ length: count }, (_, partition) => ({ topic, partition, batch }))
-  for (let i = 0; i < entries; i++) await client.call('publish', { batches })
+  for (let i = 0; i < depth; i++) await client.call('publish', { batches })
 }
 
 beforeAll(async () => {
@@ -105,6 +106,18 @@ describe('a replay', () => {
     expect(logReads().visits).toBeLessThan(1.5 * entries)
     expect(peakBytes()).toBeLessThanOrEqual(readAhead.bytesMax)
     await until(() => memory.heldOf('ahead') === 0)
+  })
+
+  it('delivers a scan of many partitions over several event loop iterations', async () => {
+    await fill('wide', 1000, 2)
+    const { readers } = setUp('wide')
+    let done = 0
+    expireSlices()
+    const largestStep = trackPerIteration(() => done)
+    const all = await Promise.all(readers.map(({ readTo }) => readTo(2).finally(() => done++)))
+    for (const { end } of readers) end()
+    expect(all).toEqual(readers.map(() => [0, 1]))
+    expect(largestStep()).toBeLessThan(readers.length / 2)
   })
 
   it('is not blocked by readers that stop, and frees their memory', async () => {

@@ -1,15 +1,15 @@
 // Plans of random logs: within their limits, and without skipping or repeating a batch.
 
 import * as fc from 'fast-check'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { planReads, type ReadPlan, sizeOf } from '../../../../broker/engine/read/read-plan.ts'
 import { TailCache } from '../../../../broker/engine/read/tail-cache.ts'
+import { IndexCursor } from '../../../../broker/state/index/index-cursor.ts'
 import { MemoryStore } from '../../../../broker/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../../broker/state/topics/topic-registry.ts'
 import type { PartitionState } from '../../../../broker/state/topics/topics.ts'
 import { TransactionHistory } from '../../../../broker/state/transactions/history.ts'
 import { TransactionRegistry } from '../../../../broker/state/transactions/registry.ts'
-import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 
 const partitionCount = 24
 
@@ -17,12 +17,13 @@ const partitionCount = 24
 function logOf(
   batches: readonly (readonly [partition: number, length: number])[],
   cachedFrom: number,
+  { count = partitionCount, onPause = (): void => {} } = {},
 ) {
   const store = new MemoryStore()
   const topics = new TopicRegistry(store)
   const history = new TransactionHistory(store, topics, new TransactionRegistry(store, topics))
   const cache = new TailCache(1 << 16)
-  const { partitions } = topics.create('t', partitionCount, {}, 0, 0)
+  const { partitions } = topics.create('t', count, {}, 0, 0)
   batches.forEach(([partition, length], lsn) => {
     const state = partitions[partition] as PartitionState
     const times = { effectLsn: lsn, timestamp: 0, maxTimestamp: 0 }
@@ -36,7 +37,12 @@ function logOf(
       maxBytes: partitionBytes,
     }))
     const options = { maxBytes, uncommitted: false, isCachedOnly: false }
-    return runUnsliced(planReads({ topics, history, cache }, wanted, options))
+    const steps = planReads({ topics, history, cache }, wanted, options)
+    for (;;) {
+      const step = steps.next()
+      onPause()
+      if (step.done === true) return step.value
+    }
   }
 }
 
@@ -96,4 +102,24 @@ it('plans end at one cut for all partitions, also where the log gets denser', ()
     expect(seen).toEqual(batches.map((_, lsn) => lsn))
   })
   fc.assert(property, { seed: 75, numRuns: 20 })
+})
+
+it('a step seeks in few partitions, also when a round is undone', () => {
+  const count = 1500
+  // The batches grow, so a round that is sized by the earlier ones does not fit.
+  const batches = Array.from(
+    { length: 2 * count },
+    (_, i) => [i % count, i < count ? 70 : 4000] as const,
+  )
+  const seek = vi.spyOn(IndexCursor.prototype, 'seek')
+  onTestFinished(() => seek.mockRestore())
+  const seeks: number[] = []
+  const onPause = (): void => {
+    seeks.push(new Set(seek.mock.contexts).size)
+    seek.mockClear()
+  }
+  const { extents } = logOf(batches, Infinity, { count, onPause })([], 1 << 20, 1 << 20).batches
+  expect(extents.length).toBeGreaterThan(count)
+  expect(extents.at(-1)?.lsn).toBe(extents.length - 1)
+  expect(Math.max(...seeks)).toBeLessThanOrEqual(32)
 })
