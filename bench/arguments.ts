@@ -28,7 +28,7 @@ export const usage = `npm run bench -- [--only NAME,…] [--full | --tiny] [--se
 npm run bench -- --list | --page
 npm run bench -- --compare REV [--full | --tiny]
 
---only     scenarios or groups to run (default: all); a scenario that needs root runs only if it is named
+--only     scenarios or groups to run (default: all); a scenario that needs root or is opt-in runs only if it is named
 --full     more rounds and larger sizes; takes hours
 --tiny     smoke test; takes seconds, and the figures are meaningless
 --set      override a parameter, such as rounds=1 or workloads=keyed:1000,tail; results list them under "params"
@@ -63,7 +63,8 @@ export function argumentsOf(
   const chosen = scenarios.filter(
     s =>
       names.includes(s.name) ||
-      ((values.list || !s.needsRoot) && (names.length === 0 || names.includes(s.group))),
+      ((values.list || !(s.needsRoot || s.isOptIn)) &&
+        (names.length === 0 || names.includes(s.group))),
   )
   return {
     mode,

@@ -60,6 +60,8 @@ export interface Scenario<P = unknown, R = unknown> {
   readonly title: string
   /** It creates namespaces, and so runs only if `--only` names it. */
   readonly needsRoot?: boolean
+  /** The default run has no time for it, so it runs only if `--only` names it. */
+  readonly isOptIn?: boolean
   readonly params: Readonly<Record<Mode, P>>
   /** Estimated duration of a run. */
   seconds(params: P): number

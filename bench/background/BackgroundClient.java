@@ -78,7 +78,7 @@ public class BackgroundClient {
       case "log-dirs" -> admin.describeLogDirs(List.of(1)).allDescriptions().get().get(1).values().stream()
           .mapToLong(directory -> partitions.stream().filter(directory.replicaInfos()::containsKey).count()).sum();
       case "jmx" -> readMetrics(command.get("port").asInt(), topics);
-      case "replay" -> replay(partitions);
+      case "replay" -> replay(partitions, count);
       case "compact" -> compact(topics.get(0), partitions, count);
       case "start" -> startSending(topics.get(0), count);
       case "stop" -> {
@@ -172,12 +172,11 @@ public class BackgroundClient {
     return new KafkaConsumer<>(all, new StringDeserializer(), new StringDeserializer());
   }
 
-  private long replay(List<TopicPartition> partitions) {
+  private long replay(List<TopicPartition> partitions, int stored) {
     // With the default of 500 records, the client spends most of its time on the bookkeeping of each poll.
     try (var consumer = consumer(Map.of("max.poll.records", "100000"))) {
       consumer.assign(partitions);
-      consumer.seekToBeginning(partitions);
-      long stored = consumer.endOffsets(partitions).values().stream().mapToLong(end -> end).sum();
+      for (var partition : partitions) consumer.seek(partition, 0);
       long read = 0;
       while (read < stored) read += consumer.poll(Duration.ofSeconds(1)).count();
       return read;

@@ -152,7 +152,7 @@ async function pollConsole(side: LogloomSide): Promise<void> {
 }
 
 async function replay({ java, records }: Side, measure: Measure): Promise<void> {
-  check('replayed records', await measure(() => java({ do: 'replay' })), records)
+  check('replayed records', await measure(() => java({ do: 'replay', count: records })), records)
 }
 
 async function replayWithSdk(

@@ -41,6 +41,7 @@ export const background = scenario<BackgroundParams, BackgroundResult>({
   name: 'scale-background',
   group: 'scale',
   title: 'Background activities',
+  isOptIn: true,
   params: {
     tiny: {
       ...short,
@@ -55,7 +56,7 @@ export const background = scenario<BackgroundParams, BackgroundResult>({
     full: { ...short, batches: 20, rounds: 15, activitySeconds: 60 },
   },
   seconds: p => {
-    const setup = 10 + (p.topics * p.partitions * (5 + p.batches)) / 4000
+    const setup = 20 + (p.topics * p.partitions * (5 + p.batches)) / 2000
     const perActivity = Math.min(p.activitySeconds + 2, 4 * p.rounds)
     return (
       (p.sides.length + Number(p.baseline !== '')) * (setup + p.activities.length * perActivity)

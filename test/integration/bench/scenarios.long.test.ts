@@ -34,7 +34,9 @@ async function bench(
       // In runs this short, the optimizing compiler only costs CPU time.
       JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
       ...zookeeperHome,
-      ...(args.includes('kafka-loglet') || args.includes('sdk') ? kafkaHome : {}),
+      ...(['kafka-loglet', 'sdk', 'scale-background'].some(name => args.includes(name))
+        ? kafkaHome
+        : {}),
     },
     stdio: ['ignore', 'ignore', 'pipe'],
   })
@@ -58,6 +60,7 @@ describe('npm run bench', () => {
   const isMissing = (name: string): boolean =>
     (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||
+    (name === 'scale-background' && ('skip' in kafka || 'skip' in minio)) ||
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     ((name.startsWith('storage') || name === 'one-partition') && 'skip' in minio)
   const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
@@ -128,7 +131,9 @@ describe('its arguments', () => {
       'switch-disks',
       'scale-topics',
     ])
-    expect(argumentsOf([], scenarios).chosen).toEqual(scenarios.filter(s => !s.needsRoot))
+    expect(argumentsOf([], scenarios).chosen).toEqual(
+      scenarios.filter(s => !s.needsRoot && !s.isOptIn),
+    )
     expect(argumentsOf(['--list'], scenarios).chosen).toHaveLength(scenarios.length)
   })
 
