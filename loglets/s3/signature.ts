@@ -3,9 +3,10 @@
 // Every header that we set is signed. If a proxy drops `If-None-Match`, the request is therefore rejected instead of
 // overwriting an object. The time is passed in; `Date` only formats it.
 
-import { createHash, createHmac, getFips, type Hash } from 'node:crypto'
+import { createHash, createHmac, getFips, type Hash, subtle } from 'node:crypto'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
-import { entryCrc } from '../entry-size.ts'
+import { entryBytes, entryCrc } from '../entry-size.ts'
 
 export interface S3Credentials {
   readonly accessKeyId: string
@@ -39,6 +40,8 @@ export const emptyBodyHash = createHash('sha256').digest('hex')
 
 /** Bytes hashed per time slice: about 2 ms. */
 const sliceBytes = 1 << 20
+/** A call of `update` costs about as much as hashing this many bytes. A block may consist of thousands of entries. */
+const callCostBytes = 1024
 
 /** Returns the request's headers plus the signature headers, without `host`. `atMs` is in ms since 1970. */
 export function signedHeaders(
@@ -93,9 +96,29 @@ export function encodeQuery(query: Readonly<Record<string, string>>): string {
     .join('&')
 }
 
-/** SHA-256 in hex. */
+/** Web Crypto needs contiguous bytes and copies them, so it gets one body at a time, from a reused buffer. */
+const largeHashes = new SerialQueue()
+let joinBuffer: WeakRef<Buffer> | undefined
+
+/** SHA-256 in hex. Large bodies are hashed in the thread pool: the slices of concurrent uploads would add up. */
 export async function hashOf(body: readonly Uint8Array[]): Promise<string> {
-  return (await digestOf(createHash('sha256'), body)).toString('hex')
+  const length = entryBytes(body)
+  if (length < sliceBytes) return (await digestOf(createHash('sha256'), body)).toString('hex')
+  return largeHashes.run(async () => {
+    const reused = joinBuffer?.deref()
+    const joined =
+      reused !== undefined && reused.length >= length ? reused : Buffer.allocUnsafeSlow(length)
+    joinBuffer = new WeakRef(joined)
+    // Building the body and each copy of it take milliseconds, so they get separate iterations of the event loop.
+    await nextIteration()
+    let at = 0
+    for (const buffer of body) {
+      joined.set(buffer, at)
+      at += buffer.length
+    }
+    await nextIteration()
+    return Buffer.from(await subtle.digest('SHA-256', joined.subarray(0, length))).toString('hex')
+  })
 }
 
 /**
@@ -117,15 +140,21 @@ export function crcHeaderOf(body: readonly Uint8Array[]): Readonly<Record<string
   return { 'x-amz-checksum-crc32': crc.toString('base64') }
 }
 
+function nextIteration(): Promise<void> {
+  return new Promise(resolve => setImmediate(resolve))
+}
+
 /** Yields to the event loop after each slice. */
 async function digestOf(hash: Hash, body: readonly Uint8Array[]): Promise<Buffer> {
-  const clock = { now: () => 0, sleep: () => new Promise<void>(resolve => setImmediate(resolve)) }
+  const clock = { now: () => 0, sleep: nextIteration }
   const slicer = new TimeSlicer(clock, { msMax: Infinity, costMax: sliceBytes })
+  // The caller has just passed over all the pieces, in this iteration of the event loop.
+  if (body.length * callCostBytes >= sliceBytes) await slicer.next()
   for (const buffer of body)
     for (let at = 0; at < buffer.length; at += sliceBytes / 4) {
       const chunk = buffer.subarray(at, at + sliceBytes / 4)
       hash.update(chunk)
-      if (slicer.step(chunk.length)) await slicer.next()
+      if (slicer.step(chunk.length + callCostBytes)) await slicer.next()
     }
   return hash.digest()
 }

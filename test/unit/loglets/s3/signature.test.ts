@@ -1,6 +1,7 @@
 // Signatures against the examples that AWS publishes in "Signature Calculations for the Authorization Header".
 
-import { describe, expect, it } from 'vitest'
+import { createHash, subtle } from 'node:crypto'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import {
   emptyBodyHash,
   encodePath,
@@ -9,6 +10,7 @@ import {
   type SignableRequest,
   signedHeaders,
 } from '../../../../loglets/s3/signature.ts'
+import { trackPerIteration } from '../../../support/time-slice.ts'
 
 const credentials = {
   accessKeyId: 'AKIAIOSFODNN7EXAMPLE',
@@ -73,6 +75,26 @@ it('the token of temporary credentials is signed', () => {
   const headers = signedHeaders(request, { ...credentials, sessionToken: 'T' }, 'us-east-1', at)
   expect(headers['x-amz-security-token']).toBe('T')
   expect(headers.authorization).toContain('x-amz-date;x-amz-security-token')
+})
+
+it('concurrent large bodies get their own hashes, from the thread pool', async () => {
+  const digest = vi.spyOn(subtle, 'digest')
+  onTestFinished(() => digest.mockRestore())
+  const bodies = [2, 1, 3, 2].map((mib, i) => Buffer.alloc((mib << 20) + i, `body ${i}`))
+  const hashes = await Promise.all(
+    bodies.map(body => hashOf([body.subarray(0, 5), body.subarray(5)])),
+  )
+  expect(hashes).toEqual(bodies.map(body => createHash('sha256').update(body).digest('hex')))
+  expect(digest).toHaveBeenCalledTimes(bodies.length)
+})
+
+it('a small body of many pieces is hashed over several event loop iterations', async () => {
+  const piece = Buffer.from('x')
+  const { mock } = vi.spyOn(piece, 'subarray')
+  const largestStep = trackPerIteration(() => mock.calls.length)
+  const hash = await hashOf(Array<Buffer>(4096).fill(piece))
+  expect(largestStep()).toBeLessThanOrEqual(1024)
+  expect(hash).toBe(await hashOf([Buffer.alloc(4096, 'x')]))
 })
 
 it('a body has the same hash however it is chunked', async () => {
