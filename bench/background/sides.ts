@@ -108,7 +108,8 @@ export async function startLogloomSide(setup: Setup, checkout?: string): Promise
 }
 
 async function populate(bootstrap: string, { params, worker }: Setup): Promise<Omit<Side, 'name'>> {
-  const topics = Array.from({ length: params.topics }, (_, i) => `topic_${i}`)
+  // With the number at the end, the hash codes of Java's TopicPartition would collide.
+  const topics = Array.from({ length: params.topics }, (_, i) => `topic_${i}_events`)
   const java: Side['java'] = command =>
     worker(bootstrap, { topics, groups, partitions: params.partitions, ...command })
   await java({ do: 'create', topics: [steadyTopic], partitions: 1 })
