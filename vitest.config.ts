@@ -46,6 +46,9 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
       REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
     },
+    globalSetup: ['test/support/fresh-bundle.ts'],
+    // Node loads the bundle itself, as it does from node_modules.
+    server: { deps: { external: [/\/dist\/broker\/bundle\//] } },
     setupFiles: ['test/support/setup.ts'],
   },
 })

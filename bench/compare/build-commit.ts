@@ -1,7 +1,7 @@
 // Builds another commit of this repository with the packages that are installed here.
 
 import { type ExecFileSyncOptions, execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface BuiltCommit {
@@ -32,5 +32,7 @@ export function buildCommit(revision: string): BuiltCommit {
     cwd: folder,
     stdio: 'inherit',
   })
+  const bundler = join(folder, 'broker/bundle.mjs')
+  if (existsSync(bundler)) run(process.execPath, [bundler], { stdio: 'inherit' })
   return { folder, remove }
 }

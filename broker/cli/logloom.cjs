@@ -53,7 +53,9 @@ process.env.UV_THREADPOOL_SIZE ||= '64'
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
 require('node:module').enableCompileCache?.()
 
-const main = path.join(__dirname, '../../dist/broker/cli/main.js')
+// After `tsc -b` alone, only the modules have the current code.
+const entry = require('../bundle-inputs.cjs').isBundleStale() ? 'cli/main.js' : 'bundle/cli.js'
+const main = path.join(__dirname, '../../dist/broker', entry)
 if (fs.existsSync(main)) {
   void import(url.pathToFileURL(main).href).then(({ main }) => main(process.argv.slice(2)))
 } else {

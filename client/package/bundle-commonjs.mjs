@@ -57,7 +57,11 @@ writeEntryPoint('client', 'client', "require('./sdk.cjs').client()")
 writeEntryPoint('react', 'client/react', "require('./sdk.cjs').react()")
 // The broker has native addons, worker threads and ESM-only dependencies, so it needs Node's own loader.
 const nodeModule = "require('node:vm').runInThisContext('process').getBuiltinModule('node:module')"
-writeEntryPoint('broker', 'broker', `${nodeModule}.createRequire(__filename)('../broker/index.js')`)
+writeEntryPoint(
+  'broker',
+  'broker',
+  `${nodeModule}.createRequire(__filename)('../broker/bundle/broker.js')`,
+)
 
 /** The exports are copied to plain properties, which `jest.spyOn` can replace. */
 function writeEntryPoint(name, folder, expression) {

@@ -6,11 +6,12 @@
 
 import { readFileSync } from 'node:fs'
 import { builtinModules } from 'node:module'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const entry = `${root}dist/wire/transport/socket.node.js`
+const entry = join(root, 'dist/wire/transport/socket.node.js')
 const license = readFileSync(`${root}node_modules/ws/LICENSE`, 'utf8')
 
 const onlyWs = {

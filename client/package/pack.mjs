@@ -2,21 +2,35 @@
 // `npm run pack:client -- [DIRECTORY]` writes the tarball there, by default to the root. Requires a build.
 //
 // The package has the built files that the SDK's entry points reach, unbundled so that applications can tree-shake
-// them. It has no native code and no install scripts, also in its dependencies. That is why it contains a copy of
-// msgpackr's JavaScript: as a dependency, msgpackr would install its optional native addon, which the SDK never loads.
+// them, and their bundle for Node. It has no native code and no install scripts, also in its dependencies. That is why
+// it contains a copy of msgpackr's JavaScript: as a dependency, msgpackr would install its optional native addon, which
+// the SDK never loads.
 
-import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { execSync } from 'node:child_process'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bundleForNode } from './node-bundler.mjs'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const logloom = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const { require: commonJs, types, default: entryPoint } = logloom.exports['./client']
+const bundle = 'dist/bundle'
+const { './client': client, './react': react } = JSON.parse(
+  JSON.stringify(logloom.exports).replaceAll('dist/broker/bundle', bundle),
+)
+const { types, default: entryPoint } = client
 const entryPoints = {
-  '.': { require: { ...commonJs, bun: entryPoint }, types, default: entryPoint },
-  './react': logloom.exports['./react'],
+  '.': { ...client, require: { ...client.require, bun: entryPoint }, bun: entryPoint },
+  './react': react,
 }
 const peers = {
   '@node-rs/crc32': logloom.optionalDependencies['@node-rs/crc32'],
@@ -27,7 +41,7 @@ const msgpackrCopy = 'dist/msgpackr'
 const specifiers = /(?:^(?:import|export|\})[^'"\n]*\bfrom |^import |\bimport\()['"]([^'"]+)['"]/gm
 
 const destination = resolve(process.env.INIT_CWD ?? '.', process.argv[2] ?? root)
-const staging = mkdtempSync(join(tmpdir(), 'logloom-client-'))
+const staging = realpathSync(mkdtempSync(join(tmpdir(), 'logloom-client-')))
 try {
   const packages = copyModules()
   copyMsgpackr()
@@ -39,9 +53,16 @@ try {
   cpSync(join(root, 'LICENSE'), join(staging, 'LICENSE'))
   cpSync(join(root, 'client/package/README.md'), join(staging, 'README.md'))
   write('package.json', `${JSON.stringify(manifest(packages), undefined, 2)}\n`)
+  await bundleForNode({
+    root: staging,
+    outdir: bundle,
+    entryPoints: { client: entryPoint, react: react.default },
+    programs: { client: entryPoint },
+  })
   mkdirSync(destination, { recursive: true })
-  const pack = ['pack', '--loglevel=warn', '--pack-destination', destination]
-  execFileSync('npm', pack, { cwd: staging, stdio: 'inherit' })
+  // On Windows, only a shell can run npm. A variable passes the path without quoting.
+  const env = { ...process.env, npm_config_pack_destination: destination }
+  execSync('npm pack --loglevel=warn', { cwd: staging, env, stdio: 'inherit' })
 } finally {
   rmSync(staging, { recursive: true, force: true })
 }
@@ -63,7 +84,7 @@ function copyModules() {
         packages.add(specifier)
       }
     }
-    const msgpackr = relative(dirname(file), `${msgpackrCopy}/pack.js`)
+    const msgpackr = relative(dirname(file), `${msgpackrCopy}/pack.js`).replaceAll(sep, '/')
     write(file, code.replace("from 'msgpackr/pack'", `from '${msgpackr}'`))
   }
   return [...packages].filter(name => !(name in peers)).sort((a, b) => (a < b ? -1 : 1))

@@ -15,7 +15,7 @@ import { npm, packLogloom } from '../../support/packages.ts'
 const execute = promisify(execFile)
 /** Files that the package must not contain. */
 const unwanted =
-  /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.(tsbuildinfo|map)$|(^|\/)\.(npmrc|ci|git)|\.mjs$/
+  /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.tsbuildinfo$|^(?!dist\/broker\/bundle\/).*\.map$|(^|\/)\.(npmrc|ci|git)|\.mjs$/
 /** The AWS SDK's own dependencies must be bundled too, or an installation would resolve their newest versions. */
 const bundledFile = 'node_modules/@smithy/core/package.json'
 
@@ -35,7 +35,7 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     ...paths
       .filter(path => !path.startsWith('node_modules/') && unwanted.test(path))
       .map(path => `${path} is in the package`),
-    ...['dist/sbom.cdx.json', 'LICENSE', 'README.md', 'dist/broker/cli/main.js', bundledFile]
+    ...['dist/sbom.cdx.json', 'LICENSE', 'README.md', 'dist/broker/bundle/cli.js', bundledFile]
       .filter(path => !paths.includes(path))
       .map(path => `${path} is not in the package`),
   ]

@@ -71,7 +71,9 @@ describe('the installed package', () => {
     const blockBytes = 4096
     const blocks = files.reduce((sum, path) => sum + Math.ceil(statSync(path).size / blockBytes), 0)
     expect(blocks * blockBytes).toBeLessThan(6_000_000)
-    expect(files.filter(path => !/(\.([cm]?js|c?ts|json|md)|\/LICENSE)$/.test(path))).toEqual([])
+    expect(
+      files.filter(path => !/(\.([cm]?js|c?ts|json|md|js\.map)|\/LICENSE)$/.test(path)),
+    ).toEqual([])
   })
 
   it('has its license and that of msgpackr', () => {
@@ -126,7 +128,7 @@ describe('the installed package', () => {
   it('shares errors and typed topics with logloom/client', async () => {
     const results = await run(`
       import * as small from 'logloom-client'
-      import * as full from '${join(rootDirectory, 'dist/client/index.js')}'
+      import * as full from '${join(rootDirectory, 'dist/broker/bundle/client.js')}'
       const client = await small.connect('${kafka.broker.url}')
       const { offset } = await client.producer().send(full.topic('typed'), { value: 1 })
       const error = await client.admin().describeTopic('missing').catch(error => error)

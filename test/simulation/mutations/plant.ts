@@ -86,7 +86,10 @@ export async function programWith(
   directory: string,
 ): Promise<string> {
   const urlOf = (path: string): string => pathToFileURL(join(root, path)).href
-  const sources: Record<string, string> = {}
+  const sources: Record<string, string> = {
+    // The bugs replace modules, so the launcher must not load their bundle.
+    [urlOf('dist/broker/bundle/cli.js')]: "export * from '../cli/main.js'",
+  }
   for (const bug of bugs) {
     const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node20' })
     const url = urlOf(`dist/${bug.file.replace(/\.ts$/, '.js')}`)

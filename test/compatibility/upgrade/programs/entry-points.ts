@@ -9,6 +9,7 @@ export interface EntryPoint {
   /** For example `logloom/client`. */
   readonly specifier: string
   readonly source: string
+  /** The file that Node loads. */
   readonly built: string
 }
 
@@ -22,14 +23,19 @@ export interface Export {
   readonly isValue: boolean
 }
 
+interface Conditions {
+  readonly node?: Conditions
+  readonly default: string
+}
+
 export function readEntryPoints(checkout: string): readonly EntryPoint[] {
   const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as {
-    readonly exports: Readonly<Record<string, string | { readonly default: string }>>
+    readonly exports: Readonly<Record<string, string | Conditions>>
   }
   return Object.entries(exports).flatMap(([subpath, target]) => {
     if (typeof target === 'string') return []
     const source = target.default.replace(/^\.\/dist\/(.*)\.js$/, '$1.ts')
-    return [{ specifier: join('logloom', subpath), source, built: target.default }]
+    return [{ specifier: join('logloom', subpath), source, built: (target.node ?? target).default }]
   })
 }
 

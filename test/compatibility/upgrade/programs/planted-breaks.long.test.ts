@@ -1,6 +1,7 @@
 // The guard fails for breaks that are planted in a copy of this build. That also shows that the release's tests use the
 // SDK, the broker and the CLI of the checkout under test.
 
+import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -79,6 +80,7 @@ const typeBreaks: readonly PlantedBreak[] = [
 function copyBuild(): string {
   const checkout = temporaryDirectory()
   const paths = `package.json dist/broker dist/client dist/loglets dist/wire broker/cli/logloom.cjs
+    broker/bundle.mjs broker/bundle-inputs.cjs client/package/node-bundler.mjs
     broker/cli/start/node-flags.ts test/support/broker/cli/one-file.ts`
   for (const path of paths.split(/\s+/)) {
     cpSync(join(rootDirectory, path), join(checkout, path), { recursive: true })
@@ -103,6 +105,7 @@ it.each([
     expect(text).toContain(from)
     writeFileSync(path, text.replace(from, to))
   }
+  execFileSync(process.execPath, [join(checkout, 'broker/bundle.mjs')])
   const { failed } = await runGuard({ release: lastRelease, checkout, match })
   for (const { failure } of breaks) expect(failed).toContainEqual(expect.stringMatching(failure))
 })

@@ -215,7 +215,7 @@ describe('credentials', () => {
   it('load the SDK only if there is no fixed key', async () => {
     const program = `
       import { createRequire } from 'node:module'
-      import { startBroker } from ${JSON.stringify(new URL('../../../../dist/broker/index.js', import.meta.url).href)}
+      import { startBroker } from ${JSON.stringify(new URL('../../../../dist/broker/bundle/broker.js', import.meta.url).href)}
       const [, data, loglet] = process.argv
       await (await startBroker({ data, loglet, port: 0 })).close()
       console.log(Object.keys(createRequire(import.meta.url).cache).some(path => path.includes('/@aws-sdk/')))`

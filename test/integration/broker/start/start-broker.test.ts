@@ -98,7 +98,7 @@ describe('an in-memory broker', () => {
   it('loads neither the store, nor the logger, nor the metrics library', async () => {
     const program = `
       import { createRequire } from 'node:module'
-      import { startBroker } from ${JSON.stringify(new URL('../../../../dist/broker/index.js', import.meta.url).href)}
+      import { startBroker } from ${JSON.stringify(new URL('../../../../dist/broker/bundle/broker.js', import.meta.url).href)}
       const broker = await startBroker({ loglet: 'memory', port: 0 })
       const loaded = [...Object.keys(createRequire(import.meta.url).cache), ...process.report.getReport().sharedObjects]
       console.log(['lmdb', 'pino', 'prom-client', 'commander', 'ws'].filter(name => loaded.some(path => path.includes('/node_modules/' + name + '/') || path.includes('/@lmdb/' + name))).join())
@@ -113,7 +113,7 @@ describe('an in-memory broker', () => {
 
   it('lets the process exit once it is closed', async () => {
     const program = `
-      import { startBroker } from ${JSON.stringify(new URL('../../../../dist/broker/index.js', import.meta.url).href)}
+      import { startBroker } from ${JSON.stringify(new URL('../../../../dist/broker/bundle/broker.js', import.meta.url).href)}
       const broker = await startBroker({ loglet: 'memory', port: 0 })
       await fetch(broker.url.replace('ws', 'http') + '/metrics').then(r => r.text())
       const ws = new (await import('ws')).WebSocket(broker.url)

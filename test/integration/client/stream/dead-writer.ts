@@ -16,7 +16,7 @@ export const abandoned = {
 
 /** Pipes `a` into a new stream, from another process. @returns a function that kills it */
 export async function startWriterProcess(url: string, name: string, reader: Client) {
-  const sdk = pathToFileURL(join(rootDirectory, 'dist/client/index.js'))
+  const sdk = pathToFileURL(join(rootDirectory, 'dist/broker/bundle/client.js'))
   const program = `
     const client = await (await import('${sdk.href}')).connect('${url}')
     await client.stream('${name}').pipeFrom(async function* () {

@@ -1,10 +1,10 @@
-// Bundles the CLI into one file with a V8 code cache. The long tests start thousands of processes; this halves the CPU
-// time of a command and cuts a broker's startup to a third.
+// Joins the chunks of the shipped CLI into one file with a V8 code cache, which Node 20 does not create by itself. The
+// long tests start thousands of brokers, and this saves a third of the CPU time of each start.
 //
-// Guarantees: the bundle is rebuilt from `dist/` for each run, keeps the modules' paths, and runs with the usual flags.
+// Guarantees: the file is rebuilt from `dist/` for each run, keeps the modules' paths, and runs with the usual flags.
 // Tests of the launcher or of module loading use `broker/cli/logloom.cjs` itself.
 
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,7 +18,7 @@ const root = fileURLToPath(
   new URL(import.meta.url.endsWith('.ts') ? '../../../../' : '../../../../../', import.meta.url),
 )
 const launcher = join(root, 'broker/cli/logloom.cjs')
-const main = join(root, 'dist/broker/cli/main.js')
+const main = join(root, 'dist/broker/bundle/cli.js')
 /** Native addons, packages that load their own files, and one that few commands load. */
 const external = [
   '@aws-sdk/credential-provider-node',
@@ -31,6 +31,7 @@ const external = [
 
 /** Builds the bundle and publishes its path to the tests. @returns the teardown function */
 export async function setup(): Promise<() => void> {
+  execFileSync(process.execPath, [join(root, 'broker/bundle.mjs'), '--if-stale'])
   // The tests report a missing build themselves.
   if (!existsSync(main)) return () => {}
   const folder = mkdtempSync(join(tmpdir(), 'logloom-one-file-'))
@@ -43,6 +44,7 @@ export async function setup(): Promise<() => void> {
     platform: 'node',
     format: 'cjs',
     external,
+    ignoreAnnotations: true,
     // Cached code cannot use dynamic import.
     supported: { 'dynamic-import': false },
     plugins: [ownUrls],
@@ -50,7 +52,7 @@ export async function setup(): Promise<() => void> {
     footer: { js: '})' },
     logLevel: 'warning',
   })
-  const [head, tail] = readFileSync(launcher, 'utf8').split('\nconst main = ')
+  const [head, tail] = readFileSync(launcher, 'utf8').split('\nconst entry = ')
   if (head === undefined || tail === undefined) throw new Error(`${launcher} has changed`)
   writeFileSync(command, `${head}\n${loader(modules)}`)
   for (const flags of [[], nodeFlags]) await warmCache(flags, command, join(folder, 'data'))

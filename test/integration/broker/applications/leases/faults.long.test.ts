@@ -21,7 +21,7 @@ const ttlMs = 3_600_000
 /** Takes the lock, and tries to write with it once its input has ended. It ignores `lock.signal`. */
 const holderSource = `
   import { once } from 'node:events'
-  import { connect } from '${new URL('../../../../../dist/client/index.js', import.meta.url).href}'
+  import { connect } from '${new URL('../../../../../dist/broker/bundle/client.js', import.meta.url).href}'
   const client = await connect(process.argv[1])
   const table = client.table('t')
   const report = promise => promise.then(() => 'ok', error => error.code).then(console.log)

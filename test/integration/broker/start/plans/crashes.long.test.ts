@@ -30,7 +30,7 @@ async function recordCrashStates(
     preload,
     '-e',
     script,
-    join(rootDirectory, 'dist/broker/index.js'),
+    join(rootDirectory, 'dist/broker/bundle/broker.js'),
     JSON.stringify(options),
   ]
   const child = spawn(process.execPath, args, { stdio: ['pipe', 'inherit', 'inherit', 'pipe'] })

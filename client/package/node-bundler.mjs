@@ -1,0 +1,127 @@
+// Bundles compiled modules for Node, which takes longer to find, read and link hundreds of files than to run them.
+//
+// Guarantees: each module is in exactly one chunk, so the entry points share classes and state. Functions and classes
+// keep their names, `import.meta.url` stays that of the original module, and dependencies stay outside.
+
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, isAbsolute, join, relative, sep } from 'node:path'
+import { build } from 'rolldown'
+
+/**
+ * Node loads these faster with `require`. An `import` scans CommonJS text for the names of exports, and reads each
+ * property of a built-in module, which for `node:http` loads all of `fetch` on Node 22 and later.
+ */
+const requiredPackages = ['commander', 'lmdb', 'node:http', 'prom-client', 'ws']
+/** Modules import only functions from these. The bundle loads the package at the first call. */
+const deferredPackages = ['pino']
+/** The `require` calls are in a CommonJS file, where bundlers and file tracers find them. */
+const loadersFile = './dependencies.cjs'
+
+/**
+ * Paths are relative to `root`, the directory of the package.
+ * @param {object} options
+ * @param {string} options.root
+ * @param {string} options.outdir
+ * @param {Record<string, string>} options.entryPoints the module for each output name
+ * @param {Record<string, string>} options.programs the entry points that must load few chunks
+ * @param {string} [options.preamble] CommonJS code that runs once, before any entry point
+ */
+export async function bundleForNode({ root, outdir, entryPoints, programs, preamble = '' }) {
+  const dir = join(root, outdir)
+  const packages = new Set()
+  const { output } = await build({
+    cwd: root,
+    input: entryPoints,
+    platform: 'node',
+    tsconfig: false,
+    resolve: { conditionNames: ['node', 'import'] },
+    external: id => id === loadersFile || !(/^[.#\0]/.test(id) || isAbsolute(id)),
+    makeAbsoluteExternalsRelative: false,
+    preserveEntrySignatures: 'allow-extension',
+    plugins: [
+      {
+        name: 'rewrite',
+        load: path => rewriteModule(path, dir, packages),
+        generateBundle: emitEntryPoints,
+      },
+    ],
+    checks: { moduleLevelDirective: false, pluginTimings: false, ineffectiveDynamicImport: false },
+    write: false,
+    output: {
+      dir,
+      keepNames: true,
+      comments: false,
+      minify: {
+        compress: false,
+        mangle: false,
+        codegen: { removeWhitespace: false, asciiOnly: true },
+      },
+      minifyInternalExports: false,
+      sourcemap: true,
+      sourcemapExcludeSources: true,
+      entryFileNames: '[name]-[hash].js',
+      codeSplitting: {
+        groups: [{ name: createChunkNamer(root, programs) }],
+        includeDependenciesRecursively: false,
+      },
+    },
+  })
+  rmSync(dir, { recursive: true, force: true })
+  mkdirSync(dir, { recursive: true })
+  for (const { fileName, code, source } of output)
+    writeFileSync(join(dir, fileName), code ?? source)
+  const loaders = [...packages]
+    .sort()
+    .map(name => `exports['${name}'] = () => require('${name}')\n`)
+  writeFileSync(join(dir, loadersFile), `'use strict'\n${preamble}\n${loaders.join('')}`)
+}
+
+/** A plugin hook. An entry chunk also exports internals to other chunks, so a small file selects the public names. */
+function emitEntryPoints(_options, chunks) {
+  for (const { name, fileName, facadeModuleId, isEntry } of Object.values(chunks)) {
+    if (!isEntry) continue
+    const { exports, code } = this.getModuleInfo(facadeModuleId)
+    const directive = /^'use client';\n/m.exec(code)?.[0] ?? ''
+    const source = `${directive}import '${loadersFile}'\nexport { ${exports.join(', ')} } from './${fileName}'\n`
+    this.emitFile({ type: 'asset', fileName: `${name}.js`, source })
+  }
+}
+
+/** Keeps the line numbers, for the source maps. Adds the packages that need a loader to `packages`. */
+function rewriteModule(path, dir, packages) {
+  if (!isAbsolute(path)) return undefined
+  const url = `new URL('${relative(dir, path).replaceAll(sep, '/')}', import.meta.url).href`
+  return readFileSync(path, 'utf8')
+    .replaceAll('import.meta.url', url)
+    .replace(/^import (.+) from '([^.].*)';$/gm, (statement, clause, name, at) => {
+      const isDeferred = deferredPackages.includes(name)
+      if (!isDeferred && !requiredPackages.includes(name)) return statement
+      packages.add(name)
+      const load = `loaders${at}['${name}']()`
+      const deferred = `new Proxy({}, { get: (_, key) => (...args) => ${load}[key](...args) })`
+      const pattern = clause.replace('* as ', '').replaceAll(' as ', ': ')
+      return `import loaders${at} from '${loadersFile}'; const ${pattern} = ${isDeferred ? deferred : load};`
+    })
+}
+
+/**
+ * Puts modules into one chunk if the same programs load them; by default, each `import()` would split them further.
+ * The broker's own modules get a chunk per folder, which stack traces then name. Chunks cannot form a cycle: a program
+ * that loads a module also loads its imports, and folders import only lower layers.
+ */
+function createChunkNamer(root, programs) {
+  let loaded
+  return (id, context) => {
+    loaded ??= Object.entries(programs).map(([name, path]) => {
+      const ids = new Set([join(root, path)])
+      for (const each of ids) {
+        for (const imported of context.getModuleInfo(each)?.importedIds ?? []) ids.add(imported)
+      }
+      return { name, ids }
+    })
+    const names = loaded.flatMap(({ name, ids }) => (ids.has(id) ? [name] : [])).join('-')
+    if (names !== 'broker') return names || undefined
+    const [, project, folder] = relative(root, id).split(sep)
+    return project === 'broker' ? basename(folder, '.js') : project
+  }
+}
