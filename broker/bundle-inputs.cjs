@@ -1,6 +1,6 @@
 // Detects a stale bundle in a checkout, where `tsc -b` alone updates the modules in dist/ but not their bundle. The
-// compiler's build information has a hash of each source file, so bundle.mjs keeps a copy of it to compare with.
-// The package has neither the information nor the copy.
+// compiler's build information has a hash of each source file, so the bundle keeps a copy of it to compare with. The
+// package has neither of the two. bundle.mjs copies this file into the bundle.
 
 'use strict'
 
@@ -9,21 +9,23 @@ const { join } = require('node:path')
 
 const projects = ['wire', 'loglets', 'client', 'broker', 'broker/cli']
 const inputs = [
-  ...projects.map(project => `../dist/${project}/.tsbuildinfo`),
-  '../client/package/node-bundler.mjs',
-  'bundle.mjs',
-].map(path => join(__dirname, path))
-const copyPath = join(__dirname, '../dist/broker/bundle/inputs.tsbuildinfo')
+  ...projects.map(project => `dist/${project}/.tsbuildinfo`),
+  'broker/bundle.mjs',
+  'broker/bundle-inputs.cjs',
+  'client/package/node-bundler.mjs',
+]
+const copyName = 'inputs.tsbuildinfo'
 
-/** @returns {Buffer} */
-function readInputs() {
-  return Buffer.concat(inputs.map(path => readFileSync(path)))
+/** @param {string} bundle its directory @returns {Buffer | undefined} undefined outside a compiled checkout */
+function readInputs(bundle) {
+  const paths = inputs.map(path => join(bundle, '../../..', path))
+  return paths.every(existsSync) ? Buffer.concat(paths.map(path => readFileSync(path))) : undefined
 }
 
-/** @returns {boolean} whether the modules or the build scripts have changed since the bundle was written */
-function isBundleStale() {
-  if (!inputs.every(existsSync)) return false
-  return !existsSync(copyPath) || !readInputs().equals(readFileSync(copyPath))
+/** @param {string} bundle its directory @returns {boolean} whether the inputs have changed since it was written */
+function isBundleStale(bundle) {
+  const [current, copy] = [readInputs(bundle), join(bundle, copyName)]
+  return current !== undefined && !(existsSync(copy) && current.equals(readFileSync(copy)))
 }
 
-module.exports = { copyPath, isBundleStale, readInputs }
+module.exports = { copyName, isBundleStale, readInputs }

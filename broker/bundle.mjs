@@ -1,9 +1,10 @@
 // Writes dist/broker/bundle/, from which Node loads the package's entry points and the CLI (docs/design/package.md).
 // Run by `npm run build`. With `--if-stale`, it keeps a bundle that has the compiler's latest output.
 
-import { writeFileSync } from 'node:fs'
+import { copyFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { copyPath, isBundleStale, readInputs } from './bundle-inputs.cjs'
+import { copyName, isBundleStale, readInputs } from './bundle-inputs.cjs'
 
 const programs = {
   broker: './dist/broker/index.js',
@@ -16,13 +17,18 @@ const entryPoints = {
   loglets: './dist/loglets/index.js',
   react: './dist/client/react/index.js',
 }
-const preamble = `if (require('../../../broker/bundle-inputs.cjs').isBundleStale())
-  throw new Error('logloom: the bundle is older than the compiled modules; run \`npm run build\`')`
+// An application that bundles these files again may have no `__dirname`.
+const check = `if (typeof __dirname === 'string' && require('./inputs.cjs').isBundleStale(__dirname))
+  throw new Error('logloom: the bundle is older than the compiled modules; run \`npm run build\`')\n`
 
-if (!process.argv.includes('--if-stale') || isBundleStale()) {
+const root = fileURLToPath(new URL('../', import.meta.url))
+const dir = join(root, 'dist/broker/bundle')
+
+if (!process.argv.includes('--if-stale') || isBundleStale(dir)) {
   const { bundleForNode } = await import('../client/package/node-bundler.mjs')
-  const root = fileURLToPath(new URL('../', import.meta.url))
-  const inputs = readInputs()
-  await bundleForNode({ root, outdir: 'dist/broker/bundle', entryPoints, programs, preamble })
-  writeFileSync(copyPath, inputs)
+  const inputs = readInputs(dir)
+  await bundleForNode({ root, dir, entryPoints, programs, preamble: "import './check.cjs'\n" })
+  writeFileSync(join(dir, 'check.cjs'), check)
+  copyFileSync(join(root, 'broker/bundle-inputs.cjs'), join(dir, 'inputs.cjs'))
+  writeFileSync(join(dir, copyName), inputs)
 }

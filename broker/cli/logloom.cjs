@@ -53,9 +53,11 @@ process.env.UV_THREADPOOL_SIZE ||= '64'
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
 require('node:module').enableCompileCache?.()
 
+const bundle = path.join(__dirname, '../../dist/broker/bundle')
+const inputs = path.join(bundle, 'inputs.cjs')
 // After `tsc -b` alone, only the modules have the current code.
-const entry = require('../bundle-inputs.cjs').isBundleStale() ? 'cli/main.js' : 'bundle/cli.js'
-const main = path.join(__dirname, '../../dist/broker', entry)
+const isCurrent = fs.existsSync(inputs) && !require(inputs).isBundleStale(bundle)
+const main = path.join(bundle, isCurrent ? 'cli.js' : '../cli/main.js')
 if (fs.existsSync(main)) {
   void import(url.pathToFileURL(main).href).then(({ main }) => main(process.argv.slice(2)))
 } else {

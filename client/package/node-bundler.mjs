@@ -14,20 +14,18 @@ import { build } from 'rolldown'
 const requiredPackages = ['commander', 'lmdb', 'node:http', 'prom-client', 'ws']
 /** Modules import only functions from these. The bundle loads the package at the first call. */
 const deferredPackages = ['pino']
-/** The `require` calls are in a CommonJS file, where bundlers and file tracers find them. */
-const loadersFile = './dependencies.cjs'
+/** Each `require` is in its own CommonJS file, where bundlers and file tracers find it if a chunk needs it. */
+const loaderFileOf = name => `./require-${name.replace(':', '-')}.cjs`
 
 /**
- * Paths are relative to `root`, the directory of the package.
  * @param {object} options
- * @param {string} options.root
- * @param {string} options.outdir
+ * @param {string} options.root the directory of the package, to which the paths of modules are relative
+ * @param {string} options.dir the output directory, which is emptied
  * @param {Record<string, string>} options.entryPoints the module for each output name
  * @param {Record<string, string>} options.programs the entry points that must load few chunks
- * @param {string} [options.preamble] CommonJS code that runs once, before any entry point
+ * @param {string} [options.preamble] code at the start of each entry point
  */
-export async function bundleForNode({ root, outdir, entryPoints, programs, preamble = '' }) {
-  const dir = join(root, outdir)
+export async function bundleForNode({ root, dir, entryPoints, programs, preamble = '' }) {
   const packages = new Set()
   const { output } = await build({
     cwd: root,
@@ -35,14 +33,16 @@ export async function bundleForNode({ root, outdir, entryPoints, programs, pream
     platform: 'node',
     tsconfig: false,
     resolve: { conditionNames: ['node', 'import'] },
-    external: id => id === loadersFile || !(/^[.#\0]/.test(id) || isAbsolute(id)),
+    external: id => id.endsWith('.cjs') || !(/^[.#\0]/.test(id) || isAbsolute(id)),
     makeAbsoluteExternalsRelative: false,
     preserveEntrySignatures: 'allow-extension',
     plugins: [
       {
         name: 'rewrite',
         load: path => rewriteModule(path, dir, packages),
-        generateBundle: emitEntryPoints,
+        generateBundle(_options, chunks) {
+          emitEntryPoints(this, chunks, preamble)
+        },
       },
     ],
     checks: { moduleLevelDirective: false, pluginTimings: false, ineffectiveDynamicImport: false },
@@ -70,20 +70,19 @@ export async function bundleForNode({ root, outdir, entryPoints, programs, pream
   mkdirSync(dir, { recursive: true })
   for (const { fileName, code, source } of output)
     writeFileSync(join(dir, fileName), code ?? source)
-  const loaders = [...packages]
-    .sort()
-    .map(name => `exports['${name}'] = () => require('${name}')\n`)
-  writeFileSync(join(dir, loadersFile), `'use strict'\n${preamble}\n${loaders.join('')}`)
+  for (const name of packages) {
+    writeFileSync(join(dir, loaderFileOf(name)), `module.exports = () => require('${name}')\n`)
+  }
 }
 
-/** A plugin hook. An entry chunk also exports internals to other chunks, so a small file selects the public names. */
-function emitEntryPoints(_options, chunks) {
+/** An entry chunk also exports internals to other chunks, so a small file selects the public names. */
+function emitEntryPoints(context, chunks, preamble) {
   for (const { name, fileName, facadeModuleId, isEntry } of Object.values(chunks)) {
     if (!isEntry) continue
-    const { exports, code } = this.getModuleInfo(facadeModuleId)
+    const { exports, code } = context.getModuleInfo(facadeModuleId)
     const directive = /^'use client';\n/m.exec(code)?.[0] ?? ''
-    const source = `${directive}import '${loadersFile}'\nexport { ${exports.join(', ')} } from './${fileName}'\n`
-    this.emitFile({ type: 'asset', fileName: `${name}.js`, source })
+    const source = `${directive}${preamble}export { ${exports.join(', ')} } from './${fileName}'\n`
+    context.emitFile({ type: 'asset', fileName: `${name}.js`, source })
   }
 }
 
@@ -97,10 +96,11 @@ function rewriteModule(path, dir, packages) {
       const isDeferred = deferredPackages.includes(name)
       if (!isDeferred && !requiredPackages.includes(name)) return statement
       packages.add(name)
-      const load = `loaders${at}['${name}']()`
+      const load = `requireAt${at}()`
       const deferred = `new Proxy({}, { get: (_, key) => (...args) => ${load}[key](...args) })`
+      const value = isDeferred ? deferred : load
       const pattern = clause.replace('* as ', '').replaceAll(' as ', ': ')
-      return `import loaders${at} from '${loadersFile}'; const ${pattern} = ${isDeferred ? deferred : load};`
+      return `import requireAt${at} from '${loaderFileOf(name)}'; const ${pattern} = ${value};`
     })
 }
 

@@ -55,7 +55,7 @@ try {
   write('package.json', `${JSON.stringify(manifest(packages), undefined, 2)}\n`)
   await bundleForNode({
     root: staging,
-    outdir: bundle,
+    dir: join(staging, bundle),
     entryPoints: { client: entryPoint, react: react.default },
     programs: { client: entryPoint },
   })

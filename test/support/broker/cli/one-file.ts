@@ -52,7 +52,7 @@ export async function setup(): Promise<() => void> {
     footer: { js: '})' },
     logLevel: 'warning',
   })
-  const [head, tail] = readFileSync(launcher, 'utf8').split('\nconst entry = ')
+  const [head, tail] = readFileSync(launcher, 'utf8').split('\nconst bundle = ')
   if (head === undefined || tail === undefined) throw new Error(`${launcher} has changed`)
   writeFileSync(command, `${head}\n${loader(modules)}`)
   for (const flags of [[], nodeFlags]) await warmCache(flags, command, join(folder, 'data'))
