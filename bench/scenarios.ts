@@ -12,6 +12,7 @@ import { kafkaLoglet } from './kafka-loglet/scenario.ts'
 import { hardware } from './limits/hardware.ts'
 import { http } from './limits/http.ts'
 import { securityCost } from './limits/security-cost.ts'
+import { startup } from './limits/startup.ts'
 import { throughput } from './limits/throughput.ts'
 import { nodeScaling } from './links/scenario.ts'
 import { mirrorCost } from './mirror/cost.ts'
@@ -67,6 +68,7 @@ export const scenarios: readonly Scenario[] = [
   securityCost,
   http,
   mixedClients,
+  startup,
   kafka,
   peers,
   commits,
