@@ -17,6 +17,8 @@ import { join } from 'node:path'
 
 /** An address holds 107 bytes on Linux and 103 on macOS; libuv silently truncates longer ones. */
 const addressBytesMax = 103
+/** On Windows, Node takes a path for the name of a pipe. */
+const hasUnixSockets = process.platform !== 'win32'
 
 export interface LivenessSocket {
   /** Hard-links the socket to a second path, replacing any existing file. */
@@ -29,6 +31,7 @@ export async function listenAt(
   directory: string,
   name: string,
 ): Promise<LivenessSocket | undefined> {
+  if (!hasUnixSockets) return undefined
   const server = createServer(peer => peer.destroy())
   try {
     await withAddress(directory, name, address => listen(server, address))
@@ -56,8 +59,8 @@ export async function listenAt(
 }
 
 /** Whether a live process is listening. Only ECONNREFUSED and ENOENT count as no, not a full backlog or EACCES. */
-export function isListeningAt(directory: string, name: string): Promise<boolean> {
-  return withAddress(directory, name, address => canConnect(address))
+export async function isListeningAt(directory: string, name: string): Promise<boolean> {
+  return hasUnixSockets && withAddress(directory, name, address => canConnect(address))
 }
 
 function listen(server: Server, path: string): Promise<void> {

@@ -1,10 +1,11 @@
 // Creates a directory and its parents durably. Node's recursive mkdir loops forever, ignoring signals, if the system
 // returns ENOENT inside an existing directory, as /proc does.
 
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { isIoError } from '../../loglets/file/io-monitor.ts'
 import { isNoSpace } from '../../loglets/file/segment-create.ts'
+import { syncDirectoryBlocking } from '../../loglets/ports/node-sync.ts'
 import { LogloomError } from '../../wire/errors.ts'
 
 /** The group may read the records, for backups; other users may not. The umask may restrict this further. */
@@ -62,21 +63,15 @@ function makeOne(path: string, mode: number | undefined): void {
     if ((error as { code?: string }).code !== 'EEXIST') throw error
   }
   // Sync the parent: the contents are durable only once the directory entry is.
-  syncDirectory(dirname(path))
+  syncDirectoryIfReadable(dirname(path))
 }
 
 /** Makes the directory's entries durable. An unreadable directory is left to the file system. */
-export function syncDirectory(path: string): void {
-  let directory: number
+export function syncDirectoryIfReadable(path: string): void {
   try {
-    directory = openSync(path, 'r')
+    syncDirectoryBlocking(path)
   } catch (error) {
-    if ((error as { code?: string }).code === 'EACCES') return
-    throw error
-  }
-  try {
-    fsyncSync(directory)
-  } finally {
-    closeSync(directory)
+    const { code, syscall } = error as NodeJS.ErrnoException
+    if (code !== 'EACCES' || syscall !== 'open') throw error
   }
 }

@@ -27,6 +27,8 @@ let openFiles = 0
 
 /** `root` is the directory of `disk`. */
 export function withPacedRemoval(disk: Disk, root: string, clock: Clock): Disk {
+  // On Windows, a deleted file that is still open can prevent the removal of its directory.
+  if (process.platform === 'win32') return disk
   const queue = new SerialQueue()
 
   const hasSpace = async (): Promise<boolean> => {

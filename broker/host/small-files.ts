@@ -2,14 +2,14 @@
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { syncDirectory } from './make-directory.ts'
+import { syncDirectoryIfReadable } from './make-directory.ts'
 
 /** Writes a file atomically and durably. */
 export function writeDurably(path: string, name: string, text: string): void {
   const temporary = join(path, `${name}.new`)
   writeFileSync(temporary, text, { flush: true })
   renameSync(temporary, join(path, name))
-  syncDirectory(path)
+  syncDirectoryIfReadable(path)
 }
 
 /** Undefined if the file does not exist. */

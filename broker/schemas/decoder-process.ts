@@ -8,6 +8,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { packageRoot } from '../host/package-version.ts'
+import { isPlugNPlay } from '../host/plug-n-play.ts'
 import type { SchemaSource } from './registry-client.ts'
 import { sizeOf } from './schema-cache.ts'
 import type { Reader } from './schema-order.ts'
@@ -212,6 +213,12 @@ export class DecoderProcess {
 }
 
 function forkWorker(): ChildProcess {
+  // Yarn's loader needs a worker thread, which could escape the permissions below.
+  if (isPlugNPlay) {
+    throw new Error(
+      "the decoder cannot run with Yarn's Plug'n'Play: set `nodeLinker: node-modules` in .yarnrc.yml",
+    )
+  }
   const require = createRequire(import.meta.url)
   const manifest = join(packageRoot(), 'package.json')
   const dist = join(packageRoot(), 'dist')

@@ -12,6 +12,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
+import { syncDirectoryBlocking } from '../../loglets/ports/node-sync.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { readOwnedFile } from './file-owner.ts'
@@ -86,15 +87,6 @@ function create(path: string, generate: () => string): string | undefined {
     closeSync(file)
     unlinkSync(temporary)
   }
-  syncDirectory(dirname(path))
+  syncDirectoryBlocking(dirname(path))
   return text
-}
-
-function syncDirectory(path: string): void {
-  const directory = openSync(path, 'r')
-  try {
-    fsyncSync(directory)
-  } finally {
-    closeSync(directory)
-  }
 }

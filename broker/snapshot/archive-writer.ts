@@ -2,9 +2,9 @@
 // therefore always complete. Memory use is independent of the archive size. Payloads are opaque here.
 
 import { createHash } from 'node:crypto'
-import { type FileHandle, open, rename, stat, unlink } from 'node:fs/promises'
+import { type FileHandle, open, rename, stat, unlink, utimes } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { syncDirectory } from '../../loglets/ports/node-disk.ts'
+import { syncDirectory, syncFile } from '../../loglets/ports/node-sync.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import {
@@ -65,7 +65,7 @@ export class ArchiveWriter {
 
   /** Shows that the file is not abandoned, while nothing is written. */
   touch(): Promise<void> {
-    return this.file.utimes(new Date(), new Date())
+    return utimes(this.partial, new Date(), new Date())
   }
 
   /** Adds the footer, syncs and renames. @returns the file size, and the SHA-256 of everything before the footer */
@@ -75,7 +75,7 @@ export class ArchiveWriter {
     const footer = packFrame({ ...totals, sha256: digest })
     this.put([chunkHeader('footer', this.number++, [footer]), footer, trailer(footerAt)])
     await this.flush(0)
-    await this.file.sync()
+    await syncFile(this.file)
     await this.file.close()
     await rejectExisting(this.path)
     await rename(this.partial, this.path)

@@ -8,7 +8,6 @@ import {
   constants,
   fdatasync,
   fstat,
-  fsync,
   ftruncate,
   open,
   promises,
@@ -19,6 +18,7 @@ import {
 import { dirname, join } from 'node:path'
 import { forEachConcurrentDrained } from '../../wire/async/map-concurrent.ts'
 import { readDiskSpace } from './node-disk-space.ts'
+import { syncDirectory } from './node-sync.ts'
 import type { Disk, DiskFile, FileRange } from './ports.ts'
 import { rangeReadsMax } from './read-ranges.ts'
 import { ReadWorker } from './read-worker.ts'
@@ -65,16 +65,6 @@ export function nodeDisk(root: string): Disk {
     remove: path => promises.rm(at(path), { recursive: true, force: true }),
     syncDir: path => syncDirectory(at(path)),
     space: () => readDiskSpace(root),
-  }
-}
-
-/** Makes the directory's entries durable. */
-export async function syncDirectory(path: string): Promise<void> {
-  const fd = await openFd(path, constants.O_RDONLY)
-  try {
-    await call(done => fsync(fd, done))
-  } finally {
-    await call(done => close(fd, done))
   }
 }
 

@@ -175,6 +175,7 @@ const fixedParts: TestList = {
       'integration/deployment': 'bundlers turbopack webpack',
     }),
   },
+  'package-managers': { files: longFiles({ 'integration/deployment': 'package-managers' }) },
   faults: {
     workers: 1,
     files: longFiles({

@@ -246,6 +246,7 @@ describe('time, randomness and files', () => {
   const adapters = new Set([
     'loglets/ports/node-disk.ts',
     'loglets/ports/node-disk-space.ts',
+    'loglets/ports/node-sync.ts',
     'loglets/ports/node-clock.ts',
     'loglets/ports/timers.ts',
     'loglets/ports/node-frames.ts',

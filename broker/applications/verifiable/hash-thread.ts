@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { packageRoot } from '../../host/package-version.ts'
+import { loaderFlags } from '../../host/plug-n-play.ts'
 import type { HashRequest, HashResult } from './extend-tree.ts'
 
 interface Pending {
@@ -39,7 +40,7 @@ export class HashThread {
   private start(): Worker {
     const file = join(packageRoot(), 'dist/broker/applications/verifiable/hash-worker.js')
     // Without the process's flags and NODE_OPTIONS, which may preload modules.
-    const worker = new Worker(file, { execArgv: [], env: {} })
+    const worker = new Worker(file, { execArgv: loaderFlags(), env: {} })
     const fail = (error: Error): void => {
       if (this.worker === worker) this.stop(error)
     }

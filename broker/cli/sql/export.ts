@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { chmod, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
+import { syncFile } from '../../../loglets/ports/node-sync.ts'
 import { UsageError } from '../base/exit-codes.ts'
 
 export type ExportFormat = 'parquet' | 'csv' | 'json'
@@ -40,9 +41,9 @@ export async function replaceFile(
   )
   try {
     await write(partial)
-    const file = await open(partial)
+    const file = await open(partial, 'r+')
     try {
-      await file.sync()
+      await syncFile(file)
     } finally {
       await file.close()
     }

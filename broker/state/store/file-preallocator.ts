@@ -5,7 +5,11 @@
 
 import { type FileHandle, open, truncate } from 'node:fs/promises'
 import { readDiskSpace } from '../../../loglets/ports/node-disk-space.ts'
+import { syncFile } from '../../../loglets/ports/node-sync.ts'
 import type { StoreOp } from './store.ts'
+
+/** Windows can neither truncate nor replace a file while it is mapped. */
+export const canShrinkMappedFile = process.platform !== 'win32'
 
 const stepBytes = 1 << 20
 /** Left free for the small files of a trim or a start. */
@@ -87,6 +91,7 @@ export class FilePreallocator {
 
   /** Returns what a large commit has left beyond `usedBytes`, if the disk is short of it. LMDB must not be writing. */
   async releaseBeyond(usedBytes: number): Promise<void> {
+    if (!canShrinkMappedFile) return
     const excess = this.size - usedBytes - stepBytes
     if (excess <= 0 || excess < (await this.freeBytes()) / 16) return
     this.size -= excess
@@ -114,7 +119,7 @@ export class FilePreallocator {
       this.size += bytesWritten
     }
     // Some file systems report a full disk only at this point.
-    await this.file.datasync()
+    await syncFile(this.file)
   }
 
   async close(): Promise<void> {

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
+import { canShrinkMappedFile } from './file-preallocator.ts'
 import { allKeys } from './keys.ts'
 import {
   dataFileName,
@@ -35,6 +36,7 @@ const lockFileName = 'lock.mdb'
 const step = { rows: 2000, bytes: 1 << 20 } as const
 
 export class LmdbFile implements StoreFile {
+  readonly canCompact = canShrinkMappedFile
   /** A compaction replaces and closes it, so a reader must not keep its `db` across an `await`. */
   environment: LmdbEnvironment
   private readonly path: string

@@ -22,6 +22,9 @@ export function spawnConfined(
   stdio: StdioOptions,
   memoryBytes: number | undefined,
 ): ChildProcess {
+  // Windows has no `sh`, `ulimit` or `ps`, so only the empty environment and DuckDB's own limits apply.
+  if (process.platform === 'win32')
+    return spawn(process.execPath, args, { cwd: '/', env: {}, stdio })
   const kibMax =
     memoryBytes === undefined ? undefined : Math.ceil((memoryBytes + overheadBytes) / 1024)
   // Only Linux counts mapped memory toward the data size. If `ulimit` fails, a lower limit is already in force.

@@ -11,6 +11,7 @@ import { abortable } from '../../../../wire/async/abortable.ts'
 import { onAbort } from '../../../../wire/async/on-abort.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { packageRoot } from '../../../host/package-version.ts'
+import { loaderFlags } from '../../../host/plug-n-play.ts'
 import { isOutOfMemory, outOfMemory, spawnConfined, sqlFrameBytesMax } from './confinement.ts'
 import { sqlError, sqlStates } from './errors.ts'
 import { frameOf, messageOf } from './frames.ts'
@@ -134,7 +135,8 @@ export class EngineProcess implements Engine {
   private start(): Running {
     requireDuckDb()
     const main = join(packageRoot(), 'dist/broker/applications/sql/duckdb/main.js')
-    const args = [...nodeFlags, main, JSON.stringify(this.options)]
+    const loader = this.options.isConfined ? loaderFlags() : []
+    const args = [...nodeFlags, ...loader, main, JSON.stringify(this.options)]
     const stdio: StdioOptions = ['pipe', 'ignore', 'pipe', 'pipe']
     // With this variable, Node parses all root certificates when it starts. The engine makes no TLS connections.
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }

@@ -2,9 +2,10 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, sep } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { packageRoot } from '../../../host/package-version.ts'
+import { isPlugNPlay, resolveFromPackage } from '../../../host/plug-n-play.ts'
 
 const duckDb = '@duckdb/node-api'
 
@@ -17,10 +18,7 @@ interface Manifest {
 export function requireDuckDb(root = packageRoot()): void {
   const manifest = join(root, 'package.json')
   const wanted = readManifest(manifest).peerDependencies[duckDb]
-  const path = createRequire(manifest)
-    .resolve.paths(duckDb)
-    ?.map(directory => join(directory, duckDb, 'package.json'))
-    .find(each => existsSync(each))
+  const path = findDuckDbManifest(manifest)
   const found = path === undefined ? undefined : readManifest(path).version
   if (found === wanted) return
   const problem = found === undefined ? 'which is not installed' : `but ${found} is installed`
@@ -28,11 +26,28 @@ export function requireDuckDb(root = packageRoot()): void {
   throw new LogloomError('SQL_UNAVAILABLE', `SQL needs DuckDB ${wanted}, ${problem}`, {}, { hint })
 }
 
+function findDuckDbManifest(parent: string): string | undefined {
+  if (!isPlugNPlay) {
+    return createRequire(parent)
+      .resolve.paths(duckDb)
+      ?.map(directory => join(directory, duckDb, 'package.json'))
+      .find(each => existsSync(each))
+  }
+  try {
+    return resolveFromPackage(`${duckDb}/package.json`)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND') return undefined
+    throw error
+  }
+}
+
 function installCommand(root: string, spec: string): string {
-  const quote = (path: string): string => `'${path.replaceAll("'", "'\\''")}'`
+  if (isPlugNPlay) return `yarn add --exact ${spec}`
+  const quote = (path: string): string =>
+    process.platform === 'win32' ? `"${path}"` : `'${path.replaceAll("'", "'\\''")}'`
   const inDirectory = (path: string): string =>
     path === process.cwd() ? '' : `cd ${quote(path)} && `
-  const at = root.indexOf('/node_modules/')
+  const at = root.indexOf(`${sep}node_modules${sep}`)
   // In a clone, it is a development dependency.
   if (at < 0) return `${inDirectory(root)}npm ci --include=dev`
   const project = root.slice(0, at) || '/'
