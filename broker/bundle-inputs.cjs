@@ -13,6 +13,7 @@ const inputs = [
   'broker/bundle.mjs',
   'broker/bundle-inputs.cjs',
   'client/package/node-bundler.mjs',
+  'package.json',
 ]
 const copyName = 'inputs.tsbuildinfo'
 

@@ -50,6 +50,8 @@ export async function bundleForNode({ root, dir, entryPoints, programs, preamble
     output: {
       dir,
       keepNames: true,
+      // Its unused import of `createRequire` would collide with the banner of an application's ESM bundle.
+      polyfillRequire: false,
       comments: false,
       minify: {
         compress: false,

@@ -104,6 +104,24 @@ it('is bundled again, with its dependencies, only if a bundler lacks the module 
   expect(await usesBundle({ conditions: ['module-sync'] })).toBe(true)
 })
 
+it('is bundled again as ESM, with the usual banner for `require`', async () => {
+  const outfile = join(temporaryDirectory(), 'app.mjs')
+  const contents = "import { connect } from 'logloom/client'; console.log(typeof connect)"
+  await build({
+    stdin: { contents, resolveDir: rootDirectory },
+    banner: {
+      js: "import { createRequire } from 'module'; const require = createRequire(import.meta.url);",
+    },
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    conditions: ['production'],
+    logLevel: 'error',
+  })
+  expect(await runNode([outfile])).toBe('function')
+})
+
 it('gives a custom loglet the classes of the CLI that loads it', async () => {
   const project = temporaryDirectory()
   mkdirSync(join(project, 'node_modules'))
