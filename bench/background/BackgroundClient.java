@@ -183,7 +183,7 @@ public class BackgroundClient {
     }
   }
 
-  /** Enables compaction, and waits until each partition has lost its first `keys` records. Returns their total. */
+  /** Enables compaction, and waits until each partition has lost its first `keys` records. Returns all it lost. */
   private long compact(String topic, List<TopicPartition> partitions, int keys) throws Exception {
     var change = new AlterConfigOp(new ConfigEntry("cleanup.policy", "compact"), AlterConfigOp.OpType.SET);
     var resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
@@ -195,9 +195,10 @@ public class BackgroundClient {
         for (;; Thread.sleep(100)) {
           consumer.seekToBeginning(List.of(partition));
           var records = consumer.poll(Duration.ofSeconds(1)).records(partition);
-          if (!records.isEmpty() && records.get(0).offset() >= keys) break;
+          if (records.isEmpty() || records.get(0).offset() < keys) continue;
+          removed += records.get(0).offset();
+          break;
         }
-        removed += keys;
       }
     }
     return removed;

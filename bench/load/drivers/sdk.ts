@@ -1,8 +1,9 @@
 // Drives Logloom through the SDK of this build or of another one.
 
 import { randomUUID } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Client, Producer } from '../../../client/index.ts'
 import type { Load, ProducerSettings, Target } from '../load.ts'
 import { checkEvent, recordSource } from '../records.ts'
@@ -54,11 +55,13 @@ export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): 
   }
 }
 
+/** Prefers the bundle, which Node applications get. Older builds have none. */
 function importSdk(
-  checkout: string | undefined,
+  checkout = fileURLToPath(new URL('../../../../', import.meta.url)),
 ): Promise<typeof import('../../../client/index.ts')> {
-  if (checkout === undefined) return import('../../../client/index.ts')
-  return import(pathToFileURL(join(checkout, 'dist/client/index.js')).href)
+  const bundle = join(checkout, 'dist/broker/bundle/client.js')
+  const path = existsSync(bundle) ? bundle : join(checkout, 'dist/client/index.js')
+  return import(pathToFileURL(path).href)
 }
 
 function watchedProducer(client: Client, settings: ProducerSettings = {}): WatchedProducer {

@@ -46,10 +46,13 @@ export function emulateDisks(directories: readonly string[], megabytesPerSecond:
       files.get(Number(reopened))?.disk ??
       disks.find(({ directory }) => String(path).startsWith(directory))
     const isDsync = (Number(flags) & fs.constants.O_DSYNC) !== 0
-    // Descriptors are reused.
-    if (disk === undefined) files.delete(fd)
-    else files.set(fd, { disk, isDsync, dirtyBytes: 0 })
+    if (disk !== undefined) files.set(fd, { disk, isDsync, dirtyBytes: 0 })
     done(error, fd)
+  })
+  intercept('close', ([fd], done) => {
+    // Descriptors are reused, also by `fs.promises`.
+    files.delete(fd)
+    return done
   })
   for (const name of ['write', 'writev'])
     intercept(name, ([fd, buffers], done) => {
