@@ -47,9 +47,10 @@ try {
 function list({ chosen, mode }: BenchArguments): void {
   for (const scenario of chosen) {
     const { name, group, title, params, needsRoot, isOptIn } = scenario
+    const note = needsRoot ? ' (needs root)' : isOptIn ? ' (opt-in)' : ''
     const estimate = `${Math.round(scenario.seconds(params[mode]))} s`
     process.stdout.write(
-      `${name.padEnd(18)} ${group.padEnd(7)} ${estimate.padStart(7)}  ${title}${needsRoot ? ' (needs root)' : ''}${isOptIn ? ' (opt-in)' : ''}\n`,
+      `${name.padEnd(18)} ${group.padEnd(7)} ${estimate.padStart(7)}  ${title}${note}\n`,
     )
   }
 }

@@ -19,9 +19,9 @@ export function backgroundSection(
   return {
     body: blocks(
       `Each broker has ${count(p.topics * p.partitions)} partitions in ${p.topics} topics, with ${p.batches} records of
-        200 B in each, and ${groups.length} groups that lag on all of them. During an activity, the Java producer of Kafka
-        ${kafkaVersion} sends ${p.rate} records a second to another topic, with \`linger.ms=0\`. Only Logloom syncs before the
-        ack. Its tail cache is 1 MiB, so that replays read the log.`,
+        200 B in each, and ${groups.length} groups that lag on all of them. During an activity, the Java producer of
+        Kafka ${kafkaVersion} sends ${p.rate} records a second to another topic, with \`linger.ms=0\`. Only Logloom
+        syncs before the ack. Its tail cache is 1 MiB, so that replays read the log.`,
       `A *turn* is the CPU time of Logloom's main thread in one iteration of the event loop. The table has the longest
         turn of each round, and the garbage collection (GC) within the longest of all. Latencies cover the sends of all
         rounds, and include waits for the cores, which the activity's client uses too. With so few sends, p99.9 is close

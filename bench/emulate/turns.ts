@@ -1,6 +1,6 @@
-// Preloaded into a broker to measure the main thread's CPU time between two runs of a 1 ms timer. A request that arrives
-// during such a turn of the event loop waits for its end. Unlike wall time, CPU time excludes other processes. SIGUSR2
-// writes the longest turn since the last signal to BENCH_GAUGES_FILE. Needs Linux.
+// Preloaded into a broker to measure the main thread's CPU time between two runs of a 1 ms timer. A request that
+// arrives during such a turn of the event loop waits for its end. Unlike wall time, CPU time excludes other processes.
+// SIGUSR2 writes the longest turn since the last signal to BENCH_GAUGES_FILE. Needs Linux.
 
 import { openSync, readSync, renameSync, writeFileSync } from 'node:fs'
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
