@@ -12,6 +12,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 import javax.management.MBeanAttributeInfo;
 import javax.management.ObjectName;
 import javax.management.remote.JMXConnectorFactory;
@@ -99,9 +100,9 @@ public class BackgroundClient {
     for (var topic : topics) {
       var config = topic.startsWith("changes") ? Map.of("segment.ms", "" + AGE_MS / 2) : Map.<String, String>of();
       admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 1).configs(config))).all().get();
-      // Kafka opens the logs after its response.
+      // Kafka opens the logs after its response. If it rejects only a producer's first batch, the retries fail too.
       producer.partitionsFor(topic);
-      offsets(List.of(new TopicPartition(topic, partitions - 1)), OffsetSpec.latest());
+      offsets(IntStream.range(0, partitions).mapToObj(i -> new TopicPartition(topic, i)).toList(), OffsetSpec.latest());
     }
     return topics.size();
   }

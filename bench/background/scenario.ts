@@ -138,8 +138,12 @@ function createMeter(activity: Activity, side: KafkaSide | LogloomSide, steady: 
     run: async round => {
       if (spentMs > 1000 * params.activitySeconds) return
       const startedAt = performance.now()
-      if (side.name === 'kafka') await activity.kafka?.(side, measure, round)
-      else await activity.logloom(side, measure, round)
+      try {
+        if (side.name === 'kafka') await activity.kafka?.(side, measure, round)
+        else await activity.logloom(side, measure, round)
+      } catch (cause) {
+        throw new Error(`${activity.name} on ${side.name}: ${(cause as Error).message}`, { cause })
+      }
       spentMs += performance.now() - startedAt
     },
     row: () => {

@@ -13,7 +13,8 @@ import { until } from '../../../support/until.ts'
 const contentType = 'text/plain'
 /** More than the socket buffers of both sides hold. */
 const largeBytes = 48 << 20
-const chunks = Array<Uint8Array>(largeBytes >> 16).fill(new Uint8Array(1 << 16))
+const chunk = new Uint8Array(1 << 16)
+const chunks = Array.from({ length: largeBytes / chunk.length }, () => chunk)
 const largePage: RenderMetrics = async () => ({ contentType, chunks })
 
 async function listen(render: RenderMetrics, slowConsumerMs = 600_000) {

@@ -1,6 +1,6 @@
 // The text of metric families, with prom-client as the model.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as prom from 'prom-client'
 import { expect, it } from 'vitest'
 import { Histogram } from '../../../../broker/load/stats.ts'
