@@ -33,7 +33,7 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
   },
   verifiable: {
     'its worker thread and the CLI hash batches without loading the broker':
-      'batches/decode-blocking batches/latin1 batches/stored-batch host/package-version',
+      'batches/decode-blocking batches/latin1 batches/stored-batch host/package-version host/plug-n-play',
     'it needs the durability and the lost ranges of the log': 'core/api loglets/durability',
     'its signing key belongs to the data directory':
       'gateway/operations security/secret-file service/context',
@@ -45,6 +45,7 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
       security/origin service/write/lanes`,
     'its engine process and the CLI decode batches without loading the broker':
       'batches/decode-blocking batches/json-record batches/stored-batch host/file-limit host/package-version',
+    'its engine process must find its packages with Yarn': 'host/plug-n-play',
   },
   zookeeper: {
     "it serves ZooKeeper's protocol": `${connection} core/api engine/level-gate engine/proposer
