@@ -5,7 +5,7 @@
 'use strict'
 
 const { existsSync, readFileSync } = require('node:fs')
-const { join } = require('node:path')
+const path = require('node:path')
 
 const projects = ['wire', 'loglets', 'client', 'broker', 'broker/cli']
 const inputs = [
@@ -17,15 +17,15 @@ const inputs = [
 ]
 const copyName = 'inputs.tsbuildinfo'
 
-/** @param {string} bundle its directory @returns {Buffer | undefined} undefined outside a compiled checkout */
+/** @param {string} bundle its directory @returns their bytes, or undefined outside a compiled checkout */
 function readInputs(bundle) {
-  const paths = inputs.map(path => join(bundle, '../../..', path))
-  return paths.every(existsSync) ? Buffer.concat(paths.map(path => readFileSync(path))) : undefined
+  const paths = inputs.map(file => path.join(bundle, '../../..', file))
+  return paths.every(existsSync) ? Buffer.concat(paths.map(file => readFileSync(file))) : undefined
 }
 
 /** @param {string} bundle its directory @returns {boolean} whether the inputs have changed since it was written */
 function isBundleStale(bundle) {
-  const [current, copy] = [readInputs(bundle), join(bundle, copyName)]
+  const [current, copy] = [readInputs(bundle), path.join(bundle, copyName)]
   return current !== undefined && !(existsSync(copy) && current.equals(readFileSync(copy)))
 }
 

@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../../client/index.ts'
 import { toolsDirectory } from '../../ci/stage.ts'
 import { rootDirectory } from '../../repo/sources.ts'
@@ -104,7 +104,8 @@ describe.skipIf(!existsSync(nodeBin) && process.env['CI'] !== 'true')('the tarba
         await logloom(`sql '${sql}' --output count.csv`)
         expect(readFileSync(join(cwd, 'count.csv'), 'utf8')).toMatch(/"n"\s+1\s+$/)
         const client = await connect(url)
-        expect((await client.sql(sql).finally(() => client.close())).rows).toEqual([{ n: 1 }])
+        onTestFinished(() => client.close())
+        expect((await client.sql(sql)).rows).toEqual([{ n: 1 }])
       } finally {
         process.kill(pid)
       }

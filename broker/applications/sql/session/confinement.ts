@@ -4,12 +4,18 @@
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process'
 import type { LogloomError } from '../../../../wire/errors.ts'
 import { tooManyFiles } from '../../../host/file-limit.ts'
+import { isPlugNPlay } from '../../../host/plug-n-play.ts'
 import { sqlError } from './errors.ts'
 
 /** The largest message from the engine. It holds the largest record, also as base64. */
 export const sqlFrameBytesMax = 32 << 20
 /** For Node, the threads' stacks and decompressed batches. */
 const overheadBytes = 512 << 20
+/** From Node 24 on, each JavaScript thread maps this much for compiled code. Unused, it still counts as data. */
+const codeRangeBytes = Number.parseInt(process.versions.node, 10) >= 24 ? 512 << 20 : 0
+/** Yarn's loader has its own thread, and both threads keep zip files in memory. */
+const loaderBytes = isPlugNPlay ? 256 << 20 : 0
+const reservedKiB = ((isPlugNPlay ? 2 : 1) * codeRangeBytes) / 1024
 /** Busy cores give the engine about a third of another process's share. */
 const niceness = 5
 const sizeCheckMs = 250
@@ -26,10 +32,14 @@ export function spawnConfined(
   if (process.platform === 'win32')
     return spawn(process.execPath, args, { cwd: '/', env: {}, stdio })
   const kibMax =
-    memoryBytes === undefined ? undefined : Math.ceil((memoryBytes + overheadBytes) / 1024)
+    memoryBytes === undefined
+      ? undefined
+      : Math.ceil((memoryBytes + overheadBytes + loaderBytes) / 1024)
   // Only Linux counts mapped memory toward the data size. If `ulimit` fails, a lower limit is already in force.
   const hasDataLimit = kibMax !== undefined && process.platform === 'linux'
-  const limits = hasDataLimit ? `ulimit -c 0; ulimit -d ${kibMax} 2>/dev/null` : 'ulimit -c 0'
+  const limits = hasDataLimit
+    ? `ulimit -c 0; ulimit -d ${kibMax + reservedKiB} 2>/dev/null`
+    : 'ulimit -c 0'
   const script = `${limits}; exec nice -n ${niceness} env -i "$@"`
   const options = { cwd: '/', env: { PATH: process.env['PATH'] }, stdio }
   const child = spawn('/bin/sh', ['-c', script, 'sh', process.execPath, ...args], options)
