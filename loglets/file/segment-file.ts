@@ -23,6 +23,8 @@ import { SparseIndex } from './sparse-index.ts'
 
 const readAheadBytes = 64 * 1024
 const readBytesMax = 4 << 20
+/** About the most records in one read, since they are checked without yielding to the event loop. */
+const readRecordsMax = 1024
 
 export class SegmentFile {
   readonly path: string
@@ -146,14 +148,19 @@ export class SegmentFile {
     end: number,
   ): Promise<LogItem[]> {
     const items: LogItem[] = []
-    let at = (await this.loadedIndex(file)).rangeOf(from).at
+    const index = await this.loadedIndex(file)
+    let { at } = index.rangeOf(from)
     let expected = from
     let bytes = 0
     let chunk: Uint8Array = new Uint8Array(0)
     let start = at
     const fill = async (length: number): Promise<boolean> => {
       if (at - start + length <= chunk.length) return true
-      const ahead = Math.max(length, Math.min(maxBytes - bytes, readBytesMax) + readAheadBytes)
+      const stepBytes = Math.max(0, index.rangeOf(expected + readRecordsMax).end - at)
+      const ahead = Math.max(
+        length,
+        Math.min(maxBytes - bytes, readBytesMax, stepBytes) + readAheadBytes,
+      )
       chunk = await file.read(at, Math.min(ahead, Math.max(0, end - at)))
       start = at
       return length <= chunk.length
