@@ -47,8 +47,8 @@ export default defineConfig({
       REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
     },
     globalSetup: ['test/support/fresh-bundle.ts'],
-    // Node loads the bundle itself, as it does from node_modules.
-    server: { deps: { external: [/\/dist\/broker\/bundle\//] } },
+    // Node loads these itself, as it does from node_modules.
+    server: { deps: { external: [/\/dist\/(broker\/bundle|test\/simulation)\//] } },
     setupFiles: ['test/support/setup.ts'],
   },
 })
