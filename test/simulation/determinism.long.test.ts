@@ -1,9 +1,9 @@
-// The first seeds of the scenarios that commands.long.test.ts does not run.
+// The first seeds of the scenarios that commands.long.test.ts does not run, and slow seeds that have found bugs.
 
 import { expect, it } from 'vitest'
 import { commandSeeds, otherSeeds } from './first-seeds.ts'
 import { scenarios } from './run.ts'
-import { testFirstSeeds } from './seed-tests.ts'
+import { runSeeds, testFirstSeeds } from './seed-tests.ts'
 
 it('lists each scenario in exactly one table', () => {
   const listed = [...Object.keys(otherSeeds), ...Object.keys(commandSeeds)]
@@ -11,3 +11,16 @@ it('lists each scenario in exactly one table', () => {
 })
 
 testFirstSeeds(otherSeeds)
+
+it('replaces a stripe within 3 s if its node cannot dial, and its filler is sent late', async () => {
+  const { failure } = await runSeeds('network', 401_974, { seeds: 1 })
+  expect(failure).toBeUndefined()
+})
+
+it.each([
+  ['has one broken link and one slow link', 210_128],
+  ['loses its quorum after an overload', 400_336],
+])('moves the clients of a node that %s', async (_, seed) => {
+  const { failure } = await runSeeds('network', seed, { seeds: 1 })
+  expect(failure).toBeUndefined()
+})

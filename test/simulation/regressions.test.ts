@@ -112,16 +112,3 @@ it('closes a sealed loglet whose file was released, and then removed by another 
   const { failure } = await runSeeds('log', 710_049, { seeds: 1, limits: { 'file.openFiles': 1 } })
   expect(failure).toBeUndefined()
 })
-
-it('replaces a stripe within 3 s if its node cannot dial, and its filler is sent late', async () => {
-  const { failure } = await runSeeds('network', 401_974, { seeds: 1 })
-  expect(failure).toBeUndefined()
-})
-
-it.each([
-  ['has one broken link and one slow link', 210_128],
-  ['loses its quorum after an overload', 400_336],
-])('moves the clients of a node that %s', async (_, seed) => {
-  const { failure } = await runSeeds('network', seed, { seeds: 1 })
-  expect(failure).toBeUndefined()
-})

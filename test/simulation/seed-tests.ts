@@ -6,7 +6,7 @@ import type { RunResult } from './log-scenario.ts'
 
 // Node runs the compiled simulation itself. In the sources, Vitest turns each use of an import into a getter call.
 const compiled = new URL('../../dist/test/simulation/run.js', import.meta.url).href
-const { runSeeds } = (await import(compiled)) as typeof import('./run.ts')
+export const { runSeeds } = (await import(compiled)) as typeof import('./run.ts')
 
 /** The first seeds that run a second time. */
 const repeatedSeeds = 3
