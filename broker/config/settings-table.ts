@@ -258,7 +258,7 @@ const connections = {
   connectionsPerAddressMax: count(
     1000,
     'connections per non-loopback address or IPv6 /64; raise it behind a proxy',
-    { limit: 'new ones are dropped' },
+    { limit: 'an idle HTTP connection is closed, or else the new one' },
   ),
   handshakesPerSecondMax: count(
     1000,

@@ -18,7 +18,6 @@ export class SizedStore extends SimStore {
     this.disk = disk
     this.measure()
     this.file = {
-      canCompact: true,
       size: () => ({ fileBytes: disk.otherBytes, usedBytes: this.usedBytes, spareBytes: 0 }),
       compact: async beforeStep => {
         await beforeStep()

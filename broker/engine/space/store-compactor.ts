@@ -34,7 +34,7 @@ export class StoreCompactor {
   async compactIfDue(isLow: boolean, signal: AbortSignal): Promise<boolean> {
     const { clock, dataDir, logger, store } = this.options
     const { file } = store
-    if (file?.canCompact !== true) return false
+    if (file === undefined || file.canCompact === false) return false
     const [before, startedAt] = [file.size(), clock.now()]
     this.usedBytesMax = Math.max(this.usedBytesMax, before.usedBytes)
     if (startedAt < this.nextAt && this.failure !== undefined) throw this.failure

@@ -29,8 +29,8 @@ export interface StoreSize {
 
 /** The file of a store on a disk. It reuses the space of deleted rows, but returns it only when it is compacted. */
 export interface StoreFile {
-  /** Whether the platform allows {@link compact}. */
-  readonly canCompact: boolean
+  /** False if the platform does not allow {@link compact}. */
+  readonly canCompact?: boolean
   /** Accesses no disk. */
   size(): StoreSize
   /**

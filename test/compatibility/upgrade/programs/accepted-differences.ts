@@ -16,5 +16,16 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.16.0': from0160,
   '0.17.0': [],
   '0.18.0': [],
-  '0.19.0': [],
+  '0.19.0': [
+    {
+      reason: 'The test mocks an internal module by its path, which the bundle does not load.',
+      checks: [
+        [
+          'test/integration/client/connection/move.test.ts: ' +
+            'warns and continues on its broker if the chunk does not load',
+          'timed out',
+        ],
+      ],
+    },
+  ],
 }
