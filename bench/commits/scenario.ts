@@ -79,7 +79,8 @@ function section(calls: readonly CallResult[], p: CommitsParams): Section {
   const notRun = [...new Set(calls.flatMap(call => call.notRun))]
   return {
     body: blocks(
-      `One caller awaits each record or job of about 200 B. The data is on ext4 with a journal, on a loop device, and
+      `One caller awaits each record or job of about 200 B. Whatever the machine's file system, the data is on
+      ext4 with a journal, on a loop device, and
       each node of \`native\` has its own. Logloom has its defaults. The peers sync before they ack: Redis with
       \`appendfsync always\`, JetStream with \`sync_interval: always\`, and Kafka with \`flush.messages=1\`. Flushes and
       KiB are the device's counters, per call and node. The figures are medians of ${p.rounds} interleaved rounds of

@@ -49,8 +49,9 @@ const method = [
   With one log directory, the default \`striped:auto:file\` is the same loglet; [a scenario](benchmarks/limits.md) compares them.`,
   `- A page names the file system, and says whether it has a journal. Results that say only ext4 did not record that.
   Without a journal, a sync that extends a file is cheaper; [\`commits\`](benchmarks/peers.md) runs with one.`,
-  `- Figures are the median (min–max) of at least five interleaved rounds, and ratios are the median of the per-round
-  ratios. Compare figures only within a section, because the machine's speed varies even within a run.`,
+  `- Unless noted, figures are the median (min–max) of at least five interleaved rounds, and ratios are the median
+  of the per-round ratios.
+  Compare figures only within a section, because the machine's speed varies even within a run.`,
   `- MB is 10⁶ bytes of record values. CPU is the broker's CPU time. *Machine* CPU is that of all processes and the
   kernel, in steps of 10 ms: it adds the client, the JVM's compiler, and the writeback of what a round left unsynced. At
   a fixed rate, latency counts from when a record was due.`,
