@@ -11,7 +11,7 @@ const inFlightBytesMax = 32 << 20
 /** Added to each entry's size, which limits small entries to a few thousand acks per event loop iteration. */
 const entryOverheadBytes = 16 << 10
 /** Most entries in a group, which is appended and acknowledged without yielding to the event loop. */
-const groupEntriesMax = 1024
+const groupEntriesMax = 4096
 
 /**
  * Appends to the copy that are in flight. For a loglet that stores blocks, entries are held back until they fill one,
