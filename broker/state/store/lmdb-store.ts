@@ -138,18 +138,18 @@ class LmdbStore implements StateStore {
     const { environment } = this.file
     const bytes = environment.bytesNeeded(keyed)
     if (await environment.hasSpaceFor(2 * bytes)) return keyed
-    return this.journaledBytes(ops) < bytes ? undefined : keyed
+    return this.journaledBytes(await encodedBytesOf(ops)) < bytes ? undefined : keyed
   }
 
   /** An estimate for the journal, its rows in half-full pages, and the smallest transactions. */
-  private journaledBytes(ops: readonly StoreOp[]): number {
-    const bytes = ops.reduce((sum, op) => sum + encodedSizeOf(op), 0)
-    return 3 * bytes + 3 * this.file.environment.bytesNeeded([])
+  private journaledBytes(encodedBytes: number): number {
+    return 3 * encodedBytes + 3 * this.file.environment.bytesNeeded([])
   }
 
   private async commitInParts(ops: readonly StoreOp[]): Promise<void> {
+    const bytes = await encodedBytesOf(ops)
     // A start must finish a journaled commit, so none begins without the space for that.
-    await this.file.exclusive(environment => environment.preallocate(this.journaledBytes(ops)))
+    await this.file.exclusive(environment => environment.preallocate(this.journaledBytes(bytes)))
     const meta = this.get(metaKey)
     const all: StoreOp[] = meta === undefined ? [] : [{ type: 'put', key: metaKey, value: meta }]
     for (const op of ops) all.push(op)
@@ -191,13 +191,11 @@ class LmdbStore implements StateStore {
     await this.transactGroup(group.slice(group.length >> 1), last)
   }
 
-  /** Yields the operations in commit order: first the keys of all ranges, in pages, and then the others. */
+  /** Yields the operations in pages, in commit order: first the keys of all ranges, and then the others. */
   private async *keyedOps(ops: readonly StoreOp[]): AsyncGenerator<readonly KeyedOp[]> {
-    const others: KeyedOp[] = []
-    for (const op of ops)
-      if (op.type === 'deleteRange') yield* this.deletions(op)
-      else others.push(op)
-    yield others
+    for (const range of ops.filter(op => op.type === 'deleteRange')) yield* this.deletions(range)
+    for (let at = 0; at < ops.length; at += keysPerPage)
+      yield ops.slice(at, at + keysPerPage).filter(op => op.type !== 'deleteRange')
   }
 
   private async *deletions({ low, high }: StoreRange): AsyncGenerator<readonly KeyedOp[]> {
@@ -211,6 +209,15 @@ class LmdbStore implements StateStore {
       from = keyAfter(last)
     }
   }
+}
+
+async function encodedBytesOf(ops: readonly StoreOp[]): Promise<number> {
+  let bytes = 0
+  for (let at = 0; at < ops.length; at += keysPerPage) {
+    await yieldIfNeeded()
+    for (const op of ops.slice(at, at + keysPerPage)) bytes += encodedSizeOf(op)
+  }
+  return bytes
 }
 
 const isMeta = ({ key }: KeyedOp): boolean => key.length === 1 && key[0] === metaKey[0]
