@@ -368,12 +368,13 @@ export class MirrorLog {
 
   private createWriter(): SegmentWriter {
     const { loglet, view } = this
-    const { onProgress, onError, spec } = this.options
+    const { clock, onProgress, onError, spec } = this.options
     const { start, fillerMarker = '' } = view.last.segment
     const appendOnlyAt = loglet.appendOnlyAt?.bind(loglet)
     if (appendOnlyAt === undefined) throw new LogletSpecError(`${spec} has no conditional appends`)
     // A chain that was read since `open` may have another broker's segment.
     if (this.next < start) throw conflict()
+    let isReportQueued = false
     const append = async (entry: Entry, at: number): Promise<Position> => {
       try {
         await appendOnlyAt(entry, position(at))
@@ -383,10 +384,16 @@ export class MirrorLog {
       }
       this.tail = lsn(Math.max(this.tail, start + at + 1))
       assert(this.tail <= this.next, 'a mirror has only what was appended', this.tail)
-      onProgress?.()
+      if (!isReportQueued) {
+        // The entries of a block are acknowledged together, and share one report.
+        isReportQueued = true
+        await Promise.resolve()
+        isReportQueued = false
+        onProgress?.()
+      }
       return position(at)
     }
-    const window = new WriteWindow(loglet, view.closing.signal, append)
+    const window = new WriteWindow(loglet, clock, view.closing.signal, append)
     return { window, start, marker: Buffer.from(fillerMarker, 'hex') }
   }
 }

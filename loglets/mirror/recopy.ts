@@ -49,7 +49,7 @@ export class SourceGapError extends LogletLostError {
 export async function recopy(options: RecopyOptions, range: LsnRange): Promise<Lsn> {
   const { clock, read, signal, target, trimPoint } = options
   const marker = Buffer.from(options.fillerMarker, 'hex')
-  const window = new WriteWindow(target, signal)
+  const window = new WriteWindow(target, clock, signal)
   const slicer = new TimeSlicer(clock)
   let [from, next]: [number, number] = [range.from, range.from]
   const append = (bytes: Uint8Array): Promise<void> =>

@@ -9,6 +9,7 @@
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import type { Extent } from '../checkpoint-record.ts'
 import { type Loglet, LogletLostError, position } from '../contract.ts'
+import type { Clock } from '../ports/ports.ts'
 import { WriteWindow } from './write-window.ts'
 
 export interface StoredFile extends Extent {
@@ -32,8 +33,8 @@ export class ExtentWriter {
   private readonly window: WriteWindow
   private next = 0
 
-  constructor(loglet: Loglet, signal: AbortSignal) {
-    this.window = new WriteWindow(loglet, signal)
+  constructor(loglet: Loglet, clock: Clock, signal: AbortSignal) {
+    this.window = new WriteWindow(loglet, clock, signal)
   }
 
   /** Resolves once the content is queued. */

@@ -176,7 +176,7 @@ export class CheckpointStore {
     shared: Shared,
     signal: AbortSignal,
   ): Promise<{ readonly record: CheckpointRecord; readonly files: readonly StoredFile[] }> {
-    const writer = new ExtentWriter(loglet, signal)
+    const writer = new ExtentWriter(loglet, this.view.options.clock, signal)
     const append = (content: Uint8Array): Promise<Extent> => {
       this.uploadedBytes += content.length
       return writer.append(content)

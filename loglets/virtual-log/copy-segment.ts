@@ -82,7 +82,7 @@ export async function copySegment(
     )
   const start = await startOfCopy(source, options)
   const holes: Hole[] = []
-  const writes = new WriteWindow(copy, signal)
+  const writes = new WriteWindow(copy, clock, signal)
   const slicer = new TimeSlicer(clock)
   const digest = new EntryDigest()
   let fillerMarker: string | undefined

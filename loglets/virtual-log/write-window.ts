@@ -3,6 +3,7 @@
 import { abortable } from '../../wire/async/abortable.ts'
 import { type Entry, type Loglet, LogletUnavailableError } from '../contract.ts'
 import { scaleToMemoryLimit } from '../ports/node-memory-limit.ts'
+import type { Clock } from '../ports/ports.ts'
 
 type Write = (entry: Entry, at: number) => Promise<number>
 
@@ -10,8 +11,10 @@ type Write = (entry: Entry, at: number) => Promise<number>
 const inFlightBytesMax = 32 << 20
 /** Added to each entry's size, which limits small entries to a few thousand acks per event loop iteration. */
 const entryOverheadBytes = 16 << 10
-/** Most entries in a group, which is appended and acknowledged without yielding to the event loop. */
+/** Most entries in a group, which is appended and acknowledged without yielding. Fewer would mean more objects. */
 const groupEntriesMax = 4096
+/** Appending this many entries takes milliseconds, as do the acks that made room for them. */
+const largeGroupEntries = 1024
 
 /**
  * Appends to the copy that are in flight. For a loglet that stores blocks, entries are held back until they fill one,
@@ -19,6 +22,7 @@ const groupEntriesMax = 4096
  */
 export class WriteWindow {
   private readonly copy: Loglet
+  private readonly clock: Clock
   private readonly signal: AbortSignal
   private readonly write: Write
   private readonly bytesMax: number
@@ -28,8 +32,14 @@ export class WriteWindow {
   private failure: Error | undefined
   private wake: (() => void) | undefined
 
-  constructor(copy: Loglet, signal: AbortSignal, write: Write = entry => copy.append(entry)) {
+  constructor(
+    copy: Loglet,
+    clock: Clock,
+    signal: AbortSignal,
+    write: Write = entry => copy.append(entry),
+  ) {
     this.copy = copy
+    this.clock = clock
     this.write = write
     this.bytesMax = Math.max(inFlightBytesMax, scaleToMemoryLimit(copy.copyBytes ?? 0))
     this.signal = signal
@@ -58,6 +68,7 @@ export class WriteWindow {
     this.group = []
     this.groupBytes = 0
     while (this.bytes > 0 && this.bytes + cost > this.bytesMax) await this.progress()
+    if (group.length >= largeGroupEntries) await this.clock.sleep(0, this.signal)
     if (this.failure !== undefined) throw this.failure
     for (const { at, entry, cost } of group) this.append(at, entry, cost)
   }
