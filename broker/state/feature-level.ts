@@ -78,6 +78,8 @@ export const timelinesLevel = 29
 export const clockJumpsLevel = 30
 /** A mirror is repaired, and a copy of a data directory may have its own. */
 export const mirrorRepairLevel = 30
+/** The topic setting for an index of record keys. */
+export const keyIndexLevel = 31
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

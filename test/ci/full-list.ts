@@ -92,6 +92,7 @@ const fixedParts: TestList = {
   'guard-ea933f89': { guard: '0.16.0' },
   'guard-1aeeef36': { guard: '0.17.0' },
   'guard-969746d2': { guard: '0.18.0' },
+  'guard-d1fe4261': { guard: '0.19.0' },
   applications: {
     files: longFiles({
       'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry

@@ -101,7 +101,16 @@ it('runs the guard once for each release that has a list of accepted differences
   const guarded = stages.flatMap(({ guard }) => guard ?? [])
   expect(guarded.sort()).toEqual(Object.keys(acceptedDifferences).sort())
   expect(guarded).toEqual(
-    expect.arrayContaining(['0.9.1', 'level 23', '0.15.0', '0.16.0', '0.17.0', '0.18.0', '0.19.0']),
+    expect.arrayContaining([
+      '0.9.1',
+      'level 23',
+      '0.15.0',
+      '0.16.0',
+      '0.17.0',
+      '0.18.0',
+      '0.19.0',
+      '0.20.0',
+    ]),
   )
 })
 

@@ -32,11 +32,12 @@ const commits = {
   '0.17.0': '1aeeef3618c41b662dda4dc3b7f350bb26e9fac4',
   '0.18.0': '969746d2d8a5e97ba0deb85c9153a250ff4ff8a0',
   '0.19.0': 'd1fe4261f5cd3359b463cb74b30bfcaa9e30790b',
+  '0.20.0': '227ce4b6a6d13a25609894aa67380eb26c5d0b6f',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.19.0'
+export const lastRelease = '0.20.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]
@@ -64,7 +65,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.16.0', work)
+  return withRelease('0.20.0', work)
 }
 
 function build(commit: string, folder: string): void {

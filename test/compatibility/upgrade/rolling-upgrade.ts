@@ -54,6 +54,7 @@ export async function checkRollingUpgrade(
     | '0.16.0'
     | '0.17.0'
     | '0.18.0'
+    | '0.19.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -91,6 +92,7 @@ export async function checkRollingUpgrade(
           '0.16.0': working,
           '0.17.0': working,
           '0.18.0': working,
+          '0.19.0': working,
           [lastRelease]: working,
         }[version]
         await upgrade(before, cluster, client, clients, gates)

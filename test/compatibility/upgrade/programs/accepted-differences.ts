@@ -8,6 +8,17 @@ import { fromLevel23 } from './accepted/from-level-23.ts'
 import { randomProducerIds } from './accepted/shared.ts'
 import type { AcceptedDifference } from './results.ts'
 
+const mockedModule: AcceptedDifference = {
+  reason: 'The test mocks an internal module by its path, which the bundle does not load.',
+  checks: [
+    [
+      'test/integration/client/connection/move.test.ts: ' +
+        'warns and continues on its broker if the chunk does not load',
+      'timed out',
+    ],
+  ],
+}
+
 /** CI runs the guard for each of these releases. A release stays here when it is no longer the last one. */
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
@@ -16,16 +27,6 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.16.0': from0160,
   '0.17.0': [],
   '0.18.0': [],
-  '0.19.0': [
-    {
-      reason: 'The test mocks an internal module by its path, which the bundle does not load.',
-      checks: [
-        [
-          'test/integration/client/connection/move.test.ts: ' +
-            'warns and continues on its broker if the chunk does not load',
-          'timed out',
-        ],
-      ],
-    },
-  ],
+  '0.19.0': [mockedModule],
+  '0.20.0': [mockedModule],
 }
