@@ -145,6 +145,7 @@ class Fixture {
     })
     const broker = {
       now,
+      clockGuard: { time: now, clientTime: now, isDoubted: false },
       fresh,
       security: registry,
       propose: (command: SecurityCommand) => Promise.resolve(machine.apply(command, now)),

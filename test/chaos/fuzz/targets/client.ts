@@ -26,6 +26,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../../wire/frames/frame.ts'
 import { wireLimits } from '../../../../wire/limits.ts'
 import { createSocketServer } from '../../../../wire/transport/server.ts'
+import { openSocket } from '../../../../wire/transport/socket.node.ts'
 import type { FrameSocket } from '../../../../wire/transport/socket.ts'
 import { FixtureHolder } from '../fixture-holder.ts'
 import { framesFrom, joined, sampleBatches } from '../server-frame-generator.ts'
@@ -155,11 +156,34 @@ function shared(acquired: readonly (readonly [number, number, number])[]): Frame
   return { answer: 'shareFetch', waitedMs: 0, records }
 }
 
+interface OpenedSockets {
+  latest?: FrameSocket
+}
+
+/** A channel keeps its socket private, so this notes each socket when its owner starts to read from it. */
+async function watchSockets(url: string): Promise<OpenedSockets> {
+  const probe = await openSocket(url, {})
+  probe.onMessage = () => {}
+  probe.close()
+  const prototype: unknown = Object.getPrototypeOf(probe)
+  const original = Object.getOwnPropertyDescriptor(prototype, 'onMessage')
+  const opened: OpenedSockets = {}
+  Object.defineProperty(prototype, 'onMessage', {
+    set(this: FrameSocket, handler: unknown) {
+      opened.latest = this
+      original?.set?.call(this, handler)
+    },
+  })
+  return opened
+}
+
 class Fixture {
   private readonly server: Server
   private readonly connection: Connection
   private readonly client: Client
+  private readonly sockets: OpenedSockets
   private link: Link | undefined
+  private socket: FrameSocket | undefined
   private waiting: { readonly op: string; readonly id: number }[] = []
   private fault: Error | undefined
   private subs = 0
@@ -174,7 +198,8 @@ class Fixture {
   private readonly onDeath = (): void =>
     console.error(`last input: ${Buffer.from(this.last).toString('base64')}`)
 
-  private constructor(server: Server, connection: Connection) {
+  private constructor(server: Server, connection: Connection, sockets: OpenedSockets) {
+    this.sockets = sockets
     this.server = server
     this.connection = connection
     this.client = new Client(connection, 2000)
@@ -202,13 +227,14 @@ class Fixture {
       server.listen(0, '127.0.0.1', resolve)
     })
     const { port } = server.address() as AddressInfo
+    const opened = await watchSockets(`ws://127.0.0.1:${port}`)
     const connection = await openConnection(`ws://127.0.0.1:${port}`, {
       lazy: true,
       retryBackoffMs: 0,
       retryBackoffMaxMs: 0,
       requestTimeoutMs: 2000,
     })
-    return new Fixture(server, connection)
+    return new Fixture(server, connection, opened)
   }
 
   /** Returns false if the connection closed or the application got an error. */
@@ -225,7 +251,7 @@ class Fixture {
     let at = 0
     for (let n = 0; n < framesMax && at + 2 <= input.length && this.link === link; n++) {
       const length = Math.max(1, ((input[at] as number) << 8) | (input[at + 1] as number))
-      this.receive(link, input.slice(at + 2, at + 2 + length))
+      this.receive(input.slice(at + 2, at + 2 + length))
       at += 2 + length
       if (n % 3 === 2) await nextIteration()
     }
@@ -248,12 +274,10 @@ class Fixture {
     this.subs = 0
     // Consumers use a set on every second link.
     if (this.links++ % 2 === 0) (link.features as Set<string>).add('subscribeMany')
-    const channel = link.channel as unknown as { socket: FrameSocket }
-    const real = channel.socket
-    channel.socket = {
-      bufferedAmount: 0,
-      onMessage: () => {},
-      onClose: () => {},
+    const socket = this.sockets.latest as FrameSocket
+    const close = socket.close.bind(socket)
+    const intercepted: Pick<FrameSocket, 'send' | 'sendChunks' | 'close'> = {
+      sendChunks: chunks => socket.send(Buffer.concat(chunks)),
       send: bytes => {
         const { op, id, memberId } = unpackFrame(bytes)
         if (op === 'joinGroup' && typeof memberId === 'string') this.memberId = memberId
@@ -261,15 +285,15 @@ class Fixture {
       },
       close: (code, reason) => {
         if (this.link === link) this.link = undefined
-        real.close(code, reason)
+        close(code, reason)
       },
     }
+    this.socket = Object.assign(socket, intercepted)
   }
 
-  private receive(link: Link, bytes: Uint8Array): void {
-    const channel = link.channel as unknown as { receive(bytes: Uint8Array): void }
+  private receive(bytes: Uint8Array): void {
     try {
-      channel.receive(this.resolved(bytes))
+      this.socket?.onMessage(this.resolved(bytes))
     } catch (cause) {
       this.fault ??= new Finding(`the socket handler threw: ${(cause as Error).message}`, { cause })
     }
@@ -321,7 +345,7 @@ class Fixture {
     if (link === undefined) return
     for (const request of this.waiting.splice(0)) {
       if (ops.length > 0 && !ops.includes(request.op)) this.waiting.push(request)
-      else this.receive(link, packFrame({ id: request.id, ...this.replyTo(request.op) }))
+      else this.receive(packFrame({ id: request.id, ...this.replyTo(request.op) }))
     }
   }
 
