@@ -9,6 +9,7 @@ import { scheduledJobs } from './jobs/scheduled.ts'
 import { jobThroughput } from './jobs/throughput.ts'
 import { kafka } from './kafka/scenario.ts'
 import { kafkaLoglet } from './kafka-loglet/scenario.ts'
+import { keyIndex } from './key-index/scenario.ts'
 import { hardware } from './limits/hardware.ts'
 import { http } from './limits/http.ts'
 import { securityCost } from './limits/security-cost.ts'
@@ -87,6 +88,7 @@ export const scenarios: readonly Scenario[] = [
   nodeCosts,
   topics,
   keyedSubscribers,
+  keyIndex,
   groupMembers,
   logLength,
   retainedBatches,

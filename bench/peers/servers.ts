@@ -105,11 +105,12 @@ export async function startRedis(
   return { url: `redis://127.0.0.1:${port}`, version: `redis-server ${version}` }
 }
 
-/** Starts NATS with JetStream, as one server or a cluster. @throws NotRunError */
+/** Starts NATS with JetStream, as one server or a cluster, by default on new directories. @throws NotRunError */
 export async function startNats(
   context: BenchContext,
   durability: Durability,
   nodes: number,
+  directories: readonly string[] = [],
 ): Promise<{ readonly urls: string[]; readonly pids: number[]; readonly version: string }> {
   const version = versionOf(NATS_SERVER, /v([\d.]+)/)
   const [major = 0, minor = 0] = version.split('.').map(Number)
@@ -123,7 +124,7 @@ export async function startNats(
   const routeUrls = JSON.stringify(routes.map(route => `nats://${route}`))
   const pids = await Promise.all(
     ports.map((port, i) => {
-      const directory = context.directory('nats')
+      const directory = directories[i] ?? context.directory('nats')
       const file = join(directory, 'nats.conf')
       const lines = [
         `server_name: n${i}`,

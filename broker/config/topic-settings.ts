@@ -154,9 +154,20 @@ const kafkaSettings: TopicSettings = {
   'unclean.leader.election.enable': ignored('boolean', 'false'),
 }
 
-/** Kafka's settings and these, sorted by name. The result has no prototype, so that any key can be looked up. */
+export const keyIndexSetting = 'logloom.key.index'
+
+const ownSettings: TopicSettings = {
+  [keyIndexSetting]: {
+    type: 'boolean',
+    default: 'false',
+    values: ['true', 'false'],
+    doc: 'Whether each broker keeps an index of the keys, so that reading one key needs no scan.',
+  },
+}
+
+/** The built-in settings and these, sorted by name. The result has no prototype, so any key can be looked up. */
 export function withTopicSettings(added: readonly TopicSettings[]): TopicSettings {
-  const all = [kafkaSettings, ...added].flatMap(each => Object.entries(each))
+  const all = [kafkaSettings, ownSettings, ...added].flatMap(each => Object.entries(each))
   return Object.setPrototypeOf(Object.fromEntries(all.sort(([a], [b]) => (a < b ? -1 : 1))), null)
 }
 

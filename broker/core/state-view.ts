@@ -7,6 +7,7 @@ import { lagRecords, oldestUnread } from '../engine/group-lag.ts'
 import { type PastResult, pastResult } from '../engine/read/past-read.ts'
 import type { PlannedReads } from '../engine/read/planned-reads.ts'
 import type { GapItem, OffsetSpec, Reader, ReadOptions, ReadResult } from '../engine/read/reader.ts'
+import type { FoundRecord, RecordLocation } from '../engine/read/record-reads.ts'
 import type { TimedOffset } from '../engine/read/time-search.ts'
 import type { ApplicationMachine, StateApplication } from '../state/application.ts'
 import type { PartitionOffset } from '../state/commands.ts'
@@ -152,6 +153,11 @@ export class StateView {
     return this.machine.topics.byName.values()
   }
 
+  /** Those of {@link topics} that ask for a key index. */
+  get keyIndexedTopics(): ReadonlySet<TopicState> {
+    return this.machine.topics.keyIndexed
+  }
+
   /** Resolves a start position to an offset, now or as of `past`. See {@link Reader.offsetAt}. */
   offsetAt(
     topicId: number,
@@ -247,6 +253,14 @@ export class StateView {
     options?: ReadOptions,
   ): ReadResult | Promise<ReadResult> {
     return this.reader.read(topicId, partition, from, maxBytes, until, options)
+  }
+
+  /** See {@link Reader.readRecords}. */
+  readRecords(
+    state: PartitionState,
+    locations: readonly RecordLocation[],
+  ): Promise<readonly FoundRecord[]> {
+    return this.reader.readRecords(state, locations)
   }
 
   /** See {@link Reader.uncachedAt}. */

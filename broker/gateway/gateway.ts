@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
-import type { Clock } from '../../loglets/ports/ports.ts'
+import type { Clock, Disk } from '../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import {
@@ -29,6 +29,8 @@ import type { ServiceContext } from '../service/context.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { FilteredReads } from '../service/read/filter/filtered-reads.ts'
+import { KeyIndexes } from '../service/read/key-index/key-indexes.ts'
+import { diskFiles, memoryFiles } from '../service/read/key-index/run-files.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
@@ -67,6 +69,8 @@ export interface GatewayOptions
   /** The broker must have been opened with their state. */
   readonly applications?: readonly Application[]
   readonly metrics: RenderMetrics
+  /** The data directory. Without it, key indexes are kept in memory. */
+  readonly disk?: Disk | undefined
   /** If set, the port accepts only TLS. */
   readonly certificate?: Certificate
   /** Loads the Kafka protocol adapter when the first Kafka client connects. */
@@ -86,6 +90,7 @@ export class Gateway {
   readonly context: ServiceContext
   readonly services: Services
   readonly handover: Handover
+  readonly keyIndexes: KeyIndexes
   /** The bound ports of the applications' listeners, by setting. */
   readonly ports: Partial<Record<ProtocolListener['setting'], number>> = {}
   private readonly operations: ReadonlyMap<string, SessionOperation>
@@ -138,6 +143,13 @@ export class Gateway {
     options.stats.load = this.load
     this.denials = new DenialLog(logger, (ms, fn) => this.timers.after(ms, fn))
     this.stopListening = broker.security.onChange(this.onSecurityChange)
+    const { disk } = options
+    this.keyIndexes = new KeyIndexes(
+      broker,
+      disk ? diskFiles(disk, 'key-index') : memoryFiles(),
+      logger,
+    )
+    options.stats.keyIndexes = () => this.keyIndexes.measure()
     const converter = new BatchConverter()
     const services = (): Services => this.services
     this.context = {
@@ -155,7 +167,7 @@ export class Gateway {
       topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
       createTopic: (request, caller) => createTopic(this.context, request, caller),
       reads: new SharedReads(broker, converter),
-      filtered: new FilteredReads(broker, this.timers),
+      filtered: new FilteredReads(broker, this.timers, this.keyIndexes, logger),
       pushLoop: new PushLoop(this.clock),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,
@@ -276,7 +288,8 @@ export class Gateway {
 
   /** Starts the applications' tasks and the periodic checks. A simulation calls this instead of {@link listen}. */
   start(): void {
-    for (const task of this.services.tasks) this.options.broker.startJob(task)
+    for (const task of [...this.services.tasks, this.keyIndexes.task])
+      this.options.broker.startJob(task)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     this.forEachPeriodically(connectionCheckMs, connection =>
       connection.checkOutput(this.clock.now()),
@@ -328,6 +341,7 @@ export class Gateway {
     this.stopListening()
     this.denials.flush()
     await this.kafka?.close()
+    await this.keyIndexes.close(ms)
     this.context.schemas?.close()
     this.services.close()
     this.timers.close()

@@ -113,6 +113,7 @@ export async function subscribe(
   const start = await (manager !== undefined && asOf === undefined
     ? resolveManagedStart(context, manager, request, format)
     : resolveStart(context, request, asOf, format))
+  warnOfLongScan(context, caller, start)
   if (start.search !== undefined) await runSearch(start.search, caller)
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
   const subscription = pushes.add(id => new Subscription(context, caller, id, found(start), credit))
@@ -197,6 +198,7 @@ export async function subscribeMany(
       const options = { ...request, stored: wanted.stored ?? request.stored }
       const format = readFormat(options, caller.kafkaCodecs)
       const start = await resolveStart(context, wanted, set.asOf, format, fresh)
+      warnOfLongScan(context, caller, start)
       const begin = (): void => {
         try {
           set.start(member, found(start), startFields(context, start))
@@ -301,6 +303,14 @@ async function startIn(
       ? undefined
       : new LastMatches(context.filtered, target, last, until ?? lastStableOffset(state))
   return { topic, partition, next, until, asOf, format, target, search, isSliced: sliced === true }
+}
+
+function warnOfLongScan(
+  { filtered }: ServiceContext,
+  caller: SubscribingCaller,
+  { target }: StreamStart,
+): void {
+  filtered.longScans.watch(target?.filter, message => caller.push({ op: 'warning', message }))
 }
 
 /** The search, if there is one, MUST be done. */

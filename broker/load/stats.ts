@@ -88,6 +88,10 @@ export class GatewayStats {
   opened = 0
   /** Total size of all send buffers, read on each scrape. */
   bufferedBytes: () => number = () => 0
+  keyIndexes: () => { readonly bytes: number; readonly lagRecords: number } = () => ({
+    bytes: 0,
+    lagRecords: 0,
+  })
   readonly closed = zeros([1001, 1006, 1008, 1009, 1013, 3005, 3008])
   readonly rejected = zeros<string>([
     'FORBIDDEN_HOST',

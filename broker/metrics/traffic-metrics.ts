@@ -184,6 +184,16 @@ export function connectionMetrics(families: Families, gateway: GatewayStats): vo
     () => gateway.bufferedBytes(),
   )
   families.scalarGauge(
+    'logloom_key_index_bytes',
+    'Size of the key indexes',
+    () => gateway.keyIndexes().bytes,
+  )
+  families.scalarGauge(
+    'logloom_key_index_lag_records',
+    'Records that the key indexes lack',
+    () => gateway.keyIndexes().lagRecords,
+  )
+  families.scalarGauge(
     'logloom_ws_paused_connections',
     'Connections paused by backpressure',
     () => gateway.pausedConnections,

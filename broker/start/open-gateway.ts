@@ -1,6 +1,7 @@
 // Creates the part of a broker that clients reach, with its authenticator and its metrics.
 
 import { randomBytes } from 'node:crypto'
+import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import type { ClusterConfig } from '../cluster/cluster-settings.ts'
 import type { Settings } from '../config/settings.ts'
@@ -54,6 +55,7 @@ export function createGateway(core: Core, parts: GatewayParts): Gateway {
     authenticator,
     cordon,
     directory: directory && { path: directory.path, copyId: directory.origin.copyId },
+    disk: directory && nodeDisk(directory.path),
     logDirs: logDirStatus,
     kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
     storageCopyId: log.chain.copyId,

@@ -9,6 +9,7 @@ import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { invalidRequest } from '../../wire/errors.ts'
 import { retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError, onAbort, type RequestChannel, warn } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
 import { loadChunk } from '../base/load-chunk.ts'
@@ -386,7 +387,8 @@ export class Connection {
   }
 
   #onNotice(link: Link, push: Frame): void {
-    const { op, timeoutMs } = push
+    const { op, timeoutMs, message } = push
+    if (op === 'warning' && typeof message === 'string') warnOnce(op, message, () => message)
     if (op === 'goaway') this.#drain(link)
     // The target of a move is not in use yet.
     if (link !== this.#link) return

@@ -30,6 +30,7 @@ export const limitTable: Readonly<Record<string, LoweredLimit>> = {
   'inventory.pageItems': { values: [1, 30], reachedIn: 'operator' },
   'inventory.removed': { values: [0, 2], reachedIn: 'operator' },
   'kafka.fetchSessions': { values: [1], reachedIn: 'kafka' },
+  'keyIndex.runPostings': { values: [1, 8], reachedIn: 'records' },
   'log.openSealedLoglets': { values: [1, 2], reachedIn: 'blocks' },
   'meter.markBytes': { values: [200, 2000], reachedIn: 'broker' },
   'mirror.checkIntervalMs': { values: [1000, 10_000], reachedIn: 'mirror', only: ['mirror'] },

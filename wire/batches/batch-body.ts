@@ -91,7 +91,7 @@ export function checkElementCount(elements: number): number {
   )
 }
 
-class BodyReader {
+export class BodyReader {
   readonly #bytes: Uint8Array
   /** Its getter is not inlined. */
   readonly #buffer: ArrayBufferLike

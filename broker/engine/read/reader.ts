@@ -30,6 +30,7 @@ import { JoinedReads } from './joined-reads.ts'
 import { PlannedReads } from './planned-reads.ts'
 import type { PlanSources } from './read-plan.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
+import { type FoundRecord, type RecordLocation, readRecords } from './record-reads.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
 export type ReadItem =
@@ -238,6 +239,14 @@ export class Reader {
         },
       ),
     )
+  }
+
+  /** See {@link readRecords}. */
+  readRecords(
+    state: PartitionState,
+    locations: readonly RecordLocation[],
+  ): Promise<readonly FoundRecord[]> {
+    return readRecords(this.options, state, locations)
   }
 
   /** The offset from which holes can only come from removed aborted batches, not from compaction. */

@@ -31,6 +31,8 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     convert: record => recordItem(http, record, partition, asJson),
   })
   const from = parseStart(query['from'] ?? 'beginning')
+  const warnings: string[] = []
+  http.context.filtered.longScans.watch(filter, warning => warnings.push(warning))
   const request = {
     topic,
     partition,
@@ -52,6 +54,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     next,
     end: Number(reply['end']),
     ...(gaps.length === 0 ? {} : { gaps }),
+    ...(warnings.length === 0 ? {} : { warnings }),
   }
   const parameters = new URLSearchParams({
     ...(query as Record<string, string>),

@@ -8,8 +8,12 @@ import type {
 } from '../../../wire/responses/topics.ts'
 import { quantities } from '../../../wire/text/units.ts'
 import type { Settings } from '../../config/settings.ts'
-import { describeTopicSettings, type TopicSetting } from '../../config/topic-settings.ts'
-import { kafka4Level } from '../../state/feature-level.ts'
+import {
+  describeTopicSettings,
+  keyIndexSetting,
+  type TopicSetting,
+} from '../../config/topic-settings.ts'
+import { kafka4Level, keyIndexLevel } from '../../state/feature-level.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import type { ServiceContext } from '../context.ts'
 import type { Configuration } from '../requests.ts'
@@ -64,6 +68,7 @@ export function topicConfigOf(
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
   checkMessageBytes(context.settings, config)
+  if (keyIndexSetting in config) context.broker.levels.require(keyIndexSetting, keyIndexLevel)
   return config
 }
 
@@ -142,13 +147,17 @@ export function configWarnings(
 function suggestKeys(context: ServiceContext, key: string): string {
   const [first = ''] = key.toLowerCase().split(/[._-]/)
   const keys = topicConfigKeys(context)
-  const near = first === '' ? [] : keys.filter(name => name.startsWith(first))
+  const near =
+    first === ''
+      ? []
+      : keys.filter(name => name.startsWith(first) || name.startsWith(`logloom.${first}`))
   return (near.length > 0 ? near : keys).join(', ')
 }
 
 /** Rejects maps and lists, which could control their own string conversion. @throws INVALID_CONFIG */
 function textOf(key: string, value: unknown): string {
   if (typeof value === 'string') return value.trim()
+  if (typeof value === 'boolean' && key === keyIndexSetting) return String(value)
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   throw new LogloomError('INVALID_CONFIG', `${key}: the value must be a string or a number`, {
     key,

@@ -2,6 +2,7 @@
 // index is mostly in the store (batch-index.ts).
 
 import { isInternalTopicName, isManagedTopicName } from '../../../wire/topic-name.ts'
+import { keyIndexSetting } from '../../config/topic-settings.ts'
 import { BatchIndex, dropRecent } from '../index/batch-index.ts'
 import { BatchLocations } from '../index/batch-locations.ts'
 import { IndexCommit } from '../index/index-commit.ts'
@@ -48,6 +49,8 @@ export class TopicRegistry {
   readonly hidden = new Map<string, TopicState>()
   /** Topics created by restores, by restore id and index in the archive. */
   readonly restores = new Map<string, Map<number, TopicState>>()
+  /** Those of `byName` that ask for a key index. Apply does not use it. */
+  readonly keyIndexed = new Set<TopicState>()
   nextTopicId = 1
   /** The first offset of a new partition. It is 0 unless offsets have jumped. */
   firstOffset = 0
@@ -233,6 +236,7 @@ export class TopicRegistry {
     if (isManaged) this.removeName(topic)
     topic.config = config
     if (isManaged) this.addName(topic)
+    else this.updateKeyIndexed(topic)
     this.dirtyTopics.add(topic.id)
   }
 
@@ -460,12 +464,21 @@ export class TopicRegistry {
     const names = this.namesOf(topic)
     if (names === undefined) this.managed.add(topic)
     else names.set(topic.name, topic)
+    this.updateKeyIndexed(topic)
   }
 
   private removeName(topic: TopicState): void {
     const names = this.namesOf(topic)
     if (names === undefined) this.managed.remove(topic)
     else names.delete(topic.name)
+    this.keyIndexed.delete(topic)
+  }
+
+  private updateKeyIndexed(topic: TopicState): void {
+    const isIndexed =
+      topic.config[keyIndexSetting] === 'true' && this.namesOf(topic) === this.byName
+    if (isIndexed) this.keyIndexed.add(topic)
+    else this.keyIndexed.delete(topic)
   }
 
   /** Undefined for a managed topic. */

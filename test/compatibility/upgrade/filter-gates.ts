@@ -31,3 +31,21 @@ export const filteredReads = {
     for (const url of urls) expect(await readAnn(url)).toEqual(['ann'])
   },
 }
+
+const enableIndex = (url = ''): Promise<unknown> =>
+  withClient({ url }, client => client.admin().alterTopic(topic, { 'logloom.key.index': 'true' }))
+
+/** An older node could not restore a snapshot with the setting. */
+export const keyIndex = {
+  start: filteredReads.start,
+
+  async expectClosed([upgraded, , old]: readonly string[]): Promise<void> {
+    await expect(enableIndex(upgraded)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+    await expect(enableIndex(old)).rejects.toMatchObject({ code: 'INVALID_CONFIG' })
+  },
+
+  async expectOpen(urls: readonly string[]): Promise<void> {
+    await expect.poll(() => enableIndex(urls[0]), { timeout: 60_000 }).toBeDefined()
+    await filteredReads.expectOpen(urls)
+  },
+}

@@ -17,7 +17,7 @@ import { cliPath, runCli, withDirectory } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
 import { until } from '../../support/until.ts'
 import { Clients } from './clients.ts'
-import { filteredReads } from './filter-gates.ts'
+import { filteredReads, keyIndex } from './filter-gates.ts'
 import { groupGate } from './group-gates.ts'
 import { imports } from './import-gates.ts'
 import { JobControlsGate } from './job-control-gates.ts'
@@ -93,7 +93,7 @@ export async function checkRollingUpgrade(
           '0.17.0': working,
           '0.18.0': working,
           '0.19.0': working,
-          [lastRelease]: working,
+          [lastRelease]: [...working, keyIndex],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -28,6 +28,29 @@ export function fetcher(cluster: ServiceCluster, model: RecordModel): Promise<vo
   })
 }
 
+/** Reads one key, through the index if the topic has one. */
+export function keyReader(cluster: ServiceCluster, model: RecordModel): Promise<void> {
+  const { rng } = cluster
+  const client = new ServiceClient(cluster)
+  return repeat(cluster, 200, async () => {
+    const partition = rng.pick(model.partitions)
+    const [from, key] = [rng.int(model.of(partition).length), `key-${rng.int(5)}`]
+    const options = { filter: { key }, from, maxBytes: rng.pick([1, 50_000]), maxWaitMs: 0 }
+    const { items, next } = await client.read('fetch', { ...partition, ...options })
+    model.defer(() => {
+      const expected = model
+        .of(partition)
+        .slice(from, next)
+        .filter(record => record.key === key)
+      checkEqual(
+        `${key} in ${nameOf(partition)} from ${from}`,
+        recordsOf(items),
+        expected.map(withoutMetadata),
+      )
+    })
+  })
+}
+
 export function pointInTimeReader(cluster: ServiceCluster, model: RecordModel): Promise<void> {
   const { rng } = cluster
   const client = new ServiceClient(cluster)

@@ -4,7 +4,15 @@ import type { LogloomError } from '../../../wire/errors.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { checkEqual } from './checks.ts'
 import { logOperator, verifyLog } from './log-operator.ts'
-import { fetcher, pointInTimeReader, readToEnd, searcher, subscriber, sweeper } from './readers.ts'
+import {
+  fetcher,
+  keyReader,
+  pointInTimeReader,
+  readToEnd,
+  searcher,
+  subscriber,
+  sweeper,
+} from './readers.ts'
 import { RecordModel, recordsOf } from './record-model.ts'
 import { repeat, ServiceClient, writeErrors } from './service-client.ts'
 import { type ServiceCluster, simulateServices } from './service-cluster.ts'
@@ -16,10 +24,10 @@ export function recordsScenario(seed: number): Promise<RunResult> {
     hasLaggingBroker: seed % 4 < 2,
     workload: cluster => {
       const model = new RecordModel(cluster, [
-        { topic: 'wide', partitions: 5 },
+        { topic: 'wide', partitions: 5, config: { 'logloom.key.index': 'true' } },
         { topic: 'narrow', partitions: 1 },
       ])
-      const readers = [fetcher, pointInTimeReader, subscriber, searcher, sweeper]
+      const readers = [fetcher, keyReader, pointInTimeReader, subscriber, searcher, sweeper]
       return {
         setUp: () => model.createTopics(),
         clients: [

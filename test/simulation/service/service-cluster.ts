@@ -223,6 +223,7 @@ export class ServiceCluster {
       settings: this.settings,
       applications: options.applications ?? applications,
       directory: options.directory,
+      disk: started.disk,
       brokers: () => this.nodes.map(({ name }) => ({ nodeId: name, url: `ws://${name}:5640` })),
     })
     this.workload.onStart?.(node)

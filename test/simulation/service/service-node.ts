@@ -16,7 +16,7 @@ import type { Process } from '../world.ts'
 export const adminToken = `lla_${'a'.repeat(43)}`
 const signingKey = new Uint8Array(32)
 
-export interface ServiceNodeOptions extends Pick<GatewayOptions, 'cluster' | 'nodes'> {
+export interface ServiceNodeOptions extends Pick<GatewayOptions, 'cluster' | 'nodes' | 'disk'> {
   readonly name: string
   readonly process: Process
   readonly broker: Broker

@@ -8,28 +8,28 @@ import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import type { StateView } from '../../../core/api.ts'
 import type { PastResult } from '../../../engine/read/past-read.ts'
 import { detachFromCache, type GapItem } from '../../../engine/read/reader.ts'
-import type { PartitionState } from '../../../state/topics/topics.ts'
+import type { LocatedRecord, RecordLocation } from '../../../engine/read/record-reads.ts'
+import { endOf } from '../../../state/topics/topics.ts'
 import type { ReportedGap } from '../items.ts'
+import type { KeyIndexes } from '../key-index/key-indexes.ts'
 import { type BatchItem, type DecodedBatch, DecodedBatches } from './decoded-batches.ts'
 import type { FieldHashes, HashCache } from './hash-cache.ts'
-import { absentHash, hashField, type RecordFilter } from './record-filter.ts'
+import { findCandidates, type ScanTarget } from './key-candidates.ts'
+import type { LongScans } from './long-scans.ts'
+import { absentHash, hashField } from './record-filter.ts'
 
 /** What the scans of a broker share. */
 export interface ScanSources {
-  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom' | 'shiftOffset'>
+  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom' | 'shiftOffset' | 'readRecords'>
+  readonly indexes: Pick<KeyIndexes, 'of'> | undefined
   readonly batches: DecodedBatches
   readonly hashes: HashCache
+  readonly longScans: LongScans
   /** The reads in flight, by their batch or by their page of the hash cache. They never reject. */
   readonly scans: Map<string, Promise<void>>
 }
 
-/** What a filtered read looks for. */
-export interface ScanTarget {
-  readonly state: PartitionState
-  readonly filter: RecordFilter
-  /** The log position of a point-in-time read, and the partition's end at that position. */
-  readonly past?: { readonly asOf: number; readonly end: number } | undefined
-}
+export type { ScanTarget }
 
 export interface ScanRange {
   readonly from: number
@@ -44,7 +44,7 @@ export interface ScanRange {
 /** Matching records of one stored batch. Their offset deltas are relative to that batch. */
 export interface Matches {
   readonly kind: 'matches'
-  readonly source: DecodedBatch
+  readonly source: Pick<DecodedBatch, 'offset' | 'lsn' | 'timestamp' | 'isCompressed'>
   readonly records: BatchRecord[]
 }
 
@@ -98,11 +98,14 @@ class FilterScan implements ScanResult {
   async run(): Promise<ScanResult> {
     const { hashes, range, target } = this
     const { state } = target
-    const { scans } = this.sources
+    const { indexes, longScans, scans } = this.sources
+    const isKeyHistory = range.isLive !== true && target.filter.key !== undefined
+    const isIndexed = isKeyHistory && indexes?.of(state) !== undefined
     for (let steps = 0; this.next < range.to && !this.isFull && this.reads < readsMax; steps++) {
       // The first step is all that a live record needs, and the caller's time slice covers it.
       const wait = steps === 0 ? undefined : yieldIfNeeded()
       if (wait !== undefined) await wait
+      if (isIndexed && (await this.readIndexed())) continue
       if (this.next < state.start) this.addGap('trimmed', Math.min(state.start, range.to))
       else if (hashes === undefined) await this.read(range.to)
       else {
@@ -121,7 +124,77 @@ class FilterScan implements ScanResult {
         this.select(cached, to)
       }
     }
+    if (isKeyHistory && !isIndexed) longScans.add(target, this.scannedBytes - this.matchedBytes)
     return this
+  }
+
+  /** Reads the next candidates of the key index. @returns false if the next offset has to be scanned */
+  private async readIndexed(): Promise<boolean> {
+    const { range, sources, target } = this
+    const { past, state } = target
+    const lookup = { from: this.next, to: range.to, limit: partsMax, isBackward: false }
+    const candidates = await findCandidates(sources, target, lookup)
+    if (candidates === undefined || this.next < state.start) return false
+    const locations = this.withinLimits(candidates.locations)
+    // Only a read of the batch hides the transactions that were open at a past position.
+    const usesExtents = past === undefined || state.transactions === undefined
+    const extents = usesExtents ? locations.filter(({ start }) => start > 0) : []
+    const records = extents.length === 0 ? [] : await sources.broker.readRecords(state, extents)
+    let index = 0
+    for (const location of locations) {
+      const { offset, length } = location
+      const found = location === extents[index] ? records[index++] : undefined
+      if (offset < this.next) continue
+      this.next = offset
+      if (this.isFull || this.reads >= readsMax || offset < state.start) return true
+      if (found === undefined || found === 'unverified') {
+        await this.readNextBatch()
+        continue
+      }
+      this.count({ bytes: length, quotaBytes: length })
+      if (found !== 'aborted') this.selectRecord(found)
+      this.next = offset + 1
+    }
+    const next = candidates.locations[locations.length]?.offset ?? candidates.to
+    if (!this.isFull) this.next = Math.max(this.next, next)
+    return true
+  }
+
+  private withinLimits(locations: readonly RecordLocation[]): readonly RecordLocation[] {
+    const { maxBytes, scanBytesMax } = this.range
+    let bytes = Math.min(maxBytes - this.matchedBytes, scanBytesMax - this.decodedBytes)
+    const last = locations.findIndex(({ length }) => (bytes -= length) <= 0)
+    return last < 0 ? locations : locations.slice(0, last + 1)
+  }
+
+  /** Reads at least the next offset. A gap is reported whole, as by a scan. */
+  private async readNextBatch(): Promise<void> {
+    const { batches, broker } = this.sources
+    const { past, state } = this.target
+    const key = past === undefined ? this.nextBatchKey() : undefined
+    const cached = key === undefined ? undefined : batches.get(key)
+    let to = this.next + 1
+    if (cached?.records !== undefined) {
+      this.count({ bytes: recordOverheadBytes, quotaBytes: recordOverheadBytes })
+      return this.select(cached, to)
+    }
+    for (const entry of broker.entriesFrom(state, this.next)) {
+      if (entry.base > this.next && (entry.base > to || entry.length > 0)) break
+      to = endOf(entry)
+    }
+    await this.read(Math.min(to, this.range.to))
+  }
+
+  private selectRecord({ record, ...batch }: LocatedRecord): void {
+    if (this.target.filter.matchesRecord(record))
+      this.addMatch({ ...batch, isCompressed: false }, record)
+  }
+
+  private addMatch(source: Matches['source'], record: BatchRecord): void {
+    const last = this.parts.at(-1)
+    if (last?.kind === 'matches' && last.source.offset === source.offset) last.records.push(record)
+    else this.parts.push({ kind: 'matches', source, records: [record] })
+    this.matchedBytes += sizeOf(record)
   }
 
   /** Undefined if no batch has the next offset. */
@@ -219,11 +292,7 @@ class FilterScan implements ScanResult {
       const hash = hashField(filter.field, records, i)
       this.hashes?.set(offset, hash)
       if (hash !== filter.hash || !filter.matches(records, i)) continue
-      const record = records.at(i)
-      const last = this.parts.at(-1)
-      if (last?.kind === 'matches' && last.source === source) last.records.push(record)
-      else this.parts.push({ kind: 'matches', source, records: [record] })
-      this.matchedBytes += sizeOf(record)
+      this.addMatch(source, records.at(i))
       if (this.matchedBytes >= this.range.maxBytes || this.parts.length >= partsMax) return
     }
     if (to > this.next) this.skipRemoved(to)

@@ -1,26 +1,33 @@
 // The state that the filtered reads of a broker share: decoded batches, hashes, and a dispatcher for each partition.
 
-import type { StateView } from '../../../core/api.ts'
+import type { BrokerLogger } from '../../../host/logger.ts'
 import type { Timers } from '../../../load/timers.ts'
 import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
 import { DecodedBatches } from './decoded-batches.ts'
 import { type CursorStart, FilterCursor, type Tail } from './filter-cursor.ts'
 import type { ScanSources } from './filter-scan.ts'
 import { HashCache } from './hash-cache.ts'
+import { LongScans } from './long-scans.ts'
 import { TailDispatcher, type TailSources } from './tail-dispatcher.ts'
 
 export class FilteredReads implements ScanSources, TailSources {
-  readonly broker: Pick<
-    StateView,
-    'read' | 'asOf' | 'entriesFrom' | 'shiftOffset' | 'onAppend' | 'topicById'
-  >
+  readonly broker: ScanSources['broker'] & TailSources['broker']
+  readonly indexes: ScanSources['indexes']
   readonly timers: Timers
+  readonly longScans: LongScans
   readonly batches = new DecodedBatches()
   readonly hashes = new HashCache()
   readonly scans = new Map<string, Promise<void>>()
   private readonly tails = new Map<PartitionState, Tail>()
 
-  constructor(broker: FilteredReads['broker'], timers: Timers) {
+  constructor(
+    broker: FilteredReads['broker'],
+    timers: Timers,
+    indexes?: ScanSources['indexes'],
+    logger?: BrokerLogger,
+  ) {
+    this.longScans = new LongScans(broker, logger)
+    this.indexes = indexes
     this.broker = broker
     this.timers = timers
   }

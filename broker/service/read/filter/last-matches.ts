@@ -3,11 +3,15 @@
 //
 //   start         from     next        to                  end
 //     |------------|-- window ----------|---- searched -----|
+//
+// With a key index, a window starts at the oldest candidate that is needed, however far back that is.
 
 import { type ScanSources, type ScanTarget, scan } from './filter-scan.ts'
+import { findCandidates } from './key-candidates.ts'
 
 const firstWindowOffsets = 256
 const windowOffsetsMax = 65_536
+const windowCandidatesMax = 4096
 
 export class LastMatches {
   /** The result. With fewer than N matches, it is the offset of the oldest match or loss, or else the end. */
@@ -18,6 +22,8 @@ export class LastMatches {
   private readonly target: ScanTarget
   private missing: number
   private windowOffsets = firstWindowOffsets
+  /** Grows, because candidates may fail the other conditions of the filter. */
+  private windowCandidates = 1
   private from: number
   private next: number
   private to: number
@@ -42,6 +48,7 @@ export class LastMatches {
 
   /** MUST NOT be called once it is done. @returns the scanned bytes @throws the errors of {@link scan} */
   async step(scanBytesMax: number): Promise<number> {
+    if (this.next === this.from) await this.fitWindow()
     const range = { from: this.next, to: this.to, maxBytes: scanBytesMax, scanBytesMax }
     const { parts, next, scannedBytes } = await scan(this.sources, this.target, range)
     for (const part of parts) {
@@ -54,6 +61,17 @@ export class LastMatches {
     this.next = next
     if (next >= this.to) this.endWindow()
     return scannedBytes
+  }
+
+  private async fitWindow(): Promise<void> {
+    const { sources, target, to } = this
+    const limit = Math.min(Math.max(this.missing, this.windowCandidates), windowCandidatesMax)
+    const from = Math.min(target.state.start, this.from)
+    const candidates = await findCandidates(sources, target, { from, to, limit, isBackward: true })
+    if (candidates === undefined) return
+    this.from = candidates.from
+    this.next = candidates.from
+    this.windowCandidates *= 2
   }
 
   private endWindow(): void {

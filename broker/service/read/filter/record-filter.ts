@@ -8,6 +8,8 @@ import { murmur2 } from '../../../../wire/batches/partitioner.ts'
 import { invalidRequest, LogloomError } from '../../../../wire/errors.ts'
 import type { PackedRecords } from './packed-records.ts'
 
+type Records = Pick<PackedRecords, 'keyAt' | 'headerAt'>
+
 /** All of them must hold. */
 export interface FilterConditions {
   readonly key?: Uint8Array | undefined
@@ -19,7 +21,7 @@ export interface FilterConditions {
 export interface Field {
   /** Equal for equal fields. */
   readonly name: string
-  readonly read: (records: PackedRecords, index: number) => Uint8Array | null | undefined
+  readonly read: (records: Records, index: number) => Uint8Array | null | undefined
 }
 
 interface Condition {
@@ -71,7 +73,13 @@ export class RecordFilter {
     this.hash = hash(value)
   }
 
-  matches(records: PackedRecords, index: number): boolean {
+  matchesRecord({ key, headers }: BatchRecord): boolean {
+    const headerAt = (_: number, name: Buffer): Uint8Array | null =>
+      headers.findLast(([each]) => name.equals(Buffer.from(each)))?.[1] ?? null
+    return this.matches({ keyAt: () => key, headerAt }, 0)
+  }
+
+  matches(records: Records, index: number): boolean {
     return this.conditions.every(({ field, value }) => {
       const actual = field.read(records, index)
       return actual?.length === value.length && value.equals(actual)

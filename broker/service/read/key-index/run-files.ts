@@ -1,0 +1,69 @@
+// The files of the key index: written once, and never synced, because each byte has a CRC and can be rebuilt.
+
+import type { Disk, DiskFile } from '../../../../loglets/ports/ports.ts'
+import { rangeReadsMax } from '../../../../loglets/ports/read-ranges.ts'
+import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
+import { joinBytes } from '../../../../wire/bytes/join-bytes.ts'
+
+export interface RunFiles {
+  /** The names in a directory, which need not exist. The root is `''`. */
+  list(directory: string): Promise<readonly string[]>
+  /** A negative position counts from the end. The result has its own buffer, and is short if the file is. */
+  read(path: string, at: number, length: number): Promise<Uint8Array>
+  /** A chunk need only be valid until the next one is requested. */
+  write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void>
+  /** Removes a file or a directory, if it exists. */
+  remove(path: string): Promise<void>
+}
+
+export function diskFiles(disk: Disk, root: string): RunFiles {
+  const reads = new WeightedSemaphore(rangeReadsMax)
+  const resolve = (path: string): string => (path === '' ? root : `${root}/${path}`)
+  const withFile = async <T>(
+    path: string,
+    create: boolean,
+    use: (file: DiskFile) => Promise<T>,
+  ) => {
+    const file = await disk.open(resolve(path), { create })
+    return use(file).finally(() => file.close())
+  }
+  return {
+    list: async path => ((await disk.exists(resolve(path))) ? disk.list(resolve(path)) : []),
+    read: (path, at, length) =>
+      reads.run(1, () =>
+        withFile(path, false, async file =>
+          file.read(at < 0 ? Math.max(0, (await file.size()) + at) : at, length),
+        ),
+      ),
+    write: async (path, chunks) => {
+      await disk.mkdir(resolve(path.slice(0, path.lastIndexOf('/'))))
+      await withFile(path, true, async file => {
+        let at = 0
+        for await (const chunk of chunks) {
+          await file.write([chunk], at)
+          at += chunk.length
+        }
+      })
+    },
+    remove: path => disk.remove(resolve(path)),
+  }
+}
+
+/** For a broker without a data directory. It never has files from an earlier start, so it lists none. */
+export function memoryFiles(): RunFiles {
+  const files = new Map<string, Uint8Array>()
+  return {
+    list: async () => [],
+    read: async (path, at, length) =>
+      new Uint8Array(files.get(path)?.subarray(at).subarray(0, length) ?? []),
+    write: async (path, chunks) => {
+      const copies: Uint8Array[] = []
+      for await (const chunk of chunks) copies.push(new Uint8Array(chunk))
+      files.set(path, joinBytes(copies))
+    },
+    remove: async path => {
+      if (files.delete(path)) return
+      for (const name of files.keys()) if (name.startsWith(`${path}/`)) files.delete(name)
+    },
+  }
+}
