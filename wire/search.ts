@@ -56,6 +56,8 @@ export interface SearchPage {
   readonly unstable: number
   /** The topic's partition count. */
   readonly partitions: number
+  /** In a search for a key: whether the topic has a key index. */
+  readonly keyIndex?: boolean
   /** Continues the search. Absent when it is complete. */
   readonly cursor?: Uint8Array
   /** In a search's first page: pass it as `after` to search the records that were appended since. */

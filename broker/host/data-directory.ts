@@ -1,6 +1,6 @@
-// The data directory: `VERSION LOCK cluster.json metastore/ loglets/ state/`. directory-lock.ts ensures that only one
-// broker uses it at a time. `VERSION` holds the finalized feature level of the stored data, or 1 for levels up to 11,
-// so that an older release rejects the directory before changing anything.
+// The data directory: `VERSION LOCK cluster.json metastore/ loglets/ state/ key-index/`. directory-lock.ts ensures that
+// only one broker uses it at a time. `VERSION` holds the finalized feature level of the stored data, or 1 for levels up
+// to 11, so that an older release rejects the directory before changing anything.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

@@ -86,6 +86,8 @@ export interface FormatOptions {
 export interface SearchRequest extends TopicRef {
   /** Empty to match all records. */
   readonly text: string
+  /** Has only a key. */
+  readonly filter?: RecordFilter | undefined
   readonly order: 'oldest' | 'newest'
   readonly partition: number | undefined
   readonly from: OffsetSpec

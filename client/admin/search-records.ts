@@ -1,5 +1,6 @@
 // Searches a topic on the broker, one page at a time (protocol.md 6.6).
 
+import { LogloomError } from '../../wire/errors.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
@@ -10,6 +11,8 @@ import type { AdminCalls, AdminOptions } from './admin-calls.ts'
 export interface SearchOptions extends AdminOptions {
   /** Plain text to find in keys, values and headers, ignoring case. Default: all records match. */
   readonly text?: string | undefined
+  /** Searches only the records with exactly this key. */
+  readonly key?: string | Uint8Array
   /** Which records come first. Default: `'oldest'`. */
   readonly order?: 'oldest' | 'newest' | undefined
   /** Searches only this partition. Default: all partitions. */
@@ -30,6 +33,7 @@ const searchOptions: KnownOptions<SearchOptions> = {
   call: 'searchRecords',
   names: {
     text: true,
+    key: true,
     order: ['oldest', 'newest'],
     partition: true,
     from: true,
@@ -48,14 +52,16 @@ export async function* searchRecords(
   options: SearchOptions,
 ): AsyncGenerator<SearchPage, void> {
   checkOptions(searchOptions, options)
-  const { limit, order, partition, recordBytesMax, signal, text, timeoutMs } = options
-  const common = { topic, text, order, limit, recordBytesMax }
+  const { key, limit, order, partition, recordBytesMax, signal, text, timeoutMs } = options
+  const common = { topic, key, text, order, limit, recordBytesMax }
   const start = { partition, from: toWirePosition('from', options.from), after: options.after }
   const callOptions = withoutUndefined({ signal, timeoutMs }) as AdminOptions
   let { cursor } = options
   do {
     const fields = withoutUndefined({ ...common, ...(cursor === undefined ? start : { cursor }) })
     const page = await calls.query('searchRecords', fields, callOptions)
+    if (key !== undefined && page.keyIndex === undefined)
+      throw new LogloomError('UNSUPPORTED_VERSION', 'upgrade the broker to search by key')
     cursor = page.cursor
     yield page
   } while (cursor !== undefined)

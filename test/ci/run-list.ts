@@ -21,7 +21,7 @@ export const runList: TestList = {
       'integration/broker/cli': 'admin/health',
       'integration/broker/cluster': 'five-nodes labels members slow-node storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
-      'integration/broker/gateway': 'bad-input',
+      'integration/broker/gateway': 'bad-input key-index key-index-model',
       'integration/broker/kafka': 'groups-failover share/share-consumers',
       'integration/broker/maintenance': 'cleaner/cleaning',
       'integration/broker/schemas': 'decoder-process',

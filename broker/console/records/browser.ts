@@ -6,7 +6,7 @@
 
 import type { FoundRecord, SearchOptions, SearchPage } from '../../../client/index.ts'
 import { searchLimits } from '../../../wire/search.ts'
-import { field, fill, form, h, refill } from '../dom.ts'
+import { field, fill, form, h, notice, refill } from '../dom.ts'
 import { count, counted } from '../format.ts'
 import { input, select } from '../forms.ts'
 import { placeholders } from '../start-position.ts'
@@ -21,6 +21,7 @@ const pageRecords = 50
 /** Further rows replace those at the other end. */
 const rowsMax = 1000
 const pollMs = 500
+const longScanRecords = 10_000
 /** Larger records are loaded on request. */
 const recordBytesMax = 16 << 10
 
@@ -34,6 +35,7 @@ interface Listing {
   covered: number
   remaining: number
   unstable: number
+  keyIndex?: boolean | undefined
   /** The number of records that were found, including those that are no longer shown. */
   found: number
 }
@@ -46,6 +48,7 @@ export class RecordBrowser {
   private readonly at = input('at', { size: 22 })
   private readonly atField = field('Position', this.at)
   private readonly partition = h('select', { name: 'partition' })
+  private readonly key = input('key', { placeholder: 'Exact key', size: 16 })
   private readonly text = h('input', {
     type: 'search',
     name: 'q',
@@ -61,6 +64,7 @@ export class RecordBrowser {
   private readonly errors = h('div')
   private readonly gaps = new GapList()
   private readonly empty = h('p', { class: 'dim' })
+  private readonly indexHint: HTMLElement
   private readonly body = h('tbody')
   private readonly list: HTMLElement
   private rows: { readonly record: FoundRecord; readonly element: HTMLElement }[] = []
@@ -76,6 +80,7 @@ export class RecordBrowser {
     const query = queryInUrl()
     this.from.value = query.from
     this.at.value = query.at
+    this.key.value = query.key
     this.text.value = query.q
     this.listPartitions(0, query.partition)
     this.updatePositionField()
@@ -93,6 +98,10 @@ export class RecordBrowser {
     )
     this.body.addEventListener('focusin', () => this.setFollowing(false))
     const followErrors = h('div')
+    this.indexHint = notice(
+      'Finding a key scans this topic. To index its keys, run ',
+      h('code', {}, `logloom topic alter ${topic} --config logloom.key.index=true`),
+    )
     this.element = h(
       'section',
       { class: 'card record-browser', 'aria-label': 'Record browser' },
@@ -101,6 +110,7 @@ export class RecordBrowser {
         field('From', this.from),
         this.atField,
         field('Partition', this.partition),
+        field('Key', this.key),
         field('Search', this.text, true),
         h('button', { class: 'main' }, 'Show'),
       ),
@@ -115,6 +125,7 @@ export class RecordBrowser {
       ),
       this.errors,
       followErrors,
+      this.indexHint,
       this.gaps.element,
       this.list,
       this.empty,
@@ -143,7 +154,13 @@ export class RecordBrowser {
   /** Shows the form's query. */
   private async start(): Promise<void> {
     const from = this.from.value as Query['from']
-    const query = { from, at: this.at.value, partition: this.partition.value, q: this.text.value }
+    const query = {
+      from,
+      at: this.at.value,
+      partition: this.partition.value,
+      key: this.key.value,
+      q: this.text.value,
+    }
     history.replaceState(null, '', urlOf(query))
     this.loading?.abort()
     this.loading = undefined
@@ -197,6 +214,7 @@ export class RecordBrowser {
       listing.scanned += page.scanned
       listing.covered += page.covered
       listing.remaining = page.remaining
+      listing.keyIndex = page.keyIndex
       listing.found += page.records.length
       if (cursor === undefined) listing.unstable = page.unstable
       yield page
@@ -270,7 +288,8 @@ export class RecordBrowser {
     const { listing } = this
     const isLoading = this.loading !== undefined
     const isNewestFirst = listing?.options.order === 'newest'
-    const isSearch = Boolean(listing?.options.text)
+    const isSearch = Boolean(listing?.options.text) || listing?.keyIndex === false
+    this.indexHint.hidden = listing?.keyIndex !== false || listing.scanned < longScanRecords
     const isComplete = listing?.end !== undefined && listing.cursor === undefined
     this.progress.hidden = !(isLoading && isSearch)
     this.cancel.hidden = this.progress.hidden
@@ -284,7 +303,8 @@ export class RecordBrowser {
     const direction = isNewestFirst ? 'Load older' : 'Load newer'
     refill(this.more, isSearch && !isComplete ? 'Continue search' : direction)
     this.empty.hidden = !isComplete || isLoading || this.rows.length > 0
-    const none = isSearch ? 'No match was found.' : 'There are no records here yet.'
+    const none =
+      isSearch || listing?.keyIndex ? 'No match was found.' : 'There are no records here yet.'
     refill(this.empty, this.isFollowing ? `${none} New ones appear as they arrive.` : none)
     // Screen readers should not announce each step and each poll.
     this.status.setAttribute('aria-busy', String(isLoading || this.isFollowing))

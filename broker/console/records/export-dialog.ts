@@ -24,7 +24,7 @@ export async function exportDialog(
 ): Promise<void> {
   const scope = select('scope', {
     shown: `The ${count(shown.length)} shown`,
-    all: search.text ? 'All matches' : 'All that the query selects',
+    all: search.text || search.key ? 'All matches' : 'All that the query selects',
   })
   const extension = select('format', {
     jsonl: 'JSON lines: exact bytes',

@@ -17,6 +17,8 @@ export interface Query {
   readonly at: string
   /** Empty for all partitions. */
   readonly partition: string
+  /** Empty for all keys. */
+  readonly key: string
   /** The search text. */
   readonly q: string
 }
@@ -25,7 +27,7 @@ export function queryInUrl(): Query {
   const parameters = new URLSearchParams(/\?.*/.exec(location.hash)?.[0])
   const get = (name: keyof Query): string => parameters.get(name) ?? ''
   const from = Object.hasOwn(startLabels, get('from')) ? (get('from') as Query['from']) : 'newest'
-  return { from, at: get('at'), partition: get('partition'), q: get('q') }
+  return { from, at: get('at'), partition: get('partition'), key: get('key'), q: get('q') }
 }
 
 /** The URL of the current page with this query. */
@@ -36,9 +38,10 @@ export function urlOf(query: Query): string {
 }
 
 /** @throws Error with a message for the user */
-export function searchOptionsOf({ at, from, partition, q }: Query): SearchOptions {
+export function searchOptionsOf({ at, from, key, partition, q }: Query): SearchOptions {
   return {
     text: q,
+    ...(key !== '' && { key }),
     order: from === 'newest' ? 'newest' : 'oldest',
     from: from === 'newest' ? 'beginning' : parsePosition(from, at),
     partition: partition === '' ? undefined : nonNegativeInteger(partition),

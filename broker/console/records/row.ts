@@ -141,7 +141,7 @@ function detailsOf(record: FoundRecord, options: RowOptions, pattern?: RegExp): 
     return [h('dt', {}, part(name)), h('dd', {}, part(text))]
   })
   const more = headers.length - headersShownMax
-  const link = urlOf({ from: 'offset', at: `${offset}`, partition: `${partition}`, q: '' })
+  const link = urlOf({ from: 'offset', at: `${offset}`, partition: `${partition}`, key: '', q: '' })
   const load = async (): Promise<void> => {
     fill(outcome, 'Loading…')
     const whole = detailsOf(await options.loadWhole(record), options, pattern)

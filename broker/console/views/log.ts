@@ -4,7 +4,7 @@ import type { LogDescription, LogSegment } from '../../../client/index.ts'
 import { type Bottleneck, formatBottleneck } from '../../../wire/bottleneck.ts'
 import { unnotifiedWarning } from '../../../wire/text/mirror.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
-import { card, fill, h, heading, refill } from '../dom.ts'
+import { card, fill, h, heading, note, refill } from '../dom.ts'
 import { count } from '../format.ts'
 import { locationOf } from '../segment-location.ts'
 import { clusterDenial, showError, type View } from '../view.ts'
@@ -29,6 +29,10 @@ export const logView: View = context => {
   fill(
     main,
     heading(['Log']),
+    note(
+      'All topics are stored in one shared log. It is a chain of segments, each with its own kind of storage. The tail ' +
+        'is the next position to be written, and this broker has processed the entries below the applied position.',
+    ),
     errors,
     limit,
     card('Chain', chain, switchForm(context)),

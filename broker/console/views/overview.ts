@@ -1,10 +1,12 @@
-// The Overview view: health, throughput and latency.
+// The Overview view: health, failed jobs, disk space, throughput and latency.
 
+import type { ClusterNodeStatus, JobQueueListing } from '../../../client/index.ts'
 import { fill, h, heading, refill, type Tile, tiles } from '../dom.ts'
 import { bytes, compactCount, count, milliseconds, seconds, sum } from '../format.ts'
 import type { Stats } from '../stats.ts'
 import { clusterDenial, repeat, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
+import { isListed } from './topics.ts'
 
 export const overviewView: View = context => {
   const { client, main, signal, stats } = context
@@ -20,14 +22,13 @@ export const overviewView: View = context => {
   fill(main, heading(['Overview']), errors, problems, numbers, denial ?? plots())
   let lag = '–'
   let topics = '–'
+  let queues: readonly JobQueueListing[] = []
+  let nodes: readonly ClusterNodeStatus[] = []
   const render = (): void => {
     const { broker, health, log, points } = stats
     const last = points.at(-1)
     const open = log?.segments.at(-1)
-    const visible = [
-      ['Total lag', lag],
-      ['Topics', topics],
-    ] as const
+    const visible = [['Total lag', lag], ['Topics', topics], ...failedJobsTile(queues)] as const
     refill(
       numbers,
       tiles(
@@ -43,6 +44,7 @@ export const overviewView: View = context => {
               ...visible,
               ['Connections', count(broker?.connections ?? 0)],
               ['Loglet', open?.spec ?? '–'],
+              ...diskTile(stats, nodes),
               ['Memory', bytes(broker?.rssBytes ?? 0)],
               ['Uptime', seconds((broker?.uptimeMs ?? 0) / 1000)],
             ],
@@ -55,7 +57,7 @@ export const overviewView: View = context => {
         h(
           'section',
           { class: 'problems', 'aria-label': 'Problems' },
-          h('h2', {}, `The broker is ${health.status}`),
+          h('h2', {}, health.status === 'ok' ? 'Notices' : `The broker is ${health.status}`),
           h('ul', {}, ...problemItems(health)),
         ),
     )
@@ -65,7 +67,10 @@ export const overviewView: View = context => {
     const admin = client.admin()
     const [groups, names] = await Promise.all([admin.listGroups(), admin.listTopics()])
     lag = compactCount(sum(groups, group => group.lag))
-    topics = count(names.length)
+    topics = count(names.filter(isListed).length)
+    render()
+    queues = names.some(({ jobs }) => jobs !== undefined) ? await admin.listJobQueues() : []
+    if (denial === undefined) nodes = (await admin.describeCluster()).nodes
     render()
   })
 }
@@ -79,6 +84,32 @@ function problemItems({
   return findings.map(({ code, level, text }) =>
     h('li', {}, h('code', {}, code), ` (${level}): ${text}`),
   )
+}
+
+function failedJobsTile(queues: readonly JobQueueListing[]): readonly Tile[] {
+  const failed = sum(queues, queue => queue.failed)
+  return queues.length === 0 ? [] : [['Failed jobs', count(failed), failed > 0 ? 'bad' : 'good']]
+}
+
+/** The fullest disk of the cluster. A broker that stores nothing has no tile. */
+function diskTile({ health }: Stats, nodes: readonly ClusterNodeStatus[]): readonly Tile[] {
+  const owners = nodes.length > 0 ? nodes : [{ node: undefined, logDirs: health?.logDirs }]
+  const disks = owners.flatMap(({ node, logDirs = [] }) =>
+    logDirs.flatMap(({ freeBytes = 0, totalBytes, state }) =>
+      totalBytes ? { node, state, freeBytes, used: 1 - freeBytes / totalBytes } : [],
+    ),
+  )
+  const [fullest] = disks.sort((a, b) => b.used - a.used)
+  if (fullest === undefined) return []
+  const { freeBytes, node, state, used } = fullest
+  const name = `Disk${node === undefined ? '' : ` of ${node}`}, ${bytes(freeBytes)} free`
+  return [
+    [
+      name,
+      `${Math.round(100 * used)}% full`,
+      state === 'full' ? 'bad' : used > 0.85 ? 'warn' : 'good',
+    ],
+  ]
 }
 
 function healthTile({ health, isHealthCurrent }: Stats): Tile {

@@ -24,15 +24,20 @@ export const topicsView: View = (context, path) => {
       ? 'No topics yet. Create one, or produce to a new topic.'
       : 'There are no topics that you may describe.',
   )
+  // Each job queue has a topic for its failed jobs, which is usually empty.
+  const show = (topics: readonly TopicListing[]): void => list.show(topics.filter(isListed))
   fill(
     context.main,
     heading(
       ['Topics'],
       actionButton(context, 'New topic', () => createTopic(context), { isMain: true }),
     ),
-    polled(context, () => context.client.admin().listTopics(), list.show, panel(list.element)),
+    polled(context, () => context.client.admin().listTopics(), show, panel(list.element)),
   )
 }
+
+export const isListed = ({ jobs, records }: TopicListing): boolean =>
+  jobs !== 'failed' || records > 0
 
 function kindOf({ table, verifiable, jobs }: TopicListing): string {
   const kinds = [

@@ -214,6 +214,7 @@ export function searchRecords(frame: Frame): SearchRequest {
   return {
     topic: str(frame, 'topic'),
     text,
+    filter: 'key' in frame ? filterOf({ op: frame.op, filter: { key: frame['key'] } }) : undefined,
     order,
     partition: optUint(frame, 'partition'),
     from: frame.from === undefined || frame.from === null ? 'beginning' : offsetSpec(frame, 'from'),

@@ -277,6 +277,16 @@ export const log = baseDashboard(
             'records removed': rate(ofCluster('logloom_compaction_removed_records_total')),
           },
         ),
+      )
+      .withPanel(
+        graph('Key index size', 'For the topics with logloom.key.index.', 'bytes', {
+          '{{instance}}': ofBrokers('logloom_key_index_bytes'),
+        }),
+      )
+      .withPanel(
+        graph('Key index lag', 'Records that a read of one key may have to scan.', 'short', {
+          '{{instance}}': ofBrokers('logloom_key_index_lag_records'),
+        }),
       ),
   )
 

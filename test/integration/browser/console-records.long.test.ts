@@ -164,6 +164,33 @@ describe.skipIf(isSkipped)(
       await expect.poll(sequence, soon).toEqual(countDown(999_999, 100))
     })
 
+    it('shows and follows one key, and names the index if it has to scan', async () => {
+      const { page } = browser
+      await fill('feeds', 4, 30_000, i => ({ key: `u${i % 500}`, value: `{"seq":${i}}` }))
+      const ofUser = countDown(59, 60).map(n => 500 * n + 1)
+      const hint = page.getByText('--config logloom.key.index=true')
+      await open('feeds')
+      await page.getByPlaceholder('Exact key').fill('u1')
+      await page.keyboard.press('Enter')
+      await expect.poll(sequence, soon).toEqual(ofUser.slice(0, 50))
+      await hint.waitFor()
+      await client.admin().alterTopic('feeds', { 'logloom.key.index': 'true' })
+      await page.reload()
+      await expect.poll(sequence, soon).toEqual(ofUser.slice(0, 50))
+      await fill('feeds', 4, 2, i => ({ key: `u${i}`, value: '{"seq":7}' }))
+      await expect.poll(sequence, soon).toEqual([7, ...ofUser.slice(0, 50)])
+      await button('Load older').click()
+      await expect.poll(sequence, soon).toEqual([7, ...ofUser])
+      expect(await hint.isVisible()).toBe(false)
+    })
+
+    it('shows failed jobs and the disk in the overview', async () => {
+      await client.jobs('mail').add('hello')
+      await browser.page.goto(`${broker.url.replace('ws:', 'http:')}/console/#/overview`)
+      const text = (): Promise<string> => browser.page.locator('main').innerText()
+      await expect.poll(text, soon).toMatch(/Failed jobs[\s\S]*\d+% full/i)
+    })
+
     it('finds 3 records in a million, across a cancel', async () => {
       const { page } = browser
       const isHeld = await holdSecondStep('ZÜRICH')

@@ -107,7 +107,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
       (await new ConsolePage(browser.page).rows('Topics'))
         .filter(row => row.startsWith('kind-'))
         .map(row => row.split('|')[1])
-    await expect.poll(kinds).toEqual(['verifiable', 'job queue', 'failed jobs', 'topic', 'table'])
+    await expect.poll(kinds).toEqual(['verifiable', 'job queue', 'topic', 'table'])
     await open('overview')
     for (const topic of Object.keys(configs)) await admin.deleteTopic(topic)
   })

@@ -10,6 +10,7 @@ import type { SearchGap } from '../../../../wire/search.ts'
 import { walkStored } from '../../../batches/stored-batch.ts'
 import type { OffsetRange } from '../../../engine/read/batch-window.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../../state/topics/topics.ts'
+import type { RecordFilter } from '../filter/record-filter.ts'
 import { chunkLength, type TextMatcher } from './text-matcher.ts'
 
 export interface Match extends Omit<BatchRecord, 'offsetDelta'> {
@@ -26,6 +27,8 @@ export interface ScanOptions {
   readonly isReverse: boolean
   readonly limit: number
   readonly matcher: TextMatcher | undefined
+  /** Selects one key. */
+  readonly filter?: RecordFilter | undefined
   /** Undefined without a schema registry. */
   readonly decode:
     | ((records: Match[]) => AsyncIterable<readonly [Match, DecodedFields, ...unknown[]]>)
@@ -105,6 +108,15 @@ export class PartitionScan implements OffsetRange {
     else this.from = this.to
   }
 
+  /** Passes over offsets that have no match. */
+  skipTo(offset: number): void {
+    if (this.options.isReverse) this.to = offset
+    else {
+      this.skipTrimmed()
+      this.from = Math.max(this.from, offset)
+    }
+  }
+
   /** Call in order for the matches that are not returned. */
   rewind({ index, offset }: Match): void {
     if (this.isRewound) return
@@ -136,7 +148,7 @@ export class PartitionScan implements OffsetRange {
     from: number,
     to: number,
   ): Promise<Match[]> {
-    const { decode, isReverse, limit, matcher } = this.options
+    const { decode, filter, isReverse, limit, matcher } = this.options
     const candidates: Match[] = []
     let count = 0
     await walkStored(batch, {
@@ -147,7 +159,8 @@ export class PartitionScan implements OffsetRange {
         if (offset >= to) return false
         // Large and encoded records are matched later, because that is asynchronous.
         const isDeferred = bytes > chunkLength || (decode !== undefined && hasSchema(record))
-        if (matcher === undefined || isDeferred || matcher.matches(record))
+        const hasKey = filter?.matchesRecord(record) !== false
+        if (hasKey && (matcher === undefined || isDeferred || matcher.matches(record)))
           candidates.push(this.copyOf(record, offset, bytes, count))
         count++
         return true

@@ -3,36 +3,26 @@
 // A step selects a window of batches in log order, loads it with one planned read, and scans it in time slices. Its
 // time, memory and response are bounded, and the bytes that it reads count against the caller's consume quota.
 
-import { mapSliced, runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
+import { mapSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { Decoded, DecodedFields } from '../../../../wire/schemas.ts'
 import { type FoundRecord, type SearchPage, searchLimits } from '../../../../wire/search.ts'
 import type { BrokerCore } from '../../../core/api.ts'
-import type { BatchWindow, OffsetRange } from '../../../engine/read/batch-window.ts'
-import type { PlannedRead } from '../../../engine/read/planned-read.ts'
-import { sizeOf } from '../../../engine/read/read-plan.ts'
-import { readPage } from '../../../engine/read/read-range.ts'
+import type { OffsetRange } from '../../../engine/read/batch-window.ts'
 import { withinQuota } from '../../../load/read-quota.ts'
-import {
-  endOf,
-  type IndexEntry,
-  lastStableOffset,
-  type TopicState,
-} from '../../../state/topics/topics.ts'
+import { lastStableOffset, type TopicState } from '../../../state/topics/topics.ts'
 import type { Call, Caller } from '../../caller.ts'
 import type { OpHandler, ServiceContext } from '../../context.ts'
 import type { SearchRequest } from '../../requests.ts'
 import { existingTopic } from '../fetch.ts'
 import { decodeCursor, encodeCursor } from './cursor.ts'
-import { type BatchSource, type Match, PartitionScan, type ScanOptions } from './partition-scan.ts'
+import { type Match, PartitionScan, type ScanOptions } from './partition-scan.ts'
+import { keyWindow, matchesMax, wholeWindow, windowBytesMax } from './step-window.ts'
 import { TextMatcher } from './text-matcher.ts'
 
-const windowBytesMax = 4 << 20
-const windowBatchesMax = 8192
-/** A step stops scanning after this time, or when it holds this many matches or bytes of them. */
+/** A step stops scanning after this time, or when it holds `matchesMax` matches or this many bytes of them. */
 const scanMsMax = 2000
-const matchesMax = 20_000
 const matchBytesMax = 8 << 20
 /** Decompressed records are in no other budget, so a broker's callers together get four steps at a time. */
 const stepMemory = new WeakMap<ServiceContext, WeightedSemaphore>()
@@ -41,13 +31,14 @@ const elementBytes = 16
 
 export const searchRecords: OpHandler<'searchRecords'> = async (context, request, caller, call) => {
   const { schemas } = context
-  const { cursor, limit, order, text } = request
+  const { cursor, filter, limit, order, text } = request
   const topic = await existingTopic(context, request.topic)
   const ranges = await rangesOf(context, topic, request)
   const closing = new AbortController()
   const options: ScanOptions = {
     isReverse: order === 'newest',
     limit,
+    filter,
     matcher: text === '' ? undefined : new TextMatcher(text),
     decode: schemas && (records => schemas.decode(topic.name, records, closing.signal)),
   }
@@ -57,7 +48,7 @@ export const searchRecords: OpHandler<'searchRecords'> = async (context, request
   try {
     const step = async (): Promise<readonly FoundRecord[]> => {
       if (caller.isClosing) throw closingError()
-      const matches = await scanWindow(context.broker, scans, options, caller, call)
+      const matches = await scanWindow(context, scans, options, caller, call)
       const page = await pageOf(context.broker, matches, options, request.recordBytesMax)
       for (const match of matches.slice(page.length)) match.scan.rewind(match)
       return page
@@ -82,6 +73,7 @@ export const searchRecords: OpHandler<'searchRecords'> = async (context, request
       remaining,
       unstable: sum(ranges, ({ state }) => state.next - lastStableOffset(state)),
       partitions: topic.partitions.length,
+      ...(filter && { keyIndex: context.broker.keyIndexedTopics.has(topic) }),
       ...(scans.some(isNotEmpty) && { cursor: encodeCursor(topic, scans.filter(isNotEmpty)) }),
       ...(cursor === undefined && { end: encodeCursor(topic, ends) }),
     } satisfies SearchPage
@@ -128,23 +120,17 @@ async function rangesOf(
 
 /** Scans at least one batch, so that each step makes progress. @returns the matches in the order of the page */
 async function scanWindow(
-  broker: BrokerCore,
+  context: ServiceContext,
   scans: readonly PartitionScan[],
-  { isReverse, limit, matcher }: ScanOptions,
+  options: ScanOptions,
   caller: Caller,
   call: Call,
 ): Promise<readonly Match[]> {
-  const window = await runSliced(
-    broker.plannedReads.window(scans, {
-      isReverse,
-      bytesMax: withinQuota(call.quota, windowBytesMax),
-      batchesMax: windowBatchesMax,
-      recordsMax: matcher === undefined ? matchesMax : Number.POSITIVE_INFINITY,
-      rangeRecordsMax: matcher === undefined ? limit : Number.POSITIVE_INFINITY,
-    }),
-  )
-  for (const scan of window.empty) scan.finish()
-  const reads = await load(broker, window)
+  const { broker } = context
+  const bytesMax = withinQuota(call.quota, windowBytesMax)
+  const window =
+    (await keyWindow(context, scans, options, call)) ??
+    (await wholeWindow(broker, scans, options, call))
   const deadline = broker.clock.now() + scanMsMax
   const matches: Match[] = []
   let bytes = 0
@@ -153,56 +139,17 @@ async function scanWindow(
     if (wait !== undefined) await wait
     if (caller.isClosing) throw closingError()
     if (scan.isFull) continue
-    const read = reads.get(scan) as PlannedRead
-    call.readBytes += entry.length
-    for (const match of await scan.scan(entry, from => batchOf(broker, read, entry, from))) {
+    for (const match of await scan.scan(entry, from => window.read(scan, entry, from))) {
       matches.push(match)
       bytes += match.bytes
     }
     if (isLast && !scan.isFull) scan.finish()
+    if (call.readBytes > bytesMax) break
     if (matches.length >= matchesMax || bytes >= matchBytesMax || broker.clock.now() > deadline)
       break
   }
   // Partitions alternate within a millisecond, so that one partition's part of a burst does not fill the page.
   return matches.sort((a, b) => a.rank - b.rank || a.index - b.index)
-}
-
-async function load(
-  { plannedReads }: BrokerCore,
-  { batches }: BatchWindow<PartitionScan>,
-): Promise<ReadonlyMap<PartitionScan, PlannedRead>> {
-  const extents = new Map<PartitionScan, { from: number; maxBytes: number }>()
-  for (const { entry, range } of batches) {
-    const { from = entry.base, maxBytes = 0 } = extents.get(range) ?? {}
-    extents.set(range, {
-      from: Math.min(from, entry.base),
-      maxBytes: maxBytes + sizeOf(entry.length),
-    })
-  }
-  const wanted = [...extents].map(([{ state }, extent]) => ({ state, ...extent }))
-  const options = { maxBytes: windowBytesMax, uncommitted: false, isCachedOnly: false }
-  const plan = await runSliced(plannedReads.plan(wanted, options))
-  await Promise.all(plannedReads.load(plan))
-  return new Map([...extents.keys()].map((scan, i) => [scan, plan.reads[i] as PlannedRead]))
-}
-
-/** Reads a batch on its own if the plan lacks it: it was compacted, is unreadable, or has left the tail cache. */
-async function batchOf(
-  broker: BrokerCore,
-  read: PlannedRead,
-  entry: IndexEntry,
-  from: number,
-): Promise<BatchSource> {
-  const i = read.indexOf(entry.base)
-  if (i >= 0) {
-    const bytes = broker.plannedReads.bytesOf(read, i)
-    if (bytes instanceof Uint8Array) return read.isCached(i) ? new Uint8Array(bytes) : bytes
-    if (bytes === 'gap' && read.contentOf(i) !== 'gap') return 'aborted'
-  }
-  const { partition, topicId } = read.state
-  const range = { topicId, partition, from, to: endOf(entry), bytesMax: 1 }
-  const [item] = (await readPage(broker, range)).items
-  return item?.kind === 'batch' ? item.batch : (item?.gap ?? 'compacted')
 }
 
 /** The first matches that fit in a page, and at least one. */

@@ -5,6 +5,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { checkpointsDir } from '../../../../broker/cluster/cluster-node.ts'
 import { Gateway } from '../../../../broker/gateway/gateway.ts'
 import type { KeyIndexes } from '../../../../broker/service/read/key-index/key-indexes.ts'
 import type { PartitionState } from '../../../../broker/state/topics/topics.ts'
@@ -86,6 +87,7 @@ class History {
   /** Each step, with its weight. */
   readonly steps: Readonly<Record<string, readonly [number, () => unknown]>> = {
     compare: [60, () => this.compare()],
+    search: [10, () => this.compareSearch()],
     native: [30, () => this.writeNative()],
     partitioned: [10, () => this.publish(keys.map(key => ({ topic, key, value: key })))],
     kafka: [10, () => this.writeKafka()],
@@ -158,6 +160,29 @@ class History {
     if (state.changes !== changes) return
     expect(indexed, JSON.stringify({ ...options, key })).toEqual(scanned)
     this.comparedRecords += scanned.records.length
+  }
+
+  private async compareSearch(): Promise<void> {
+    const { random } = this
+    const state = random.pick(this.partitions)
+    const { changes, partition } = state
+    const [key, order] = [random.pick(keys), random.pick(['oldest', 'newest'] as const)]
+    const found: number[] = []
+    for await (const { records } of this.client
+      .admin()
+      .searchRecords(topic, { key, order, limit: random.pick([7, 100]) }))
+      found.push(
+        ...records.filter(each => each.partition === partition).map(({ offset }) => offset),
+      )
+    const { records } = await this.read({
+      partition,
+      keyPrefix: key,
+      from: 'beginning',
+      until: 'end',
+    })
+    const offsets = records.map(text => (JSON.parse(String(text)) as number[])[0])
+    if (state.changes === changes)
+      expect(found).toEqual(order === 'newest' ? offsets.reverse() : offsets)
   }
 
   /** Where a gap is split depends on the size of a step, so adjacent ones are joined. */
@@ -303,7 +328,11 @@ class History {
     await this.writeNative()
     await this.indexes.update()
     const cut = temporaryDirectory()
-    if (kind === 'power cut') copyAfterPowerCut(data, cut)
+    if (kind === 'power cut') {
+      copyAfterPowerCut(data, cut)
+      if (existsSync(join(data, checkpointsDir)))
+        cpSync(join(data, checkpointsDir), join(cut, checkpointsDir), { recursive: true })
+    }
     await this.writeNative()
     await this.stop()
     if (existsSync(directory)) this.savedIndexes.push(copyOf(directory))
@@ -311,10 +340,11 @@ class History {
     else if (kind === 'restore') {
       // In place, so that the broker may not notice.
       for (const name of directoriesOf(data)) rmSync(join(data, name), { recursive: true })
-      for (const name of directoriesOf(this.backup)) cpSync(join(this.backup, name), join(data, name), { recursive: true })
+      for (const name of directoriesOf(this.backup))
+        cpSync(join(this.backup, name), join(data, name), { recursive: true })
     } else if (kind === 'corrupt entry') {
       corrupt(data, marker)
-      rmSync(join(data, 'state'), { recursive: true })
+      rmSync(join(data, 'state/data.mdb'))
     }
     const next = kind === 'power cut' ? cut : data
     if (this.savedIndexes.length > 0) {
@@ -334,7 +364,9 @@ class History {
 
 function directoriesOf(data: string): readonly string[] {
   const entries = readdirSync(data, { withFileTypes: true })
-  return entries.filter(each => each.isDirectory() && each.name !== 'key-index').map(({ name }) => name)
+  return entries
+    .filter(each => each.isDirectory() && each.name !== 'key-index')
+    .map(({ name }) => name)
 }
 
 function copyOf(directory: string): string {

@@ -62,11 +62,13 @@ it('after a restart, each kind of read takes only its own records from the log',
   expect([last, older, resumed, absent, page.records].map(({ length }) => length)).toEqual([
     20, 20, 50, 0, 45,
   ])
+  const search = await client.admin().searchRecords('notes', { key: 'u3', order: 'newest' }).next()
+  expect(search.value).toMatchObject({ keyIndex: true, scanned: 50, remaining: 0 })
   const bytes = reads.mock.calls
     .flatMap(([slices]) => slices)
     .reduce((sum, { length }) => sum + length, 0)
   expect(bytes).toBeGreaterThan(0)
-  expect(bytes).toBeLessThan(135 * 600)
+  expect(bytes).toBeLessThan(185 * 600)
 })
 
 it('a long scan names the setting, which then indexes the existing records', async () => {
