@@ -42,7 +42,7 @@ export const keyIndex = scenario<Params, Result>({
     short,
     full: short,
   },
-  seconds: p => 30 + (p.records * (200 + 30 * p.factor)) / 1e6,
+  seconds: p => 30 + (p.records * (300 + 30 * p.factor)) / 1e6,
   run: async (p, context) => {
     const result: Result = { reads: [], writes: [] }
     for (const writing of ['live', 'bulk'] as const)

@@ -16,13 +16,15 @@ import { type BatchItem, type DecodedBatch, DecodedBatches } from './decoded-bat
 import type { FieldHashes, HashCache } from './hash-cache.ts'
 import { findCandidates, type ScanTarget } from './key-candidates.ts'
 import type { LongScans } from './long-scans.ts'
+import type { RecentRecords } from './recent-records.ts'
 import { absentHash, hashField } from './record-filter.ts'
 
 /** What the scans of a broker share. */
 export interface ScanSources {
-  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom' | 'shiftOffset' | 'readRecords'>
+  readonly broker: Pick<StateView, 'read' | 'asOf' | 'entriesFrom' | 'shiftOffset'>
   readonly indexes: Pick<KeyIndexes, 'of'> | undefined
   readonly batches: DecodedBatches
+  readonly records: RecentRecords
   readonly hashes: HashCache
   readonly longScans: LongScans
   /** The reads in flight, by their batch or by their page of the hash cache. They never reject. */
@@ -139,7 +141,7 @@ class FilterScan implements ScanResult {
     // Only a read of the batch hides the transactions that were open at a past position.
     const usesExtents = past === undefined || state.transactions === undefined
     const extents = usesExtents ? locations.filter(({ start }) => start > 0) : []
-    const records = extents.length === 0 ? [] : await sources.broker.readRecords(state, extents)
+    const records = extents.length === 0 ? [] : await sources.records.read(state, extents)
     let index = 0
     for (const location of locations) {
       const { offset, length } = location

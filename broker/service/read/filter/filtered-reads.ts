@@ -1,5 +1,6 @@
 // The state that the filtered reads of a broker share: decoded batches, hashes, and a dispatcher for each partition.
 
+import type { StateView } from '../../../core/api.ts'
 import type { BrokerLogger } from '../../../host/logger.ts'
 import type { Timers } from '../../../load/timers.ts'
 import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
@@ -8,12 +9,14 @@ import { type CursorStart, FilterCursor, type Tail } from './filter-cursor.ts'
 import type { ScanSources } from './filter-scan.ts'
 import { HashCache } from './hash-cache.ts'
 import { LongScans } from './long-scans.ts'
+import { RecentRecords } from './recent-records.ts'
 import { TailDispatcher, type TailSources } from './tail-dispatcher.ts'
 
 export class FilteredReads implements ScanSources, TailSources {
-  readonly broker: ScanSources['broker'] & TailSources['broker']
+  readonly broker: ScanSources['broker'] & TailSources['broker'] & Pick<StateView, 'readRecords'>
   readonly indexes: ScanSources['indexes']
   readonly timers: Timers
+  readonly records: RecentRecords
   readonly longScans: LongScans
   readonly batches = new DecodedBatches()
   readonly hashes = new HashCache()
@@ -26,6 +29,7 @@ export class FilteredReads implements ScanSources, TailSources {
     indexes?: ScanSources['indexes'],
     logger?: BrokerLogger,
   ) {
+    this.records = new RecentRecords(broker)
     this.longScans = new LongScans(broker, logger)
     this.indexes = indexes
     this.broker = broker

@@ -104,13 +104,18 @@ export class KeyIndexes {
   /** Stores what it can within a time limit, so that the next start need not read those records again. */
   async close(drainMs: number): Promise<void> {
     this.isClosing = true
-    if (this.allPartitions().length > 0) {
-      const stored = Promise.allSettled([this.updating])
+    if (this.allPartitions().length > 0 || this.topics.size > 0) {
+      const { clock } = this.broker
+      const closed = Promise.allSettled([this.updating])
         .then(() => this.update())
+        .finally(() => this.context.files.close())
         .catch((error: unknown) =>
           this.logger.warn({ err: error }, 'could not store the key index'),
         )
-      await withTimeout(this.broker.clock, Math.min(drainMs, closeTimeoutMs), stored, () => {})
+      await withTimeout(clock, Math.min(drainMs, closeTimeoutMs), closed, () => {})
+      this.stopping.abort()
+      // The steps in flight end at once, unless the disk hangs.
+      await withTimeout(clock, closeTimeoutMs, closed, () => {})
     }
     this.stopping.abort()
   }

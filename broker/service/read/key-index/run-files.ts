@@ -14,38 +14,51 @@ export interface RunFiles {
   write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void>
   /** Removes a file or a directory, if it exists. */
   remove(path: string): Promise<void>
+  close(): Promise<void>
 }
+
+const idleFilesMax = 32
 
 export function diskFiles(disk: Disk, root: string): RunFiles {
   const reads = new WeightedSemaphore(rangeReadsMax)
+  /** Oldest first. A read takes its file out, so none is closed while it is in use. */
+  let idle: { readonly path: string; readonly file: DiskFile }[] = []
   const resolve = (path: string): string => (path === '' ? root : `${root}/${path}`)
-  const withFile = async <T>(
-    path: string,
-    create: boolean,
-    use: (file: DiskFile) => Promise<T>,
-  ) => {
-    const file = await disk.open(resolve(path), { create })
-    return use(file).finally(() => file.close())
+  const read: RunFiles['read'] = async (path, at, length) => {
+    const index = idle.findLastIndex(each => each.path === path)
+    const file =
+      (index < 0 ? undefined : idle.splice(index, 1)[0]?.file) ?? (await disk.open(resolve(path)))
+    try {
+      return await file.read(at < 0 ? Math.max(0, (await file.size()) + at) : at, length)
+    } finally {
+      if (idle.push({ path, file }) > idleFilesMax) await idle.shift()?.file.close()
+    }
   }
+  /** Waits for the reads in flight. An open file would keep its bytes on the disk. */
+  const closeBelow = (prefix: string): Promise<void> =>
+    reads.run(rangeReadsMax, async () => {
+      const closing = idle.filter(({ path }) => path.startsWith(prefix))
+      idle = idle.filter(each => !closing.includes(each))
+      await Promise.all(closing.map(({ file }) => file.close()))
+    })
   return {
     list: async path => ((await disk.exists(resolve(path))) ? disk.list(resolve(path)) : []),
-    read: (path, at, length) =>
-      reads.run(1, () =>
-        withFile(path, false, async file =>
-          file.read(at < 0 ? Math.max(0, (await file.size()) + at) : at, length),
-        ),
-      ),
+    read: (...range) => reads.run(1, () => read(...range)),
     write: async (path, chunks) => {
       await disk.mkdir(resolve(path.slice(0, path.lastIndexOf('/'))))
-      await withFile(path, true, async file => {
+      const file = await disk.open(resolve(path), { create: true })
+      try {
         let at = 0
         for await (const chunk of chunks) {
           await file.write([chunk], at)
           at += chunk.length
         }
-      })
+      } finally {
+        await file.close()
+      }
     },
-    remove: path => disk.remove(resolve(path)),
+    remove: path => disk.remove(resolve(path)).finally(() => closeBelow(path)),
+    close: () => closeBelow(''),
   }
 }
 
@@ -54,6 +67,7 @@ export function memoryFiles(): RunFiles {
   const files = new Map<string, Uint8Array>()
   return {
     list: async () => [],
+    close: async () => {},
     read: async (path, at, length) =>
       new Uint8Array(files.get(path)?.subarray(at).subarray(0, length) ?? []),
     write: async (path, chunks) => {

@@ -344,7 +344,8 @@ class History {
         cpSync(join(this.backup, name), join(data, name), { recursive: true })
     } else if (kind === 'corrupt entry') {
       corrupt(data, marker)
-      rmSync(join(data, 'state/data.mdb'))
+      for (const name of readdirSync(join(data, 'state')))
+        if (name !== 'checkpoints') rmSync(join(data, 'state', name), { recursive: true })
     }
     const next = kind === 'power cut' ? cut : data
     if (this.savedIndexes.length > 0) {
