@@ -37,6 +37,7 @@ export type WarningCode =
   | 'LOGLOOM_HISTORY_CHANGED'
   | 'LOGLOOM_QUEUE'
   | 'LOGLOOM_SQL'
+  | 'LOGLOOM_TAKEOVER'
 
 /** Every error code with its retriability and hint. The SDK does not use it, so that bundlers can drop it. */
 export const errorTable: Readonly<Record<ErrorCode, ErrorSpec>> = /* @__PURE__ */ buildErrorTable()

@@ -6,7 +6,16 @@ export { type Frame, packFrame, unpackFrame } from './frames/frame.ts'
 
 // The rest is sorted by path.
 
-export { callHandler, encodeUtf8, heapBytes, isInHandler, nextLoopIteration, warn } from '#platform'
+export {
+  callHandler,
+  encodeUtf8,
+  hasProcessExited,
+  heapBytes,
+  isInHandler,
+  nextLoopIteration,
+  processTag,
+  warn,
+} from '#platform'
 export { openSocket, probeHealth } from '#socket'
 export { onAbort } from './async/on-abort.ts'
 export {

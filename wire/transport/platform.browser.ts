@@ -188,3 +188,8 @@ export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode
 
 /** Pending requests by ascending id. A page has too few for `InFlightMap` to be worth its size. */
 export const RequestMap: new <T>() => Map<number, T> = Map
+
+/** A page cannot identify processes. */
+export const processTag = (): string => ''
+
+export const hasProcessExited = (_id: string): boolean => false

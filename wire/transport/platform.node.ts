@@ -181,3 +181,4 @@ export function nextRealLoopIteration(): Promise<void> {
 }
 
 export { InFlightMap as RequestMap } from '../async/in-flight-map.ts'
+export { hasProcessExited, processTag } from './process-tag.ts'
