@@ -26,6 +26,7 @@ import { type HostRules, ignoredWildcards } from '../security/origin.ts'
 import { chosenProtocol, offeredToken } from '../security/subprotocol.ts'
 import { createTopic } from '../service/admin/topic-admin.ts'
 import type { ServiceContext } from '../service/context.ts'
+import { DisconnectedMembers } from '../service/groups/disconnected-members.ts'
 import { JoinBatcher } from '../service/groups/join-batcher.ts'
 import { BatchConverter } from '../service/read/batch-converter.ts'
 import { FilteredReads } from '../service/read/filter/filtered-reads.ts'
@@ -177,6 +178,7 @@ export class Gateway {
           ? undefined
           : new SchemaDecoder(settings.schemaRegistryUrl, logger),
       joins: new JoinBatcher(this.clock),
+      disconnectedMembers: new DisconnectedMembers(broker, this.timers),
       snapshots: new SnapshotImageCache(() => this.clock.now()),
       load: this.load,
       brokers: options.brokers ?? (() => []),

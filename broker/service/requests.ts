@@ -156,6 +156,8 @@ export interface JoinGroupRequest extends MemberRef {
   readonly rebalanceTimeoutMs?: number | undefined
   /** The client supports delta pushes. */
   readonly steps?: boolean | undefined
+  /** The client wants pushes about disconnected members. */
+  readonly notify?: boolean | undefined
 }
 
 export interface CommittedOffset extends PartitionRef {

@@ -22,6 +22,7 @@ const importExceptions: Readonly<Record<string, Readonly<Record<string, string>>
   },
   tables: {
     'a condition can name a lease': 'applications/leases/state/lease-machine',
+    'a waiter is warned of a crashed holder': 'applications/leases/lease-holders',
     'its rows are derived from stored batches': 'batches/decompress-stored batches/stored-batch',
     'repair and expiry read the batch index and the chain': 'core/api',
     'watches push to a connection, with its flow control and quota': `gateway/operations gateway/push-scheduler

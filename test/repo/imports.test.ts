@@ -224,7 +224,7 @@ describe('folders', () => {
 
   it('keep the SDK and what it shares with browsers free of Node', () => {
     const wire =
-      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|zookeeper\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
+      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|zookeeper\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket|process-tag)\.ts)/
     const shared = imports.filter(({ file }) => file.startsWith('client/') || wire.test(file))
     expect(shared.filter(({ target }) => target.startsWith('node:'))).toEqual([])
     const offenders = [

@@ -17,7 +17,7 @@ export function processTag(): string {
 
 /** True only if `id` ends with the {@link processTag} of a process that the kernel no longer has. */
 export function hasProcessExited(id: string): boolean {
-  const [, scope, pid] = /@([\da-f]{16})\.(\d{7})$/.exec(id) ?? []
+  const { scope, pid } = parseProcessTag(id)
   if (scope === undefined || scope !== readScope()) return false
   try {
     // Signal 0 is not delivered: it only tests whether the process exists.
@@ -26,6 +26,11 @@ export function hasProcessExited(id: string): boolean {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ESRCH'
   }
+}
+
+/** The parts of the tag at the end of `id`, if it has one. */
+export function parseProcessTag(id: string): { readonly scope?: string; readonly pid?: string } {
+  return /@(?<scope>[\da-f]{16})\.(?<pid>\d{7})$/.exec(id)?.groups ?? {}
 }
 
 /** It is not cached, because a process can be restored from a checkpoint on another machine. */

@@ -14,10 +14,12 @@ import {
   type ApplicationOperation,
   anyPrincipal,
   applicationsLevel,
+  type Caller,
   invalid,
   ownerName,
   type Principal,
 } from '../../application-api.ts'
+import { LeaseHolders } from './lease-holders.ts'
 import { proposeLeaseCommand } from './propose.ts'
 import { Renewals } from './renewals.ts'
 import { leaseExpired, leaseState } from './state/lease-machine.ts'
@@ -27,6 +29,7 @@ const idLengthMax = 64
 
 export function leaseOperations(broker: ApplicationBroker): Readonly<Record<string, AnyOperation>> {
   const machine = broker.machineOf(leaseState)
+  const holders = LeaseHolders.of(broker)
   const renewals = new Renewals(command => proposeLeaseCommand(broker, command))
 
   /** @throws AUTHORIZATION_FAILED */
@@ -47,7 +50,8 @@ export function leaseOperations(broker: ApplicationBroker): Readonly<Record<stri
   }
 
   return {
-    grantLease: operation(parseTtl, async (ttlMs, principal) => {
+    grantLease: operation(parseTtl, async (ttlMs, caller) => {
+      const { principal } = caller
       broker.levels.require('a lease', applicationsLevel)
       const id = broker.random.hex(idBytes)
       const owner = ownerName(principal) ?? null
@@ -55,18 +59,20 @@ export function leaseOperations(broker: ApplicationBroker): Readonly<Record<stri
       // Scoped tokens have no id. Those with the same principal, grants and expiry time count as one.
       const token = scope === undefined ? null : `${scope}/${principal.expiresAt}`
       await proposeLeaseCommand(broker, { type: 'grantLease', id, ttlMs, owner, token })
+      holders.attach(id, caller)
       return { lease: id, ttlMs }
     }),
-    renewLease: operation(parseId, async (id, principal) => {
-      await authorize(id, principal, false)
+    renewLease: operation(parseId, async (id, caller) => {
+      await authorize(id, caller.principal, false)
       if (machine.isLive(id)) await renewals.add(id)
+      holders.attach(id, caller)
       // A lease never comes back, so one that is live now was live when the renewal was applied.
       const lease = machine.get(id)
       if (lease !== undefined) return { ttlMs: lease.ttlMs }
       const { code, message, details } = leaseExpired(id)
       throw new LogloomError(code, message, details)
     }),
-    endLease: operation(parseId, async (id, principal) => {
+    endLease: operation(parseId, async (id, { principal }) => {
       await authorize(id, principal, true)
       if (machine.isLive(id)) await proposeLeaseCommand(broker, { type: 'endLease', id })
       return {}
@@ -77,13 +83,13 @@ export function leaseOperations(broker: ApplicationBroker): Readonly<Record<stri
 /** Like the operations of group members, these are never shed under overload. */
 function operation<R>(
   parse: (frame: Frame) => R,
-  handle: (request: R, principal: Principal) => Promise<Frame>,
+  handle: (request: R, caller: Caller) => Promise<Frame>,
 ): ApplicationOperation<R> {
   return {
     api: 'group',
     rule: anyPrincipal,
     parse,
-    handle: (_, request, { principal }) => handle(request, principal),
+    handle: (_, request, caller) => handle(request, caller),
   }
 }
 

@@ -24,6 +24,7 @@ export const groupParsers = {
     assignor: optStr(frame, 'assignor'),
     sessionTimeoutMs: optUint(frame, 'sessionTimeoutMs'),
     rebalanceTimeoutMs: optUint(frame, 'rebalanceTimeoutMs'),
+    notify: optBool(frame, 'notify'),
     steps: optBool(frame, 'steps'),
   }),
   leaveGroup: frame => ({ ...memberOf(frame), stay: optBool(frame, 'stay') }),

@@ -99,6 +99,7 @@ export async function joinGroup(
       attachment: Number(result['attachment']),
       joinedAt: lsn,
       steps: request.steps === true,
+      notify: request.notify === true,
       mayJoin: access => mayJoin(access, subscription),
     })
     memberships.add(join, membership, caller.isClosing)

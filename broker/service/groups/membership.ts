@@ -34,6 +34,8 @@ export interface MembershipOptions {
   readonly joinedAt: number
   /** True if the client supports delta pushes. */
   readonly steps: boolean
+  /** True if the client wants pushes about disconnected members. */
+  readonly notify: boolean
   /** @throws AUTHORIZATION_FAILED if the principal may not be a member */
   readonly mayJoin: (access: Access) => void
 }
@@ -42,7 +44,7 @@ export class Membership {
   private readonly context: ServiceContext
   private readonly caller: MemberCaller
   private readonly options: MembershipOptions
-  private readonly stops: readonly (() => void)[]
+  private readonly stops: (() => void)[]
   private sentRevision = -1
   private ended = false
   private attaching = false
@@ -58,6 +60,13 @@ export class Membership {
       context.broker.onMember(options.group, options.memberId, () => this.pushChanges()),
       caller.onClosing(() => this.detach()),
     ]
+    if (!options.notify) return
+    const { group, memberId } = options
+    this.stops.push(
+      context.disconnectedMembers.watch(group, memberId, notice =>
+        caller.push({ op: 'assignment', group, memberId, ...notice }),
+      ),
+    )
   }
 
   /** The full assignment in wire format. The next delta is relative to it. */

@@ -21,6 +21,7 @@ export interface WatchRequest {
   /** The position to resume from. */
   readonly after: string | undefined
   readonly isQueued?: boolean
+  readonly notify?: boolean
   readonly snapshotBytes?: number | undefined
   readonly credit: number
 }
@@ -48,6 +49,7 @@ export function parseWatch(frame: Frame): WatchRequest {
     keys,
     after: optStr(frame, 'after'),
     isQueued,
+    notify: optBool(frame, 'notify') === true,
     snapshotBytes: optUint(frame, 'snapshotBytes'),
     credit: uint(frame, 'credit'),
   }
@@ -60,7 +62,15 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
     hasByteStrings: () => true,
     rule: mayWatch,
     handle: async (context, request, session) => {
-      const { table, keys, after, credit, snapshotBytes, isQueued = false } = request
+      const {
+        table,
+        keys,
+        after,
+        credit,
+        snapshotBytes,
+        isQueued = false,
+        notify = false,
+      } = request
       // The client may have seen more on another broker than this one has applied.
       await context.broker.fresh()
       const topic = tableNamed(context, table)
@@ -74,6 +84,7 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
             keys,
             from,
             isQueued,
+            notify,
             snapshotBytes,
             credit: Math.min(credit, context.settings.creditBytesMax),
             caller: session,
@@ -91,11 +102,11 @@ function sendPush(
   session: Session,
   sub: number,
   topicId: number,
-  { reset, changes, position }: Push,
+  { reset, changes, position, warning }: Push,
 ): number {
   const items = changes.map(change => (change.packed ??= packField(change.row)))
   const packed = joinBytes([arrayHeader(items.length), ...items])
-  const bytes = packed.length + pushOverheadBytes
+  const bytes = packed.length + pushOverheadBytes + Buffer.byteLength(warning ?? '')
   const throttleMs = session.pushes.charge(bytes)
   const frame = {
     op: 'changes',
@@ -103,6 +114,7 @@ function sendPush(
     bytes,
     ...(reset && { reset, topicId }),
     ...(position !== undefined && { position }),
+    ...(warning !== undefined && { warning }),
     ...(throttleMs > 0 && { throttleMs }),
   }
   session.pushPacked(frame, 'changes', [packed])

@@ -21,6 +21,7 @@ import { tableState } from '../state/table-machine.ts'
 import { type Change, sizeOf } from './change.ts'
 import { changesOf } from './history.ts'
 import type { KeySelector } from './key-index.ts'
+import { watchLockHolder } from './lock-holder.ts'
 import { positionOf } from './position.ts'
 import type { ChangeListener, Watchers } from './watchers.ts'
 
@@ -38,6 +39,7 @@ export interface Push {
   readonly reset: boolean
   readonly changes: readonly Change[]
   readonly position: string | undefined
+  readonly warning?: string
 }
 
 export interface WatcherOptions {
@@ -48,6 +50,8 @@ export interface WatcherOptions {
   readonly from: number | undefined
   /** Starts only when the key has no row, and after the key's earlier such watches (wait-queues.ts). */
   readonly isQueued?: boolean
+  /** While it is queued, it gets a warning if the lock's holder has stopped renewing its lease. */
+  readonly notify?: boolean
   /** The size of the client's last snapshot. If set, a new snapshot replaces a replay that would be larger. */
   readonly snapshotBytes?: number | undefined
   readonly credit: number
@@ -93,6 +97,7 @@ export class Watcher implements PushSource, ChangeListener {
   private rest: Pick<Push, 'changes' | 'position'> | undefined
   /** The earliest expiry time in the snapshot, and its number of rows. */
   private snapshot = { expiresAt: Infinity, rows: 0 }
+  private readonly stopWarnings: (() => void) | undefined
   private cancelReload: (() => void) | undefined
   private readonly leaveQueue: (() => void) | undefined
   /** The position of the last jump of the clock that this watcher knows of. */
@@ -130,6 +135,18 @@ export class Watcher implements PushSource, ChangeListener {
     }
     if (isQueued) this.leaveQueue = watchers.waitQueues.add(topic.id, keys.bytes, start)
     else start()
+    if (!isQueued || options.notify !== true) return
+    this.stopWarnings = watchLockHolder(
+      watchers.context,
+      topic,
+      keys.bytes,
+      options.caller,
+      warning =>
+        this.guard(() => {
+          if (this.credit > 0)
+            this.credit -= options.send({ reset: false, changes: [], position: undefined, warning })
+        }),
+    )
   }
 
   get isAtTail(): boolean {
@@ -167,6 +184,7 @@ export class Watcher implements PushSource, ChangeListener {
     this.isEnded = true
     this.stopListening()
     this.leaveQueue?.()
+    this.stopWarnings?.()
     this.cancelReload?.()
   }
 
