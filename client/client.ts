@@ -3,14 +3,15 @@
 // The client reconnects after every disconnect until it is closed. Closing flushes producers, ends readers and leaves
 // no timers or sockets open.
 
-import { checkTopicName } from '../wire/index.ts'
+import { onFirstAbort } from '../wire/async/abortable.ts'
+import { checkTopicName, mayBeInLockFunction } from '../wire/index.ts'
 import { Admin } from './admin/admin.ts'
 import { checkOptions, checkRun } from './base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
 import type { Lsn } from './base/positions.ts'
 import type { Ack } from './base/records.ts'
-import { topic as defineTopic, type Topic, topicName } from './base/topic.ts'
+import { jsonTopic, type Topic, topicName } from './base/topic.ts'
 import { Committer } from './commit/committer.ts'
 import type { BrokerAddresses } from './connection/broker-url.ts'
 import type { Connection } from './connection/connection.ts'
@@ -29,6 +30,7 @@ import {
   consumerSettings,
 } from './consumer/consumer-options.ts'
 import { DeadLetters, type SendMode } from './consumer/dead-letter.ts'
+import { waitBriefly } from './consumer/loop-body.ts'
 import { JobClient } from './jobs/job-client.ts'
 import { Jobs } from './jobs/jobs.ts'
 import { Producer } from './producer/producer.ts'
@@ -83,6 +85,8 @@ export class Client {
   #admin: Admin | undefined
   #closing: Promise<void> | undefined
   readonly #closeDeadline: CloseDeadline
+  /** Aborts when the close starts to wait for the functions of locks. */
+  readonly #draining = new AbortController()
   /** Set once consumers and queues have closed and producers are closing. */
   #ended = false
 
@@ -93,12 +97,14 @@ export class Client {
     this.#metadata = new MetadataCache(connection)
     this.#readers = new Readers(connection, this.#metadata)
     this.#deliveryTimeoutMs = deliveryTimeoutMs
+    const committer = new Committer(connection, deliveryTimeoutMs)
     this.#tables = {
       connection,
-      committer: new Committer(connection, deliveryTimeoutMs),
+      committer,
       revisions: new RevisionTracker(connection),
       waiters: new UpdateQueue(connection.clock, Infinity),
-      leases: new Leases(connection),
+      leases: new Leases(connection, committer.stepTimeoutMs),
+      draining: this.#draining.signal,
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }
     this.#sql = { connection, writes: new Set(), assertUsable: () => this.#assertUsable() }
@@ -112,7 +118,7 @@ export class Client {
     })
     this.#jobs = new JobClient({
       connection,
-      committer: this.#tables.committer,
+      committer,
       deadLetters: this.#deadLetters,
       newProducer: metadata => this.#newProducer({}, true, metadata),
       newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters),
@@ -189,7 +195,7 @@ export class Client {
   consumer(options: ConsumerOptions): Consumer<never, never> {
     this.#assertOpen()
     checkOptions(consumerOptions, options)
-    const settings = consumerSettings(options)
+    const settings = consumerSettings(options, this.#tables.committer.stepTimeoutMs)
     const consumer = new Consumer<never, never>(
       this.#connection,
       this.#deadLetters,
@@ -240,7 +246,7 @@ export class Client {
   jobs<V = unknown, Input = V>(topic: string | Topic<V, Input>): Jobs<V, Input> {
     this.#assertUsable()
     checkTopicName(topicName(topic))
-    const typed = typeof topic === 'string' ? (defineTopic(topic) as Topic<V, unknown>) : topic
+    const typed = typeof topic === 'string' ? (jsonTopic(topic) as Topic<V, unknown>) : topic
     return new Jobs<V, Input>(this.#jobs, typed)
   }
 
@@ -379,11 +385,13 @@ export class Client {
 
   /**
    * Shuts the client down gracefully within `timeoutMs` (default 30000): consumers and queues finish their in-flight
-   * work, producers, tables, streams and SQL writes flush, leases end, and the connection closes. {@link read} loops
-   * that are tailing their topics end.
+   * work, locks abort their signals and wait for their functions, producers, tables, streams and SQL writes flush,
+   * leases end, and the connection closes. {@link read} loops that are tailing their topics end. A lock whose function
+   * outlasts the timeout is not released, and expires.
    *
-   * To avoid deadlock, a call without `timeoutMs` waits at most one second if it comes from a handler, or if the body
-   * of a consumer's or queue's `for await` loop is running. The shutdown then completes in the background.
+   * To avoid deadlock, a call without `timeoutMs` waits at most one second if it comes from a handler or a lock's
+   * function, or if the body of a consumer's or queue's `for await` loop is running. The shutdown then completes in the
+   * background.
    *
    * Idempotent. A later call can shorten the timeout.
    */
@@ -412,7 +420,13 @@ export class Client {
     const members = [...this.#consumers, ...this.#queues]
     await Promise.all(members.map(each => each.close()))
     // Any that are still open are waiting for a handler or loop body, which may be the caller.
-    if (this.#consumers.size + this.#queues.size === 0) await closing
+    if (this.#consumers.size + this.#queues.size > 0) return
+    if (!mayBeInLockFunction()) return closing
+    await Promise.race([
+      closing,
+      new Promise(resolve => onFirstAbort([this.#draining.signal], resolve)),
+    ])
+    await waitBriefly(this.#connection.clock, closing)
   }
 
   async #close(hasTimeout: boolean): Promise<void> {
@@ -424,6 +438,12 @@ export class Client {
         await each.whenClosed()
       }),
     )
+    const lockFunctions = this.#tables.leases.drain()
+    if (lockFunctions.length > 0) {
+      // A function may be in a loop that only the close ends.
+      this.#draining.abort()
+      await deadline.wait(Promise.all([...lockFunctions, this.#readers.close()]), deadline.work)
+    }
     await deadline.wait(this.#jobs.whenSent())
     this.#ended = true
     const timeoutMs = deadline.leftMs
@@ -434,6 +454,7 @@ export class Client {
     await deadline.wait(this.#tables.leases.close())
     deadline.end()
     await this.#readers.close()
+    await this.#connection.close()
   }
 
   #assertOpen(): void {

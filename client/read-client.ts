@@ -55,6 +55,7 @@ export class ReadClient {
   /** Closes readers and the connection. Idempotent. */
   async close(): Promise<void> {
     await this.#readers.close()
+    await this.#connection.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {

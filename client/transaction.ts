@@ -6,7 +6,7 @@
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
 import { invalidRequest } from '../wire/errors.ts'
-import { checkOptions, type KnownOptions } from './base/check-options.ts'
+import { checkOptions, type KnownOptions, warnIfUndefined } from './base/check-options.ts'
 import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'
@@ -89,6 +89,7 @@ export class Transaction {
   ): AsyncGenerator<TransactionRow<V, K>, void, void> {
     const context = this.#contextOf(table)
     checkOptions(rowRangeOptions, range)
+    warnIfUndefined('tx.list', range, ['prefix'])
     const view = this.#attempt.view(context.name)
     for await (const row of view.list(scanOf(range))) {
       this.#attempt.assertOpen()

@@ -8,10 +8,12 @@ export { type Frame, packFrame, unpackFrame } from './frames/frame.ts'
 
 export {
   callHandler,
+  callLockFunction,
   encodeUtf8,
   hasProcessExited,
   heapBytes,
   isInHandler,
+  mayBeInLockFunction,
   nextLoopIteration,
   processTag,
   warn,

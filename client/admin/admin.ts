@@ -61,7 +61,7 @@ import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import type { StreamDescription } from '../../wire/streams.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
-import { checkOptions } from '../base/check-options.ts'
+import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
 import {
@@ -170,7 +170,12 @@ export class Admin {
   }
 
   /** Iterates over the streams whose name starts with `prefix` and that the caller may describe, oldest first. */
-  async *listStreams(prefix = '', options: AdminOptions = {}): AsyncGenerator<StreamDescription> {
+  async *listStreams(
+    ...args: [prefix?: string | undefined, options?: AdminOptions | undefined]
+  ): AsyncGenerator<StreamDescription> {
+    const [prefix = '', options = {}] = args
+    // Before options, undefined is the usual way to skip an argument.
+    if (args.length === 1) warnIfUndefined('listStreams', { prefix: args[0] }, ['prefix'])
     for (let after: number | undefined = 0; after !== undefined; ) {
       const request: Frame = { prefix, after }
       const page = await this.#query('listStreams', request, options).catch(explainNoStreams)
@@ -483,6 +488,7 @@ export class Admin {
       AdminOptions & { readonly topics?: readonly TopicOrName[] },
   ): Promise<{ readonly offsets: readonly OffsetReset[] }> {
     checkOptions(resetFields, options)
+    warnIfUndefined('resetOffsets', options, ['topics', 'partitions'])
     const { to, topics: given, partitions, dryRun, ...o } = options
     const topics = given && unwrapEach(given, unwrapTopic<string>)
     if (partitions !== undefined && topics === undefined)
@@ -680,6 +686,7 @@ export class Admin {
     filter: WithTypedTopic<AclFilter, 'name'>,
     options: AdminOptions & { readonly dryRun?: boolean } = {},
   ): Promise<readonly AclBinding[]> {
+    warnIfUndefined('deleteAcls', filter, Object.keys({ ...filter }))
     return deleteAcls(this.#calls, unwrapTopicField<AclFilter, 'name'>(filter, 'name'), options)
   }
 

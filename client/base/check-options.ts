@@ -79,6 +79,22 @@ export function checkOptions(known: KnownOptions, options: unknown): void {
   }
 }
 
+/** Warns once about each selector that is present but undefined, as a missing user id is: it restricts nothing. */
+export function warnIfUndefined(
+  call: string,
+  options: object | undefined,
+  selectors: readonly string[],
+): void {
+  for (const name in options) {
+    if (selectors.includes(name) && (options as Record<string, unknown>)[name] === undefined)
+      warnOnce(
+        call,
+        name,
+        () => `${call}: ${name} is undefined, so it selects all: set it or omit it`,
+      )
+  }
+}
+
 /** @throws INVALID_REQUEST that starts with `prefix` if `given[name]` is set and matches a pattern */
 export function rejectUnsupported(
   unsupported: Unsupported,

@@ -91,12 +91,16 @@ export function topic<T>(
       field: 'store',
     })
   }
-  if (codec === undefined)
-    return { name, serialize: stringifyStrict, deserialize: bytes => parseJson(bytes) as T }
+  if (codec === undefined) return jsonTopic(name)
   const { serialize, deserialize } = codec
   if (typeof serialize !== 'function' || typeof deserialize !== 'function')
     throw invalidRequest(`the codec of ${name} needs two functions: serialize and deserialize`)
   return { name, serialize, deserialize }
+}
+
+/** Like {@link topic} without a codec. It keeps the code for schemas out of a bundle. */
+export function jsonTopic<T>(name: string): Topic<T> {
+  return { name, serialize: stringifyStrict, deserialize: bytes => parseJson(bytes) as T }
 }
 
 function topicWithSchema<T>(

@@ -37,6 +37,8 @@ interface PooledLane {
 
 export class Committer {
   readonly deliveryTimeoutMs: number
+  /** The timeout of a request that is a step of a write, such as a transaction's read. It outlasts the same outages. */
+  readonly stepTimeoutMs: number
   readonly #connection: Connection
   readonly #window: SendWindow
   readonly #ordered: PublishMerger
@@ -49,6 +51,7 @@ export class Committer {
 
   constructor(connection: Connection, deliveryTimeoutMs: number) {
     this.deliveryTimeoutMs = deliveryTimeoutMs
+    this.stepTimeoutMs = Math.max(deliveryTimeoutMs, connection.requestTimeoutMs)
     this.#connection = connection
     const { clock } = connection
     this.#window = new SendWindow(windowBytesMax, deliveryTimeoutMs, clock, () => {})
@@ -127,7 +130,7 @@ export class Committer {
   async validate(request: CommitRequest, signal: AbortSignal | undefined): Promise<void> {
     checkCommitLimits(request)
     await this.#connection
-      .call('commit', request, { signal })
+      .call('commit', request, { signal, timeoutMs: this.stepTimeoutMs })
       .catch((error: unknown) => explainUnknownOp(explainConflict(request, error)))
   }
 

@@ -272,6 +272,7 @@ class PushRouter {
   #expecting = 0
   readonly #sinks = new Map<number, PushSink>()
   readonly #members = new Map<string, PushSink>()
+  #hasJoined = false
   /** Subscriptions with a pending `unsubscribe`, whose pushes are dropped. */
   readonly #unsubscribing = new Set<number>()
   #early: { readonly frame: Frame; readonly messageBytes: number }[] = []
@@ -283,6 +284,7 @@ class PushRouter {
   route(frame: Frame, messageBytes: number): void {
     checkPush(frame)
     if (frame['op'] === 'assignment') {
+      if (!this.#hasJoined) throw badPush('an early assignment', { rule: 'order' })
       this.#members.get(memberKey(stringOf(frame['group']), stringOf(frame['memberId'])))?.(
         frame,
         messageBytes,
@@ -315,6 +317,7 @@ class PushRouter {
 
   onMember(group: string, memberId: string, sink: PushSink): () => void {
     const key = memberKey(group, memberId)
+    this.#hasJoined = true
     this.#members.set(key, sink)
     return () => {
       if (this.#members.get(key) === sink) this.#members.delete(key)

@@ -16,7 +16,10 @@ import { rowKeyBytesMax } from '../../wire/tables.ts'
 /** The highest partition count that any broker allows for a topic. */
 const topicPartitionsMax = 200_000
 
-/** Validates a push, ignoring unknown types. @throws BAD_FRAME */
+/**
+ * Validates a push, ignoring unknown types. A member validates its own, so that readers need no code for them.
+ * @throws BAD_FRAME
+ */
 export function checkPush(frame: Frame): void {
   const { op } = frame
   if (op === 'deliver') {
@@ -27,7 +30,7 @@ export function checkPush(frame: Frame): void {
   else if (op === 'end') {
     uintOf(frame, 'sub')
     wireErrorOf(frame)
-  } else if (op === 'assignment') checkAssignment(frame)
+  }
 }
 
 /** Validates a member's assignment, or the error that ended its membership. @throws BAD_FRAME */

@@ -99,6 +99,8 @@ export interface ConsumerSettings {
   readonly assignor: string
   readonly sessionTimeoutMs: number
   readonly rebalanceTimeoutMs: number
+  /** How long a commit or release may take, including reconnects. Default: `requestTimeoutMs`. */
+  readonly commitTimeoutMs: number | undefined
   readonly autoOffsetReset: 'earliest' | 'latest' | 'error'
   readonly autoCommit: boolean
   readonly autoCommitIntervalMs: number
@@ -112,7 +114,7 @@ export interface ConsumerSettings {
 }
 
 /** Validates options and applies defaults. @throws INVALID_REQUEST */
-export function consumerSettings(o: ConsumerOptions): ConsumerSettings {
+export function consumerSettings(o: ConsumerOptions, commitTimeoutMs?: number): ConsumerSettings {
   if (typeof o.groupId !== 'string' || o.groupId === '')
     throw invalidRequest('a consumer needs a groupId')
   const topics =
@@ -128,6 +130,7 @@ export function consumerSettings(o: ConsumerOptions): ConsumerSettings {
   const { as, keyAs, onLost, onTrimmed, onCorrupt, onGap } = o
   return {
     groupId: o.groupId,
+    commitTimeoutMs,
     topics: topics as readonly ReadableTopic[],
     pattern: patternOf(o.pattern),
     groupInstanceId: o.groupInstanceId,

@@ -9,7 +9,14 @@ import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { hasCode } from '../../wire/errors.ts'
 import { featureHints } from '../../wire/hints/client-hints.ts'
-import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
+import {
+  type Frame,
+  hasProcessExited,
+  LogloomError,
+  processTag,
+  type WireError,
+  warn,
+} from '../../wire/index.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import { sleep } from '../base/clock.ts'
 import type { CloseDeadline } from '../base/close-deadline.ts'
@@ -77,7 +84,7 @@ export class GroupMember {
   readonly #events: GroupMemberEvents
   readonly #stopListening: () => void
   readonly #stop = new AbortController()
-  #id = randomId()
+  #id = randomId() + processTag()
   /** Why the previous ID was given up. */
   #replacedBy: LogloomError | undefined
   #stopPushes: () => void = () => {}
@@ -141,7 +148,9 @@ export class GroupMember {
       const all = [...newest.values()]
       for (let at = 0; at < all.length; at += partitionsPerRequest)
         await this.#send(all.slice(at, at + partitionsPerRequest), fields =>
-          this.#connection.call('commitOffsets', fields),
+          this.#connection.call('commitOffsets', fields, {
+            timeoutMs: this.#settings.commitTimeoutMs,
+          }),
         )
       for (const { resolve } of commits) resolve()
     } catch (error) {
@@ -224,7 +233,9 @@ export class GroupMember {
       for (let at = 0; at < partitions.length; at += partitionsPerRequest) {
         const chunk = partitions.slice(at, at + partitionsPerRequest)
         const fields = { group, memberId: this.#id, partitions: chunk }
-        await this.#connection.call('releasePartitions', fields)
+        await this.#connection.call('releasePartitions', fields, {
+          timeoutMs: this.#settings.commitTimeoutMs,
+        })
       }
     } catch {
       // A removed member has nothing to release, and after a disconnect the broker revokes again on the next join.
@@ -259,7 +270,11 @@ export class GroupMember {
       const memberId = this.#id
       this.#stopPushes()
       const sequencer = new AssignmentSequencer(frame => this.#onAssignmentFrame(link, frame))
-      this.#stopPushes = link.onAssignment(groupId, memberId, frame => sequencer.push(frame))
+      this.#stopPushes = link.onAssignment(groupId, memberId, frame => {
+        checkAssignment(frame)
+        if (Array.isArray(frame['disconnected'])) this.#takeOver(link, frame)
+        else sequencer.push(frame)
+      })
       try {
         const fields = {
           group: groupId,
@@ -270,6 +285,7 @@ export class GroupMember {
           sessionTimeoutMs,
           rebalanceTimeoutMs,
           steps: true,
+          notify: true,
         }
         this.#isJoinSent = true
         const response = await link.request('joinGroup', fields, {
@@ -288,6 +304,18 @@ export class GroupMember {
         await sleep(clock, fullJitterMs(attempt, backoff, clock), this.#stop.signal)
       }
     }
+  }
+
+  /** Removes the disconnected members whose processes have exited. The others may still be running their handlers. */
+  #takeOver(link: Link, { disconnected, warning }: Frame): void {
+    for (const memberId of (disconnected as readonly string[]).filter(hasProcessExited))
+      this.#remove(link, memberId)
+    if (typeof warning === 'string') warn(warning, 'LOGLOOM_TAKEOVER')
+  }
+
+  /** Nothing waits for the response. If this fails, the session timeout removes the member. */
+  #remove(link: Link, memberId: string): void {
+    link.channel.send({ op: 'leaveGroup', id: 0, group: this.#settings.groupId, memberId })
   }
 
   #onAssignmentFrame(link: Link, frame: Frame): void {
@@ -315,19 +343,13 @@ export class GroupMember {
 
   /** Its commits may be lost with their output, so it starts over from those that have survived. */
   #replaceMember(link: Link, divergence: LogloomError): void {
-    // Nothing waits for the response. If this fails, the session timeout removes the member.
-    link.channel.send({
-      op: 'leaveGroup',
-      id: 0,
-      group: this.#settings.groupId,
-      memberId: this.#id,
-    })
+    this.#remove(link, this.#id)
     this.#events.onLost(divergence)
     this.#takeNewId(divergence)
   }
 
   #takeNewId(cause: LogloomError): void {
-    this.#id = randomId()
+    this.#id = randomId() + processTag()
     this.#sequence = 0
     this.#replacedBy = cause
   }

@@ -46,7 +46,7 @@ export class LoopBody {
    */
   async waitUnlessReentrant(closing: Promise<void>): Promise<void> {
     if (isInHandler()) {
-      await this.#waitBriefly(closing)
+      await waitBriefly(this.#clock, closing)
       return
     }
     if (this.#isRunning) {
@@ -55,12 +55,13 @@ export class LoopBody {
     }
     if (!this.#isRunning) await closing
   }
+}
 
-  async #waitBriefly(closing: Promise<void>): Promise<void> {
-    const done = new AbortController()
-    const end = (): void => done.abort()
-    closing.then(end, end)
-    await sleep(this.#clock, callerMsMax, done.signal)
-    if (done.signal.aborted) await closing
-  }
+/** Waits for a close that may in turn be waiting for the caller. */
+export async function waitBriefly(clock: ClientClock, closing: Promise<void>): Promise<void> {
+  const done = new AbortController()
+  const end = (): void => done.abort()
+  closing.then(end, end)
+  await sleep(clock, callerMsMax, done.signal)
+  if (done.signal.aborted) await closing
 }

@@ -2,7 +2,7 @@
 //
 // This is separate from Client so that the read-only client does not bundle the producer.
 
-import { checkOptions } from '../base/check-options.ts'
+import { checkOptions, warnIfUndefined } from '../base/check-options.ts'
 import { closedError } from '../base/failures.ts'
 import { type Topic, topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -66,6 +66,7 @@ export class Readers {
 
   readonly read = ((topics: ReadableTopic, options?: ReadOptions) => {
     checkOptions(readOptions, options ?? {})
+    warnIfUndefined('read', options, ['key', 'keyPrefix', 'headers', 'partition'])
     return this.open(topics, options ?? {})
   }) as ReadTopics
 
@@ -89,10 +90,9 @@ export class Readers {
     return reader
   }
 
-  /** Closes all readers and the connection. */
+  /** Closes the open readers. */
   async close(): Promise<void> {
     const reason = closedError('client')
     await Promise.all([...this.#open].map(reader => reader.closeEarly(reason)))
-    await this.#connection.close()
   }
 }

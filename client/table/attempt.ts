@@ -160,7 +160,8 @@ export class Attempt {
     this.assertOpen()
     this.#pendingReads++
     try {
-      const page = await lookup(this.client.connection, fields, this.#signal)
+      const { committer, connection } = this.client
+      const page = await lookup(connection, fields, this.#signal, committer.stepTimeoutMs)
       for (const { revision } of page.rows) this.client.revisions.add(table, revision)
       return page
     } finally {

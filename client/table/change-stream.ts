@@ -1,9 +1,10 @@
 // The pushes of a watch (protocol.md 14.4), across reconnects. Credit is returned only for pushes that were taken, so
 // a slow application holds one credit window, and the broker later sends the rest from its log.
 
+import { onFirstAbort } from '../../wire/async/abortable.ts'
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { retryAfterOf } from '../../wire/failure-kind.ts'
-import { type Frame, LogloomError, onAbort, type WireError } from '../../wire/index.ts'
+import { type Frame, LogloomError, type WireError, warn } from '../../wire/index.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -35,14 +36,15 @@ const conflatedWindowBytesMax = 64 << 10
 
 /**
  * Yields the pushes that have arrived since the last call. Yields undefined before it resumes from the last position,
- * which voids the pushes after that position. Ends when the client is closed. If the request has `snapshotBytes`, it
- * resumes with the size of the last snapshot.
+ * which voids the pushes after that position. Ends when the client is closed or `draining` aborts. If the request has
+ * `snapshotBytes`, it resumes with the size of the last snapshot.
  * @throws the signal's reason, or an error that retrying cannot fix
  */
 export async function* streamChanges(
   connection: Connection,
   request: Frame,
   signal: AbortSignal | undefined,
+  draining: AbortSignal,
 ): AsyncGenerator<readonly Push[] | undefined, void, undefined> {
   const { backoff, clock } = connection
   const stop = new AbortController()
@@ -55,8 +57,7 @@ export async function* streamChanges(
     if (link === undefined) cancel()
     else subscription?.onNewLink(link)
   })
-  if (signal?.aborted) cancel()
-  onAbort(signal, cancel)
+  const unsubscribe = onFirstAbort([signal, draining], cancel)
   try {
     let after: string | undefined
     let snapshotBytes = 0
@@ -85,7 +86,7 @@ export async function* streamChanges(
         }
       } catch (error) {
         signal?.throwIfAborted()
-        if (connection.closedBy?.code === 'CONNECTION_CLOSED') return
+        if (draining.aborted || connection.closedBy?.code === 'CONNECTION_CLOSED') return
         if (connection.closedBy !== undefined) throw connection.closedBy
         if (!isTransient(error)) explainUnknownOp(error)
         const delayMs = retryAfterOf(error as LogloomError) + fullJitterMs(attempt, backoff, clock)
@@ -95,7 +96,7 @@ export async function* streamChanges(
     }
   } finally {
     stopListening()
-    signal?.removeEventListener('abort', cancel)
+    unsubscribe()
     cancel()
   }
 }
@@ -159,6 +160,7 @@ class Subscription {
     if (this.#ended !== undefined) return
     if (frame['op'] === 'end') this.#end(LogloomError.fromWire(frame['error'] as WireError))
     if (frame['op'] !== 'changes') return
+    if (typeof frame['warning'] === 'string') warn(frame['warning'], 'LOGLOOM_TAKEOVER')
     const bytes = Math.max(frame['bytes'] as number, messageBytes)
     this.#credit.spend({ bytes, batches: 0, gaps: 0 }, 'changes')
     this.#queuedBytes += bytes

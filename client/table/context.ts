@@ -16,6 +16,8 @@ export interface TableClient {
   /** The calls that wait for a lock. */
   readonly waiters: UpdateQueue
   readonly leases: Leases
+  /** Aborts when a close starts to wait for lock functions. It ends the watches, which they may be iterating. */
+  readonly draining: AbortSignal
   readonly revisions: RevisionTracker
 }
 

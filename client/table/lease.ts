@@ -2,13 +2,22 @@
 //
 // The broker counts the TTL from when it applies a renewal, and this class from when it sent it. So the holder gives up
 // before the broker ends the lease.
+//
+// Ending a lease releases its locks, so the SDK ends one by itself only after their functions have returned:
+//
+//   event                          signal   renewals   `endLease`
+//   the application calls `end`    aborts   stop       at once
+//   a close, or a failed release   aborts   continue   after the functions
+//   a renewal fails or is late     aborts   stop       after the functions; the broker may expire the lease earlier
 
-import { LogloomError } from '../../wire/errors.ts'
+import { hasCode, LogloomError } from '../../wire/errors.ts'
 import { str } from '../../wire/frames/fields.ts'
 import { featureHints } from '../../wire/hints/client-hints.ts'
+import { warn } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import type { KnownOptions } from '../base/check-options.ts'
-import { asLogloomError, closedError } from '../base/failures.ts'
+import { asLogloomError, closedError, notSentError } from '../base/failures.ts'
+import { Notifier } from '../base/notifier.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -45,10 +54,18 @@ const renewalsPerTtl = 3
 export class Leases {
   readonly #connection: Connection
   readonly #open = new Set<Lease>()
+  readonly #timeoutMs: number
   #isClosed = false
 
-  constructor(connection: Connection) {
+  /** @param timeoutMs how long a grant may take, including reconnects */
+  constructor(connection: Connection, timeoutMs: number) {
     this.#connection = connection
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** @throws CONNECTION_CLOSED once the client is closing */
+  assertOpen(): void {
+    if (this.#isClosed) throw closedError('client')
   }
 
   async grant(requestedMs: number | undefined, signal: AbortSignal | undefined): Promise<Lease> {
@@ -61,27 +78,50 @@ export class Leases {
 
   async #request(ttlMs: number, signal: AbortSignal | undefined): Promise<Lease> {
     const connection = this.#connection
-    let sentAt = instantOf(connection)
-    // A lease whose response is lost has no rows, and expires.
-    const granted = connection.call('grantLease', { ttlMs }, { signal }).catch(explainUnknownOp)
-    const id = str(await granted, 'lease')
-    // Waiting for a connection may have used up the TTL.
-    if (connection.clock.nowMs() - sentAt.nowMs > ttlMs / renewalsPerTtl) {
-      sentAt = instantOf(connection)
-      await connection.call('renewLease', { lease: id }, { signal })
+    const { clock } = connection
+    const deadlineMs = clock.nowMs() + this.#timeoutMs
+    let id: string | undefined
+    for (;;) {
+      const sentAt = instantOf(connection)
+      const options = { signal, timeoutMs: deadlineMs - sentAt.nowMs }
+      // Waiting for a connection may use up the TTL. A slow renewal is repeated only if the next would be too late.
+      const elapsedMsMax = id === undefined ? ttlMs / renewalsPerTtl : ttlMs / 2
+      try {
+        // A lease whose response is lost has no rows, and expires.
+        if (id === undefined)
+          id = str(await connection.call('grantLease', { ttlMs }, options), 'lease')
+        else await connection.call('renewLease', { lease: id }, options)
+      } catch (error) {
+        signal?.throwIfAborted()
+        if (!hasCode(error, ['LEASE_EXPIRED'])) explainUnknownOp(error)
+        id = undefined
+      }
+      this.assertOpen()
+      if (id !== undefined && clock.nowMs() - sentAt.nowMs <= elapsedMsMax) {
+        const lease: Lease = new Lease(connection, { id, ttlMs, sentAt }, () =>
+          this.#open.delete(lease),
+        )
+        this.#open.add(lease)
+        return lease
+      }
+      if (clock.nowMs() >= deadlineMs)
+        throw notSentError(
+          `the lease was not renewed within half its ttlMs of ${ttlMs}`,
+          undefined,
+          true,
+        )
     }
-    if (this.#isClosed) throw closedError('client')
-    const lease: Lease = new Lease(connection, { id, ttlMs, sentAt }, () =>
-      this.#open.delete(lease),
-    )
-    this.#open.add(lease)
-    return lease
+  }
+
+  /** Starts no more locks, and aborts those that are held. @returns a promise for each lease whose functions run */
+  drain(): readonly Promise<void>[] {
+    this.#isClosed = true
+    return [...this.#open].filter(Lease.isHeld).map(Lease.drain)
   }
 
   /** Ends all leases. Without a connection it does not wait, because they expire anyway. */
   async close(): Promise<void> {
-    this.#isClosed = true
-    const ended = Promise.allSettled([...this.#open].map(lease => lease.end()))
+    const ended = Promise.allSettled([...this.#open].map(Lease.close))
     if (this.#connection.link || this.#connection.moving) await ended
   }
 }
@@ -93,6 +133,11 @@ export class Lease {
   readonly #connection: Connection
   readonly #onEnded: () => void
   readonly #ended = new AbortController()
+  /** Aborts when the renewals stop, which can be after `#ended`. */
+  readonly #stopped = new AbortController()
+  /** The number of running lock functions. */
+  #holders = 0
+  readonly #released = new Notifier()
   /** When the last acknowledged renewal was sent. */
   #renewedAt: Instant
   #cancelTimers = (): void => {}
@@ -104,14 +149,50 @@ export class Lease {
     this.ttlMs = grant.ttlMs
     this.#connection = connection
     this.#renewedAt = grant.sentAt
-    limitPause(connection, grant.ttlMs, this.#ended.signal)
-    // The lease may have survived a loss without the rows that it protects.
+    limitPause(connection, grant.ttlMs, this.#stopped.signal)
     const stopListening = connection.onLink(link => {
+      // The lease may have survived a loss without the rows that it protects.
       if (link?.divergence)
         this.#giveUp(`was given up: ${link.divergence.message}`, link.divergence)
+      // Otherwise the broker reports this holder as disconnected until its next renewal. Nothing awaits the response.
+      if (!this.#stopped.signal.aborted)
+        link?.channel.send({ op: 'renewLease', id: 0, lease: this.id })
     })
     this.#onEnded = () => (stopListening(), onEnded())
     this.#schedule()
+  }
+
+  /** Used by locks. Keeps the SDK from ending the lease until the returned function is called. */
+  static hold(lease: Lease): () => void {
+    lease.#holders++
+    return () => {
+      lease.#holders--
+      lease.#released.notify()
+    }
+  }
+
+  /** Used by the SDK. Whether a lock's function is running. */
+  static isHeld(this: void, lease: Lease): boolean {
+    return lease.#holders > 0
+  }
+
+  /** Used by the SDK. Aborts the signal, and waits for the functions of the lease's locks. Renewals continue. */
+  static async drain(this: void, lease: Lease): Promise<void> {
+    lease.#abort('was ended')
+    while (lease.#holders > 0) await lease.#released.wait()
+  }
+
+  /** Used by {@link Client.close}. Ends the lease, or lets it expire if a function has outlasted the close. */
+  static close(this: void, lease: Lease): Promise<void> {
+    if (lease.#holders > 0 && !lease.#stopped.signal.aborted) {
+      warn(
+        `a lock's function has outlasted client.close(), so the lock expires within its ttlMs of ${lease.ttlMs}: ` +
+          'return when lock.signal aborts, or raise the timeoutMs of close',
+        'LOGLOOM_MISTAKE',
+      )
+      lease.#giveUp('was ended')
+    }
+    return lease.end()
   }
 
   /**
@@ -124,11 +205,12 @@ export class Lease {
   }
 
   /**
-   * Ends the lease, which deletes its rows. Idempotent.
+   * Ends the lease, which deletes its rows and releases its locks, even while their functions run. Idempotent.
    * @throws TIMEOUT if no broker responds within the TTL; the lease then expires
    */
   end(): Promise<void> {
-    this.#ending ??= this.#end('was ended')
+    this.#stop('was ended')
+    this.#ending ??= this.#revoke()
     return this.#ending
   }
 
@@ -153,14 +235,16 @@ export class Lease {
   }
 
   async #renew(): Promise<void> {
+    this.#checkClock()
     const sentAt = instantOf(this.#connection)
-    const options = { signal: this.signal, timeoutMs: this.ttlMs }
+    const options = { signal: this.#stopped.signal, timeoutMs: this.ttlMs }
     try {
       await this.#connection.call('renewLease', { lease: this.id }, options)
     } catch (error) {
       this.#giveUp(`could not be renewed: ${asLogloomError(error).message}`, error)
     }
-    if (this.signal.aborted) return
+    this.#checkClock()
+    if (this.#stopped.signal.aborted) return
     this.#renewedAt = sentAt
     this.#schedule()
   }
@@ -173,24 +257,36 @@ export class Lease {
     this.#giveUp(`was not renewed within its ttlMs of ${this.ttlMs}`, this.#connection.lastError)
   }
 
-  #giveUp(what: string, cause: unknown): void {
-    if (this.#ended.signal.aborted) return
+  #giveUp(what: string, cause?: unknown): void {
+    if (this.#stopped.signal.aborted) return
     this.#ending = Promise.resolve()
+    this.#stop(what, cause)
     // The broker may still hold the lease, for example after a restart. If this fails, it expires there too.
-    this.#end(what, cause).catch(() => {})
+    Lease.drain(this)
+      .then(() => this.#revoke())
+      .catch(() => {})
   }
 
-  async #end(what: string, cause?: unknown): Promise<void> {
-    const { id: lease, ttlMs: timeoutMs } = this
+  #stop(what: string, cause?: unknown): void {
     this.#cancelTimers()
+    this.#stopped.abort()
+    this.#abort(what, cause)
+  }
+
+  #abort(what: string, cause?: unknown): void {
+    if (this.#ended.signal.aborted) return
     this.#ended.abort(
       new LogloomError(
         'LEASE_EXPIRED',
         `the lease ${what}`,
-        { lease },
+        { lease: this.id },
         { cause, hint: featureHints.LEASE_EXPIRED },
       ),
     )
+  }
+
+  async #revoke(): Promise<void> {
+    const { id: lease, ttlMs: timeoutMs } = this
     await this.#connection.call('endLease', { lease }, { timeoutMs }).finally(this.#onEnded)
   }
 }

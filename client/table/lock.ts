@@ -8,10 +8,11 @@ import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable
 import { hasCode, invalidRequest } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { featureHints } from '../../wire/hints/client-hints.ts'
-import { LogloomError } from '../../wire/index.ts'
+import { callLockFunction, LogloomError, warn } from '../../wire/index.ts'
 import { compareKeys } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import { asLogloomError, closedError, isMissingTopic } from '../base/failures.ts'
+import { sleep } from '../base/clock.ts'
+import { asLogloomError, closedError, isMissingTopic, isTransient } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { quoteKey } from '../commit/commit-request.ts'
@@ -33,7 +34,7 @@ export interface Lock {
 export interface TryLockOptions<V = string> {
   /** The TTL of the lock's own lease: how long a crashed holder keeps the lock. Default: 10,000. */
   readonly ttlMs?: number
-  /** Uses this lease instead. It is ended if that is the only way left to release the lock. */
+  /** Uses this lease instead. If only its end can release the lock, it is ended after its other locks' functions. */
   readonly lease?: Lease
   /** The row's value, such as a leader's address. Default: the JSON text `null`. */
   readonly value?: V
@@ -114,7 +115,8 @@ export class LockRequest<V, K, R> {
     const timeout = new AbortController()
     const cancelTimeout = clock.schedule(timeoutMs, () => {
       const message = `${this.#name} was not acquired within its timeoutMs of ${timeoutMs}`
-      const hint = 'another client holds it: wait longer, or use tryLock'
+      const hint =
+        'another client holds it, or the broker is unreachable: wait longer, or use tryLock'
       timeout.abort(new LogloomError('TIMEOUT', message, { outcome: 'not-written' }, { hint }))
     })
     const { signal, lease } = this.#options
@@ -132,7 +134,7 @@ export class LockRequest<V, K, R> {
   }
 
   async tryRun(signal: AbortSignal | undefined): Promise<TryLockResult<R>> {
-    const acquired = await this.#acquire(signal)
+    const acquired = await this.#acquire(signal, this.#context.committer.deliveryTimeoutMs)
     if (acquired === undefined) return { acquired: false }
     return { acquired: true, result: await this.#runWith(acquired, signal) }
   }
@@ -145,8 +147,35 @@ export class LockRequest<V, K, R> {
     }
   }
 
+  /**
+   * Repeats the attempts that an outage ends, for `timeoutMs`.
+   * @returns undefined if the lock is taken
+   */
+  async #acquire(
+    signal: AbortSignal | undefined,
+    timeoutMs = Infinity,
+  ): Promise<Acquisition | undefined> {
+    const { committer, connection, leases } = this.#context
+    const { clock, retries } = connection
+    const deadlineMs = clock.nowMs() + timeoutMs
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await this.#attempt(signal)
+      } catch (error) {
+        signal?.throwIfAborted()
+        committer.assertOpen()
+        leases.assertOpen()
+        const hasOwnLeaseExpired = !this.#options.lease && hasCode(error, ['LEASE_EXPIRED'])
+        if (!(hasOwnLeaseExpired || isTransient(error)) || clock.nowMs() >= deadlineMs) throw error
+        if (attempt === 0)
+          warn(`cannot acquire ${this.#name}, retrying: ${String(error)}`, 'LOGLOOM_CONNECTION')
+        await sleep(clock, retries.delayMs(attempt), signal, committer.closed)
+      }
+    }
+  }
+
   /** Each attempt gets a new lease, so a client that waits has none to renew. */
-  async #acquire(signal: AbortSignal | undefined): Promise<Acquisition | undefined> {
+  async #attempt(signal: AbortSignal | undefined): Promise<Acquisition | undefined> {
     const { ttlMs, lease: given } = this.#options
     signal?.throwIfAborted()
     const lease = given ?? (await this.#context.leases.grant(ttlMs, signal))
@@ -194,6 +223,8 @@ export class LockRequest<V, K, R> {
     putsByLease.set(lease, (putsByLease.get(lease) ?? new Set()).add(put))
     try {
       const row = await abortable(put, signal, lease.signal)
+      // The lease may have run out while the response was on its way.
+      lease.signal.throwIfAborted()
       this.#context.revisions.add(table, row.revision)
       return row
     } catch (error) {
@@ -203,8 +234,6 @@ export class LockRequest<V, K, R> {
         (cause: unknown) => isInDoubt(asLogloomError(cause)) && abandon(lease),
       )
       if (hasCode(error, ['CONFLICT']) && error !== signal?.reason) return undefined
-      // Closing the client ends its leases.
-      if (error === lease.signal.reason) committer.assertOpen()
       throw error
     }
   }
@@ -224,12 +253,14 @@ export class LockRequest<V, K, R> {
     this.#untilChange(row.revision, ended.signal).then(() => end(this.#lostError()), end)
     let result: R
     let lost: unknown
+    const onReturned = Lease.hold(lease)
     try {
-      // The lease may have run out while the response was on its way.
+      this.#context.leases.assertOpen()
       lock.signal.throwIfAborted()
-      result = await this.#work(lock)
+      result = await callLockFunction(() => this.#work(lock))
       lock.signal.throwIfAborted()
     } finally {
+      onReturned()
       unsubscribe()
       end(
         new LogloomError(
@@ -254,7 +285,7 @@ export class LockRequest<V, K, R> {
       await abortable(this.#context.committer.commit({ tables, leases: [lease.id] }), lease.signal)
     } catch (error) {
       if (hasCode(error, ['CONFLICT']) && lease === this.#options.lease)
-        await this.#releaseRewritten(row, lease).catch(() => abandon(lease))
+        await this.#releaseRewritten(row, lease).catch(() => void abandon(lease))
       if (hasCode(error, ['CONFLICT']) || isMissingTopic(error)) return this.#lostError()
       // The lease's own signal says only that the response took too long.
       if (hasCode(error, ['LEASE_EXPIRED']) && error !== lease.signal.reason) return error
@@ -275,6 +306,7 @@ export class LockRequest<V, K, R> {
         connection,
         { table, key, lease: lease.id },
         lease.signal,
+        committer.stepTimeoutMs,
       )
       const [found] = rows
       if (
@@ -309,7 +341,7 @@ export class LockRequest<V, K, R> {
   async #untilChange(held: number | undefined, signal: AbortSignal): Promise<void> {
     // Other holders' values need not suit this handle's codec.
     const codec = new RowCodec<Uint8Array, Uint8Array>(this.#context.name, { as: 'bytes' })
-    const request = { key: this.#key, ...(held === undefined && { queued: true }) }
+    const request = { key: this.#key, ...(held === undefined && { queued: true, notify: true }) }
     for await (const { rows } of watchRows({ ...this.#context, codec }, request, signal)) {
       const [row] = rows.values()
       if (held === undefined ? row === undefined : row?.revision !== held) return
@@ -328,9 +360,11 @@ export class LockRequest<V, K, R> {
   }
 }
 
-/** A failure to end the lease needs no handling: it is no longer renewed, so it expires. */
+/** Ends the lease once its locks' functions have returned. If that fails, it is no longer renewed, so it expires. */
 function abandon(lease: Lease): Promise<void> {
-  return lease.end().catch(() => {})
+  return Lease.drain(lease)
+    .then(() => lease.end())
+    .catch(() => {})
 }
 
 function isInDoubt(error: LogloomError): boolean {

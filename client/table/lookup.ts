@@ -57,8 +57,11 @@ export async function lookup(
   connection: Connection,
   request: Frame,
   signal: AbortSignal | undefined,
+  timeoutMs?: number,
 ): Promise<Page> {
-  const response = await connection.call('lookup', request, { signal }).catch(explainUnknownOp)
+  const response = await connection
+    .call('lookup', request, { signal, timeoutMs })
+    .catch(explainUnknownOp)
   const rows = rowsOf(response, 'rows')
   for (const row of rows) {
     binOf(row, 'key')

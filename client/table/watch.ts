@@ -6,7 +6,7 @@
 import { invalidRequest } from '../../wire/errors.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { keyText } from '../../wire/tables.ts'
-import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { checkOptions, type KnownOptions, warnIfUndefined } from '../base/check-options.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
 import type { TableContext } from './context.ts'
@@ -55,6 +55,7 @@ export function watchTable<V, K>(
   options: WatchOptions<K>,
 ): AsyncGenerator<TableState<V, K>, void, void> {
   checkOptions(watchOptions, options)
+  if (!('key' in options)) warnIfUndefined('table.watch', options, ['prefix'])
   const { key, prefix = '', signal } = options
   if ('key' in options && options.prefix !== undefined)
     throw invalidRequest('watch takes key or prefix, not both', { field: 'key' })
@@ -80,7 +81,7 @@ export function watchRows<V, K>(
   if (connection.closedBy) throw connection.closedBy
   return statesOf(
     new Replica(context, maxRows),
-    streamChanges(connection, { table: name, ...request }, signal),
+    streamChanges(connection, { table: name, ...request }, signal, context.draining),
   )
 }
 

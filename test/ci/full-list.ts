@@ -36,7 +36,9 @@ function sqlQueries(...seeds: readonly number[]): Stage {
 const fixedParts: TestList = {
   mutations: { programs: [['simulation/mutations/run'], ['simulation/coverage']] },
   sdk: {
-    files: longFiles({ 'simulation/sdk': 'consumer/model history/model jobs/model network/model' }),
+    files: longFiles({
+      'simulation/sdk': 'calls/model consumer/model history/model jobs/model network/model takeover',
+    }),
   },
   aging: {
     programs: [['simulation/aging/run']],

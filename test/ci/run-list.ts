@@ -28,7 +28,8 @@ export const runList: TestList = {
       'integration/broker/security': 'authentication tls',
       'integration/broker/snapshot': 'round-trip',
       'integration/browser': 'browser console samples',
-      'integration/client': 'package producer/retries reader/as-of stream/dead-writer',
+      'integration/client':
+        'package producer/retries reader/as-of stream/dead-writer undefined-selectors',
       'integration/docs': 'python samples',
       'integration/examples': 'postgres-loglet',
       'integration/import': 'guide',

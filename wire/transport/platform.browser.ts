@@ -120,6 +120,11 @@ export function isInHandler(): boolean {
   return String(stack).includes(handlerFrame.logloomHandler.name)
 }
 
+export const callLockFunction = async <R>(work: () => R | PromiseLike<R>): Promise<R> => work()
+
+/** Without an async context, each caller may be a lock's function. */
+export const mayBeInLockFunction = (): boolean => true
+
 /** Does nothing: only Node warns about listener counts. */
 export function shareSignal(_signal: AbortSignal): void {}
 

@@ -150,6 +150,24 @@ export function isInHandler(): boolean {
   return handlerContext.getStore()?.isRunning === true
 }
 
+/** Separate from the handlers' context, because a lock's function must be able to await a consumer's close. */
+const lockContext = new AsyncLocalStorage<{ isRunning: boolean }>()
+
+/** Runs a lock's function so that {@link mayBeInLockFunction} can detect calls made from it. */
+export async function callLockFunction<R>(work: () => R | PromiseLike<R>): Promise<R> {
+  const call = { isRunning: true }
+  try {
+    return await lockContext.run(call, work)
+  } finally {
+    call.isRunning = false
+  }
+}
+
+/** Like {@link isInHandler}, for a lock's function. */
+export function mayBeInLockFunction(): boolean {
+  return lockContext.getStore()?.isRunning === true
+}
+
 /** Lets any number of calls share one signal. By default, Node warns of a leak above ten listeners. */
 export function shareSignal(signal: AbortSignal): void {
   try {
