@@ -18,7 +18,7 @@ import { storedHeaderBytes } from './stored-batch.ts'
 export interface RecordExtent {
   readonly start: number
   readonly length: number
-  /** Covers the batch's first `storedHeaderBytes` too, so it no longer matches once compaction has rewritten the batch. */
+  /** Covers the batch's first `storedHeaderBytes` too, so it fails once compaction has rewritten the batch. */
   readonly crc: number
 }
 

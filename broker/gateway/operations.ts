@@ -38,12 +38,16 @@ const withParser = <R>(
 ): SessionOperation => ({ parse, ...operation }) as SessionOperation
 
 const sessionOperations: Record<string, SessionOperation> = {
-  // The first two replace the service operations.
+  // The first three replace the service operations.
   publish: {
     ...withParser(parsers.publish, serviceOperations.publish),
     hasByteStrings: ({ records }) => records !== undefined,
   },
   fetch: { ...withParser(parsers.fetch, serviceOperations.fetch), hasByteStrings: hasFilter },
+  searchRecords: {
+    ...withParser(parsers.searchRecords, serviceOperations.searchRecords),
+    hasByteStrings: ({ key }) => key !== undefined,
+  },
   // The parser returns one `produce` request per batch, which `runProduceMany` runs.
   produceMany: { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation,
   subscribe: {

@@ -30,8 +30,9 @@ export const logView: View = context => {
     main,
     heading(['Log']),
     note(
-      'All topics are stored in one shared log. It is a chain of segments, each with its own kind of storage. The tail ' +
-        'is the next position to be written, and this broker has processed the entries below the applied position.',
+      'All topics are stored in one shared log. It is a chain of segments, each with its own kind of storage. ' +
+        'The tail is the next position to be written, and this broker has processed the entries below the ' +
+        'applied position.',
     ),
     errors,
     limit,

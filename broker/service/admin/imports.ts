@@ -3,6 +3,7 @@
 
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
+import { keyIndexSetting } from '../../config/topic-settings.ts'
 import { readPage } from '../../engine/read/read-range.ts'
 import { itemHeader } from '../../snapshot/items.ts'
 import { importedOffsetMax } from '../../state/restore/hidden-topics.ts'
@@ -17,7 +18,10 @@ export const importTopic: OpHandler<'importTopic'> = async (context, request) =>
   const { restore, page, leaderEpochs, copiedAt, verified } = request
   const { command, row } = checkTopicRow(context, { restore, index: 0, page })
   checkTopicName(row.topic)
-  if (Object.keys(row.config).some(key => key.startsWith('logloom.')) || row.epochs.length > 1)
+  if (
+    Object.keys(row.config).some(key => key.startsWith('logloom.') && key !== keyIndexSetting) ||
+    row.epochs.length > 1
+  )
     throw invalid('page', 'must have a plain topic with one partition epoch')
   if (row.ranges.some(([, end]) => end > importedOffsetMax))
     throw invalid('page', 'must have offsets up to 2^52')

@@ -36,6 +36,28 @@ function unpack(format: string, name: string): { data: string; expected: Expecte
 const expectedOf = (format: string, name: string): Expected =>
   JSON.parse(readFileSync(join(fixtures, format, `${name}.json`), 'utf8')) as Expected
 
+/** From format 20 on, the topic has a key index. A prefix is found without it. */
+async function expectKeyRead(url: string): Promise<void> {
+  const client = await connect(url)
+  const read = async (filter: { key: string } | { keyPrefix: string }): Promise<string[]> => {
+    const found: string[] = []
+    for await (const { partition, offset } of client.read('orders', {
+      ...filter,
+      from: 'beginning',
+      until: 'end',
+    }))
+      found.push(`${partition}@${offset}`)
+    return found.sort()
+  }
+  const [indexed, scanned] = [
+    await read({ key: 'customer 1' }),
+    await read({ keyPrefix: 'customer 1' }),
+  ]
+  await client.close()
+  expect(indexed).not.toEqual([])
+  expect(indexed).toEqual(scanned)
+}
+
 describe.each(formats)('data of %s', format => {
   describe.each(['closed', 'killed'])('of a broker that was %s', name => {
     it('opens intact, accepts writes, and survives a restart', async () => {
@@ -43,6 +65,7 @@ describe.each(formats)('data of %s', format => {
       const first = await open(data)
       expect(await contentsOf(first.url)).toEqual(expected.contents)
       await expectKafkaState(first.url, expected)
+      await expectKeyRead(first.url)
       await connected(first.url, async connection => {
         await resumeProducer(connection, expected)
         await resumeQueue(connection)

@@ -109,7 +109,11 @@ async function fill(release: Release, url: string): Promise<Omit<Expected, 'cont
   await sdk.producer().send('lost', { value: 'after', timestamp: writtenAt })
   await admin.switchLog(`striped:2:${small}`)
   await admin.createTopic('empty', { partitions: 3 })
-  const config = { 'retention.ms': '-1', 'max.message.bytes': '100000' }
+  const config = {
+    'retention.ms': '-1',
+    'max.message.bytes': '100000',
+    'logloom.key.index': 'true',
+  }
   await admin.createTopic('orders', { partitions: 4, config })
   await admin.createTopic('trimmed', { partitions: 1, config: { 'retention.bytes': '1000000' } })
   for (const [compressionType, spec] of [

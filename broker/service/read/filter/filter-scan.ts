@@ -150,7 +150,7 @@ class FilterScan implements ScanResult {
       this.next = offset
       if (this.isFull || this.reads >= readsMax || offset < state.start) return true
       if (found === undefined || found === 'unverified') {
-        await this.readNextBatch()
+        await this.readNextBatch(length === 0)
         continue
       }
       this.count({ bytes: length, quotaBytes: length })
@@ -169,11 +169,11 @@ class FilterScan implements ScanResult {
     return last < 0 ? locations : locations.slice(0, last + 1)
   }
 
-  /** Reads at least the next offset. A gap is reported whole, as by a scan. */
-  private async readNextBatch(): Promise<void> {
+  /** Reads at least the next offset, or all of its batch. A gap is reported whole, as by a scan. */
+  private async readNextBatch(isWhole: boolean): Promise<void> {
     const { batches, broker } = this.sources
     const { past, state } = this.target
-    const key = past === undefined ? this.nextBatchKey() : undefined
+    const key = past === undefined && !isWhole ? this.nextBatchKey() : undefined
     const cached = key === undefined ? undefined : batches.get(key)
     let to = this.next + 1
     if (cached?.records !== undefined) {

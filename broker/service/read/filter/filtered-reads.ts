@@ -13,7 +13,9 @@ import { RecentRecords } from './recent-records.ts'
 import { TailDispatcher, type TailSources } from './tail-dispatcher.ts'
 
 export class FilteredReads implements ScanSources, TailSources {
-  readonly broker: ScanSources['broker'] & TailSources['broker'] & Pick<StateView, 'readRecords'>
+  readonly broker: ScanSources['broker'] &
+    TailSources['broker'] &
+    Pick<StateView, 'readRecords' | 'keyIndexedTopics'>
   readonly indexes: ScanSources['indexes']
   readonly timers: Timers
   readonly records: RecentRecords

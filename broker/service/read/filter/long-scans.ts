@@ -10,7 +10,7 @@ import type { RecordFilter } from './record-filter.ts'
 const longScanMiB = 2
 
 export class LongScans {
-  private readonly broker: Pick<StateView, 'topicById'>
+  private readonly broker: Pick<StateView, 'topicById' | 'keyIndexedTopics'>
   private readonly logger: BrokerLogger | undefined
   /** The partitions of a request share its filter. */
   private readonly skippedBytes = new WeakMap<RecordFilter, number>()
@@ -34,6 +34,8 @@ export class LongScans {
     this.skippedBytes.set(filter, before + bytes)
     const topic = this.broker.topicById(state.topicId)
     if (before + bytes < longScanMiB << 20 || topic === undefined) return
+    // A read-only broker scans despite the setting.
+    if (this.broker.keyIndexedTopics.has(topic)) return
     const warning =
       `a read of one key has scanned over ${longScanMiB} MiB of the topic ${topic.name}; to index its keys, run: ` +
       `logloom topic alter ${topic.name} --config ${keyIndexSetting}=true`

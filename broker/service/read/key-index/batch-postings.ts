@@ -2,6 +2,7 @@
 
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
+import { wireLimits } from '../../../../wire/limits.ts'
 import { iterateExtents } from '../../../batches/record-extents.ts'
 import { readStoredHeader, walkStored } from '../../../batches/stored-batch.ts'
 import { hashKey, keylessHash, unreadableHash } from './run.ts'
@@ -16,6 +17,8 @@ export const unreadablePosting = (records: number): readonly number[] => [
 ]
 
 export async function createPostings(batch: Uint8Array, count: number): Promise<readonly number[]> {
+  // Only a Kafka batch can have more. The limit bounds the memory of a step, and the size of a run in memory.
+  if (count > wireLimits.batchElementsMax) return unreadablePosting(count)
   const postings: number[] = []
   try {
     const nextExtent = readStoredHeader(batch).codec === 'none' ? iterateExtents(batch) : noExtent

@@ -35,6 +35,7 @@ interface IndexedTopic {
 }
 
 const intervalMs = 1000
+const retryMsMax = 10_000
 const concurrency = 8
 const cacheBytesMax = scaleToMemoryLimit(4 << 20)
 const postingsInMemoryMax = scaleToMemoryLimit(16 << 20) / postingBytes
@@ -47,7 +48,7 @@ export class KeyIndexes {
     name: 'key-index',
     consequence: 'reads of one key may scan their topic',
     intervalMs,
-    retryMsMax: 10_000,
+    retryMsMax,
     run: signal => abortable(this.update(), signal),
   }
   private readonly broker: IndexedBroker
@@ -123,6 +124,7 @@ export class KeyIndexes {
   /** Partitions take turns, so that a long backlog does not delay the others. */
   private async updateAll(): Promise<void> {
     const { signal } = this.stopping
+    const startedAt = this.broker.clock.now()
     const errors = new Map<IndexedPartition, unknown>()
     for (let isBehind = true; isBehind && !signal.aborted; ) {
       isBehind = false
@@ -139,8 +141,9 @@ export class KeyIndexes {
             errors.set(each, error)
         }
       })
-      // Memory may be full of runs that cannot be stored.
-      if (errors.size > 0 && this.isMemoryFull) break
+      // A long backlog must not hide an error. Memory may also be full of runs that cannot be stored.
+      const isLate = this.broker.clock.now() - startedAt > retryMsMax
+      if (errors.size > 0 && (isLate || this.isMemoryFull)) break
     }
     for (const error of errors.values()) throw error
   }
@@ -154,14 +157,21 @@ export class KeyIndexes {
     const { list } = index
     await index.load()
     await cleaner.dropExpired()
-    const { next: to, partition } = list.state
-    if (!this.isMemoryFull) await list.extend(to)
-    const isBehind = list.next < to
-    // The remaining space is for deleting records.
-    if (this.broker.isFull) return isBehind && !this.isMemoryFull
-    if (this.isClosing && !isBehind) list.seal()
+    const to = list.state.next
+    try {
+      if (!this.isMemoryFull) await list.extend(to)
+      if (this.isClosing && list.next >= to) list.seal()
+    } finally {
+      // The remaining space of a full disk is for deleting records.
+      if (!this.broker.isFull) await this.writeRuns(list, cleaner)
+    }
+    return list.next < to && !(this.broker.isFull && this.isMemoryFull)
+  }
+
+  private async writeRuns(list: RunList, cleaner: RunCleaner): Promise<void> {
+    const { partition } = list.state
     await list.store()
-    if (this.isClosing) return isBehind
+    if (this.isClosing) return
     for (const run of list.stored) {
       if (run.error === undefined) continue
       const fields = { topic: list.topic.name, partition, error: run.error.message }
@@ -175,7 +185,6 @@ export class KeyIndexes {
       if (list.stored.every(run => run.error === undefined)) throw error
       // The next update rebuilds that run, and logs the error.
     }
-    return isBehind
   }
 
   /** Above half of the memory limit, this includes the runs of at least the average size. */

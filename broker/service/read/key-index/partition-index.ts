@@ -1,7 +1,8 @@
 // The key index of one partition, as readers see it (docs/design/key-index.md).
 //
-// Guarantees: a lookup returns each offset in its range whose record has the key, and each unreadable batch. It may
-// return others, so the reader checks each record. It never fails: without a result, the reader scans.
+// Guarantees: a lookup returns each offset in its range whose record has the key, and the first offset of each
+// batch whose keys are unknown, with a length of 0. It may return others, so the reader checks each record. Without a
+// result, the reader scans.
 
 import type { RecordLocation } from '../../../engine/read/record-reads.ts'
 import { isSameHistory } from './history-stamp.ts'
@@ -94,7 +95,7 @@ export class PartitionIndex {
     const unreadable = await run.find({ ...lookup, hash: unreadableHash, from })
     const order = lookup.isBackward ? -1 : 1
     return unreadable
-      .map(each => ({ ...each, offset: Math.max(each.offset, lookup.from), start: 0 }))
+      .map(each => ({ ...each, offset: Math.max(each.offset, lookup.from), start: 0, length: 0 }))
       .concat(await run.find(lookup))
       .sort((a, b) => order * (a.offset - b.offset))
       .slice(0, lookup.limit)

@@ -10,7 +10,8 @@ import { abortable } from '../../../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { WeightedSemaphore } from '../../../../wire/async/weighted-semaphore.ts'
 import type { EngineApi, StateView } from '../../../core/api.ts'
-import { detachFromCache, type GapItem } from '../../../engine/read/reader.ts'
+import { readPage } from '../../../engine/read/read-range.ts'
+import type { GapItem } from '../../../engine/read/reader.ts'
 import { endOf, type PartitionState, type TopicState } from '../../../state/topics/topics.ts'
 import { createPostings, unreadablePosting } from './batch-postings.ts'
 import { type HistoryView, stampHistory } from './history-stamp.ts'
@@ -133,8 +134,8 @@ export class RunList {
     if (this.next >= to) return
     if (start >= to) return this.skipTo(to)
     const from = Math.max(this.next, start)
-    const reading = broker.read(topicId, partition, from, readBytes, to, { uncommitted: true })
-    const { items } = await abortable(Promise.resolve(detachFromCache(reading)), signal)
+    const range = { topicId, partition, from, to, bytesMax: readBytes, uncommitted: true }
+    const { items } = await abortable(readPage(broker, range), signal)
     for (const item of items) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait

@@ -60,9 +60,14 @@ export class StoredRun implements Run {
     this.pages = Math.ceil(footer.postings / pagePostings)
   }
 
-  /** Undefined if the file is incomplete, corrupt or of another format. */
+  /** Undefined if the file is missing, incomplete, corrupt or of another format. */
   static async open(storage: RunStorage, path: string): Promise<StoredRun | undefined> {
-    const bytes = await storage.files.read(path, -footerBytes, footerBytes)
+    const bytes = await storage.files
+      .read(path, -footerBytes, footerBytes)
+      .catch((error: NodeJS.ErrnoException) => {
+        if (error.code === 'ENOENT' || error.code === 'EIO') return new Uint8Array()
+        throw error
+      })
     if (bytes.length < footerBytes) return undefined
     const values = new Float64Array(new Uint8Array(bytes).buffer)
     if (values.at(-1) !== crcOf(values.subarray(0, -1)) || values[0] !== runFormat) return undefined

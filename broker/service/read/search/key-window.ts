@@ -13,11 +13,12 @@ type Batches = BatchWindow<PartitionScan>['batches']
 const candidatesMax = 8192
 const batchBytesMax = 4 << 20
 
-/** Advances the scans that have no candidates. Undefined if the index does not cover one of them. */
+/** Advances the scans that have no candidates. Undefined if the index does not cover all of them in time. */
 export async function selectKeyBatches(
   sources: ScanSources,
   scans: readonly PartitionScan[],
   { filter, isReverse: isBackward, limit: pageLimit }: ScanOptions,
+  isOverdue: () => boolean,
 ): Promise<Batches | undefined> {
   if (filter === undefined) return undefined
   const limit = Math.min(pageLimit + 1, Math.ceil(candidatesMax / scans.length))
@@ -27,6 +28,7 @@ export async function selectKeyBatches(
   let rankMax = Number.POSITIVE_INFINITY
   for (const range of scans) {
     await yieldIfNeeded()
+    if (isOverdue()) return undefined
     const { state, from, to } = range
     const found = await findCandidates(sources, { state, filter }, { from, to, limit, isBackward })
     if (found === undefined) return undefined

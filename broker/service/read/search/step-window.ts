@@ -15,6 +15,8 @@ import type { BatchSource, PartitionScan, ScanOptions } from './partition-scan.t
 
 export const windowBytesMax = 4 << 20
 const windowBatchesMax = 8192
+/** Lookups wait for an index that lags. */
+const lookupMsMax = 2000
 export const matchesMax = 20_000
 
 /** The batches of a step. Reading one counts it toward the quota. */
@@ -60,7 +62,13 @@ export async function keyWindow(
   call: Call,
 ): Promise<StepWindow | undefined> {
   const { filter } = options
-  const batches = await selectKeyBatches(filtered, scans, options)
+  const deadline = broker.clock.now() + lookupMsMax
+  const batches = await selectKeyBatches(
+    filtered,
+    scans,
+    options,
+    () => broker.clock.now() > deadline,
+  )
   if (filter === undefined || batches === undefined) return undefined
   return {
     batches,

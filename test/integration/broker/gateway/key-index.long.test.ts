@@ -122,6 +122,22 @@ it.each(['retention', 'compaction'])('erasure removes the hash of a key after %s
   await expect.poll(findKeys, { timeout: 50_000 }).toEqual(['u1'])
 })
 
+it('reads a batch that was lost when it was indexed, and has been restored', async () => {
+  const first = await start()
+  const producer = first.client.producer()
+  await Promise.all(['bob', 'ann', 'ann'].map(key => producer.send('notes', { key, value: '' })))
+  await first.stop()
+  const { client } = await start({ data: first.data })
+  const loss = vi
+    .spyOn(VirtualLog.prototype, 'readSlices')
+    .mockImplementation(async slices => slices.map(() => ({ gap: 'lost' })))
+  await client.admin().alterTopic('notes', indexed)
+  await expect(read(client, { key: 'ann', from: 0 })).rejects.toMatchObject({ code: 'LOG_LOST' })
+  loss.mockRestore()
+  for (const from of [0, 0, { last: 5 }])
+    expect(await read(client, { key: 'ann', from })).toHaveLength(2)
+})
+
 it('reports an index that cannot be stored, and still reads', async () => {
   const { broker, client, directory } = await start()
   writeFileSync(directory, '')
