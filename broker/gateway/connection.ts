@@ -132,6 +132,10 @@ export class Connection
     return this.handshake.client.failsOver === true
   }
 
+  get isControl(): boolean {
+    return this.handshake.client.isControl === true
+  }
+
   get keepsReading(): boolean {
     return this.heartbeats?.keepsReading === true
   }
@@ -273,7 +277,7 @@ export class Connection
     const pipeline = new RequestPipeline(context, session, account, this.inbound.onWriteShed)
     this.authenticated = { session, pipeline }
     context.load.connectionLimiter.onHandshake(this.socket)
-    this.socket.raiseMessageLimit?.(writeFrameBytesMax(context.settings))
+    if (!this.isControl) this.socket.raiseMessageLimit?.(writeFrameBytesMax(context.settings))
     this.handshake.end()
     const { balance } = this.handshake.client
     const { client, ...admission } =
@@ -362,6 +366,12 @@ export class Connection
     const operation = typeof op === 'string' ? this.operations.get(op) : undefined
     if (operation === undefined) {
       const error = new LogloomError('UNKNOWN_OP', `unknown operation ${describe(op)}`)
+      this.send({ id, error: error.toWire() })
+      return
+    }
+    if (this.isControl && operation.isControl?.(frame) !== true) {
+      const message = `a control connection carries only renewals and acks, not this ${describe(op)}`
+      const error = invalidRequest(message, { hint: 'send it on a connection without `control`' })
       this.send({ id, error: error.toWire() })
       return
     }

@@ -14,7 +14,7 @@ import type { BrokerAddress, ServiceContext } from '../service/context.ts'
 
 const protocolVersions = [1]
 /** The operations and fields that older brokers lack, and that a client may use only if they are announced. */
-const features = ['produceMany', 'subscribeMany', 'heartbeats', 'filter']
+const features = ['produceMany', 'subscribeMany', 'heartbeats', 'filter', 'control']
 const clientNameLengthMax = 100
 
 /** What a client says about itself. */
@@ -28,6 +28,8 @@ export interface ClientInfo {
   readonly hasHeartbeats?: boolean
   /** It reassembles `fragment` pushes. */
   readonly wantsFragments?: boolean
+  /** It sends only renewals and acks on this connection. */
+  readonly isControl?: boolean
   /** Set if it handles the `move` push. */
   readonly balance?: BalanceRequest | undefined
 }
@@ -51,6 +53,7 @@ export function parseHello(frame: Frame): ClientInfo {
     failsOver: frame.failover === true,
     hasHeartbeats: frame.heartbeats === true,
     wantsFragments: frame.fragments === true,
+    isControl: frame.control === true,
     balance: parseBalance(frame),
   }
 }

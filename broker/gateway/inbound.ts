@@ -33,6 +33,8 @@ export interface MessageHandler {
   readonly output: { readonly isFull: boolean }
   /** True if reading must continue although the send buffer is full. */
   readonly keepsReading?: boolean
+  /** True if it carries only renewals and acks, which the principal's data in flight must not delay. */
+  readonly isControl?: boolean
   handleMessage(bytes: Uint8Array): void
   /** The remaining throttle time of a quota that is not the principal's. */
   clientDebtMs?(): number
@@ -222,20 +224,25 @@ export class InboundFlow {
     return this.handler.output.isFull && this.handler.keepsReading !== true
   }
 
+  /** The principal's account, while its `inFlightBytes` quota pauses this connection. */
+  private get fullAccount(): Account | undefined {
+    const { account, isControl } = this.handler
+    return account?.isFull === true && isControl !== true ? account : undefined
+  }
+
   pauseIfFull(): void {
-    const { account, closed } = this.handler
-    if (closed || this.paused) return
+    if (this.handler.closed || this.paused) return
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
-    const isOverQuota = account?.isFull === true
+    const { fullAccount } = this
     if (
       this.activeRequests < requestsInFlightMax &&
       this.bytes < bytesInFlightMax &&
       this.mutedUntil === undefined &&
-      !isOverQuota &&
+      fullAccount === undefined &&
       !this.isOutputFull
     )
       return
-    if (isOverQuota) account.onceAvailable(this.resumeIfPossible)
+    fullAccount?.onceAvailable(this.resumeIfPossible)
     this.pause()
   }
 
@@ -247,8 +254,7 @@ export class InboundFlow {
   }
 
   readonly resumeIfPossible = (): void => {
-    const { account, closed } = this.handler
-    if (!this.paused || closed) return
+    if (!this.paused || this.handler.closed) return
     const { requestsInFlightMax, bytesInFlightMax } = this.context.settings
     // Hysteresis: resume at half the limits, so that a busy socket is not paused and resumed on every response.
     if (
@@ -261,8 +267,9 @@ export class InboundFlow {
       this.isOutputFull
     )
       return
-    if (account?.isFull === true) {
-      account.onceAvailable(this.resumeIfPossible)
+    const { fullAccount } = this
+    if (fullAccount !== undefined) {
+      fullAccount.onceAvailable(this.resumeIfPossible)
       return
     }
     this.paused = false

@@ -27,6 +27,8 @@ export interface FrameOperation<R, C extends Caller = Session, Context = Service
   readonly parse: (frame: Frame) => R
   /** Whether strings in the frame may be keys or values, which need not be UTF-8 (parse/byte-strings.ts). */
   readonly hasByteStrings?: (frame: Frame) => boolean
+  /** Whether a control connection may send the request (protocol.md 1.10). Default: false. */
+  readonly isControl?: (frame: Frame) => boolean
 }
 
 /** The request type is erased; only the operation's own parser and handler know it. */
@@ -37,8 +39,21 @@ const withParser = <R>(
   operation: Operation<R, Session>,
 ): SessionOperation => ({ parse, ...operation }) as SessionOperation
 
+/** The service operations that a control connection may send. */
+const controlOperations: ReadonlySet<string> = new Set<keyof typeof serviceOperations>([
+  'ping',
+  'commitOffsets',
+  'releasePartitions',
+  'shareAcknowledge',
+  'leaveShareGroup',
+])
+
 const sessionOperations: Record<string, SessionOperation> = {
-  // The first three replace the service operations.
+  // The first four replace the service operations.
+  initProducer: {
+    ...withParser(parsers.initProducer, serviceOperations.initProducer),
+    isControl: ({ transactionalId }) => (transactionalId ?? null) === null,
+  },
   publish: {
     ...withParser(parsers.publish, serviceOperations.publish),
     hasByteStrings: ({ records }) => records !== undefined,
@@ -76,7 +91,11 @@ const sessionOperations: Record<string, SessionOperation> = {
 export const operations: ReadonlyMap<string, SessionOperation> = new Map([
   ...Object.entries(serviceOperations).map(([name, operation]) => {
     const parse = parsers[name as keyof typeof parsers]
-    return [name, withParser(parse, operation as Operation<unknown, Session>)] as const
+    const isControl = (): boolean => controlOperations.has(name)
+    return [
+      name,
+      { ...withParser(parse, operation as Operation<unknown, Session>), isControl },
+    ] as const
   }),
   ...Object.entries(sessionOperations),
 ])

@@ -37,6 +37,7 @@ export interface SessionConnection {
 export class Session implements MemberCaller, Receiver {
   readonly name: string
   readonly kafkaCodecs: ClientInfo['kafkaCodecs']
+  readonly isControl: boolean
   readonly address: string
   readonly output: Output
   readonly account: Account
@@ -62,11 +63,12 @@ export class Session implements MemberCaller, Receiver {
     this.connection = connection
     this.name = client.name
     this.kafkaCodecs = client.kafkaCodecs
+    this.isControl = client.isControl === true
     this.address = connection.address
     this.output = connection.output
     this.principal = principal
     this.access = context.authorizer.accessOf(principal, this.address)
-    this.account = context.load.accounts.connect(principal)
+    this.account = context.load.accounts.connect(principal, this.isControl)
     this.pushes = new PushScheduler(context, connection.output, this.account)
   }
 
@@ -161,7 +163,7 @@ export class Session implements MemberCaller, Receiver {
 
   end(): void {
     this.pushes.end()
-    this.context.load.accounts.disconnect(this.account)
+    this.context.load.accounts.disconnect(this.account, this.isControl)
     this.cancelWaits()
   }
 }

@@ -21,6 +21,8 @@ export interface TransactionPart<R = object> {
   readonly operation: string
   /** Whether that operation accepts strings that are not UTF-8. */
   readonly hasByteStrings?: boolean
+  /** Whether a request of that operation only acknowledges records, so that a control connection may send it. */
+  isControl?(frame: Frame): boolean
   /** @throws INVALID_REQUEST */
   parse(frame: Frame, isRequired: boolean): R
   authorize(access: Access, request: R): void
@@ -59,6 +61,7 @@ export function transactionOperation<R extends object>(
   return {
     api: 'produce',
     hasByteStrings: () => own.hasByteStrings === true,
+    isControl: frame => own.isControl?.(frame) === true,
     // Conditions take space in the log too, so they count toward the produce quota.
     hasRecords: isLogged,
     parse: frame => {

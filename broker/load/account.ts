@@ -19,11 +19,17 @@ export const rateOf = {
   request: 'requestRate',
 } as const satisfies Record<ThrottleKind, QuotaKind>
 
+/** The requests per second that control connections may send while their principal is throttled. */
+export const controlRateMax = 200
+/** A request also counts once for each of these. */
+const controlBytesPerRequest = 1024
+
 export class Account {
   readonly name: string
   /** For a subject, the total of its minter's subjects. */
   readonly parent: Account | undefined
   connections = 0
+  controlConnections = 0
   /** Size of the admitted writes that are still in flight, including overhead. */
   admittedBytes = 0
   /** Open subscriptions across all of the principal's connections. */
@@ -34,6 +40,7 @@ export class Account {
   version = -1
   private limits: Quota = {}
   private buckets: Partial<Record<ThrottleKind, TokenBucket>> = {}
+  private controlBucket: TokenBucket | undefined
   /** Resume callbacks of the connections that are paused on the `inFlightBytes` quota. */
   private waiters: Set<() => void> | undefined
 
@@ -78,6 +85,24 @@ export class Account {
     return Math.max(ownMs, this.parent?.charge(kind, amount, now) ?? 0)
   }
 
+  /**
+   * Charges for a renewal or an ack that was served. It uses up the quotas as usual, but they do not throttle it.
+   * While they are exceeded, it counts toward {@link controlRateMax} instead, so that it does not add to their debt.
+   * @returns how long to delay the next one, in ms
+   */
+  chargeControl(bytes: number, writtenBytes: number, now: number): number {
+    const { request, produce } = this.buckets
+    const parentMs = this.parent?.chargeControl(bytes, writtenBytes, now) ?? 0
+    const debtMs = (request?.debtMs(now) ?? 0) + (writtenBytes && (produce?.debtMs(now) ?? 0))
+    if (debtMs === 0) {
+      request?.take(1, now)
+      produce?.take(writtenBytes, now)
+      return parentMs
+    }
+    this.controlBucket ??= new TokenBucket(controlRateMax, now)
+    return Math.max(parentMs, this.controlBucket.take(1 + bytes / controlBytesPerRequest, now))
+  }
+
   debtMs(kind: ThrottleKind, now: number): number {
     return Math.max(this.buckets[kind]?.debtMs(now) ?? 0, this.parent?.debtMs(kind, now) ?? 0)
   }
@@ -85,7 +110,8 @@ export class Account {
   /** True if the account is as good as new, whatever its parent's load. */
   isIdle(now: number): boolean {
     return (
-      this.connections === 0 &&
+      this.connections + this.controlConnections === 0 &&
+      this.controlBucket?.isFull(now) !== false &&
       throttleKinds.every(kind => this.buckets[kind]?.isFull(now) !== false)
     )
   }

@@ -54,17 +54,22 @@ export class Accounts {
     this.defaults = defaultQuota(settings)
   }
 
-  /** Counts a new connection and returns its account. @throws QUOTA_EXCEEDED, LIMIT_EXCEEDED */
-  connect(principal: Principal): Account {
+  /**
+   * Counts a new connection and returns its account. The quota applies to control connections separately, so that a
+   * client at the limit can still open one.
+   * @throws QUOTA_EXCEEDED, LIMIT_EXCEEDED
+   */
+  connect(principal: Principal, isControl = false): Account {
     this.checkSubjectCount(principal)
     const account = this.of(principal)
     const { parent } = account
-    checkConnections(account, parent === undefined ? principal.name : everyone)
+    const counter = isControl ? 'controlConnections' : 'connections'
+    checkConnections(account, account[counter], parent === undefined ? principal.name : everyone)
     if (parent !== undefined) {
-      checkConnections(parent, principal.name)
-      parent.connections++
+      checkConnections(parent, parent[counter], principal.name)
+      parent[counter]++
     }
-    account.connections++
+    account[counter]++
     return account
   }
 
@@ -75,10 +80,11 @@ export class Accounts {
     return account
   }
 
-  disconnect(account: Account): void {
+  disconnect(account: Account, isControl = false): void {
     const { name, parent } = account
-    account.connections--
-    if (parent !== undefined) parent.connections--
+    const counter = isControl ? 'controlConnections' : 'connections'
+    account[counter]--
+    if (parent !== undefined) parent[counter]--
     const accounts = parent === undefined ? this.byName : this.minters.get(parent.name)?.subjects
     if (account.isIdle(this.clock.now()) && accounts?.get(name) === account) accounts.delete(name)
   }
@@ -154,7 +160,7 @@ function removeIdle(accounts: Map<string, Account>, now: number): void {
 }
 
 /** `quotaName` is the principal whose quota sets the limit. @throws QUOTA_EXCEEDED */
-function checkConnections({ name, quota, connections }: Account, quotaName: string): void {
+function checkConnections({ name, quota }: Account, connections: number, quotaName: string): void {
   const limit = quota.connections
   if (limit === undefined || connections < limit) return
   const shown = quotaName === everyone ? `'${everyone}'` : quotaName

@@ -62,6 +62,8 @@ export interface Caller {
   readonly access: Access | undefined
   /** True after a disconnect or during shutdown. Long polls must complete immediately. */
   readonly isClosing: boolean
+  /** True for a client's second connection, which carries only renewals and acks, and may close at any time. */
+  readonly isControl?: boolean
   /** The monotonic time of its connection's last input, or the current time while the broker does not read it. */
   readonly activeAt?: number | undefined
   readonly output: ResponseBudget

@@ -200,7 +200,7 @@ export class RequestPipeline<C extends Caller> {
     account.release(bytes)
     context.load.budget.add('requests', -(bytes + requestOverheadBytes))
     const throttleMs =
-      account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(isAdmitted ? bytes : 0, call)
+      account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(bytes, isAdmitted, call)
     const error = cause === undefined ? undefined : toClientError(context, cause, op)
     if (error?.code === 'AUTHORIZATION_FAILED' && call.reportsDenials !== true)
       this.caller.reportDenied(op, error)
@@ -232,7 +232,13 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Charges the principal's quotas. @returns the longest resulting throttle time in ms */
-  private chargeQuotas(writtenBytes: number, { readBytes, onThrottle }: Call): number {
+  private chargeQuotas(bytes: number, isWrite: boolean, { readBytes, onThrottle }: Call): number {
+    const writtenBytes = isWrite ? bytes : 0
+    if (this.caller.isControl === true) {
+      const ms = this.account.chargeControl(bytes, writtenBytes, this.context.broker.clock.now())
+      if (ms > 0) this.context.stats.throttled('request', ms / 1000)
+      return ms
+    }
     const requestMs = chargeQuota(this.context, this.account, 'request', 1)
     const produceMs =
       writtenBytes === 0 ? 0 : chargeQuota(this.context, this.account, 'produce', writtenBytes)

@@ -18,7 +18,14 @@ import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'
 import { Credential, type TokenSource } from './credential.ts'
 import { KeepAlive, type KeepAliveOptions } from './keep-alive.ts'
-import { type BrokerLimits, type Link, type LinkOptions, openLink, policyError } from './link.ts'
+import {
+  type BrokerLimits,
+  type Link,
+  type LinkOptions,
+  openLink,
+  policyError,
+  type Route,
+} from './link.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
 import { TokenRefresh } from './token-refresh.ts'
@@ -46,6 +53,7 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
   /** Do not retry LOG_UNAVAILABLE, since the broker has already waited before responding. */
   readonly failFast?: boolean | undefined
+  readonly route?: Route | undefined
 }
 
 /** Called with each new link, and with `undefined` when the connection is permanently closed. */
@@ -207,13 +215,13 @@ export class Connection {
     let brokerError: LogloomError | undefined
     for (let attempt = 0; ; attempt++) {
       const leftMs = (): number => Math.max(1, deadlineMs - this.clock.nowMs())
-      if (this.throttledMs > 0)
+      if (this.throttledMs > 0 && !o.route)
         await sleep(this.clock, Math.min(this.throttledMs, leftMs()), this.#stop.signal, o.signal)
       const link = await this.waitForLink({ signal: o.signal, timeoutMs: leftMs() })
       try {
-        const response = await link.request(op, fields, {
+        const response = await (o.route?.(link) ?? link).request(op, fields, {
+          signal: o.signal,
           timeoutMs: leftMs(),
-          ...(o.signal ? { signal: o.signal } : {}),
         })
         this.retries.succeeded()
         return response
@@ -259,7 +267,7 @@ export class Connection {
     link?.channel.close()
     for (const waiter of this.#waiters) waiter.reject(error)
     for (const listener of this.#listeners) listener(undefined)
-    this.status.publish({ type: 'closed', ...(statusError ? { error: statusError } : {}) })
+    this.status.publish({ type: 'closed', ...(statusError && { error: statusError }) })
     this.#endThrottle?.()
   }
 

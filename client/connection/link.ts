@@ -35,6 +35,9 @@ export interface BrokerLimits {
 /** Receives one subscription's pushes. Throwing BAD_FRAME closes the link. */
 export type PushSink = (frame: Frame, messageBytes: number) => void
 
+/** Chooses what carries a request, instead of the link itself. A throttle of the link does not delay the request. */
+export type Route = (link: Link) => Pick<Link, 'request'>
+
 export interface LinkOptions {
   readonly clientId: string
   readonly clock: ClientClock
@@ -48,6 +51,8 @@ export interface LinkOptions {
   readonly previous?: RequestChannel | undefined
   /** The `balance` field of the hello (protocol.md 1.9). */
   readonly balance?: Frame | undefined
+  /** True for a connection that carries only renewals and acks (protocol.md 1.10). */
+  readonly control?: boolean
   /** Gets the pushes that are about the connection itself (protocol.md 1.2), or unknown. */
   readonly onNotice?: (link: Link, push: Frame) => void
   /** Called when a quota is exceeded; see {@link RequestChannelOptions}. */
@@ -70,6 +75,8 @@ const brokersMax = 32
 export class Link {
   readonly channel: RequestChannel
   readonly url: string
+  /** Without `previous`, or each link would retain all earlier ones. */
+  readonly options: LinkOptions
   readonly serverId: string
   readonly version: string
   readonly limits: BrokerLimits
@@ -93,8 +100,15 @@ export class Link {
   tokenRefresh: TokenRefresh | undefined
   readonly #pushes: PushRouter
 
-  constructor(url: string, channel: RequestChannel, pushes: PushRouter, hello: Frame) {
+  constructor(
+    url: string,
+    channel: RequestChannel,
+    pushes: PushRouter,
+    hello: Frame,
+    options: LinkOptions,
+  ) {
     this.url = url
+    this.options = options
     this.channel = channel
     this.#pushes = pushes
     this.serverId = stringOf(hello['serverId'])
@@ -107,9 +121,8 @@ export class Link {
     const auth = (hello['auth'] ?? {}) as Frame
     this.credentialMs = credentialMs(auth)
     this.principal = stringOf(auth['principal'])
-    const limits = (hello['limits'] ?? {}) as { readonly [key: string]: unknown }
     const limit = (key: string, fallback: number): number => {
-      const value = limits[key]
+      const value = (hello['limits'] as Frame | undefined)?.[key]
       return typeof value === 'number' && value > 0 ? value : fallback
     }
     const frameBytesMax = limit('frameBytesMax', wireLimits.frameBytesMax)
@@ -221,9 +234,9 @@ export class Link {
 }
 
 /** Opens a socket and completes the handshake. @throws UNSUPPORTED_PROTOCOL, CONNECTION_CLOSED, TIMEOUT */
-export async function openLink(url: string, o: LinkOptions): Promise<Link> {
+export async function openLink(url: string, { previous, ...o }: LinkOptions): Promise<Link> {
   const { signal, timeoutMs, ca, token, clock } = o
-  const socket = await openSocket(url, { signal, timeoutMs, ...(ca === undefined ? {} : { ca }) })
+  const socket = await openSocket(url, { signal, timeoutMs, ca })
   const pushes = new PushRouter()
   const channel = new RequestChannel(socket, {
     onPush: (frame, messageBytes) => pushes.route(frame, messageBytes),
@@ -239,9 +252,10 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       kafkaCodecs,
       failover: true,
       balance: o.balance,
+      control: o.control,
       heartbeats: true,
-      timeline: o.previous?.timeline ?? '',
-      seen: o.previous?.seen,
+      timeline: previous?.timeline ?? '',
+      seen: previous?.seen,
       fragments: socket.bytesRead === undefined,
       ...(token === undefined ? {} : { auth: { token } }),
     }
@@ -251,6 +265,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       channel,
       pushes,
       await channel.request('hello', hello, { timeoutMs }),
+      o,
     )
     link.roundTripMs = clock.nowMs() - sentMs
     pushes.onNotice = push => {

@@ -25,6 +25,7 @@ import type { TopicPartition } from '../base/positions.ts'
 import { randomId } from '../base/random-id.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
+import { controlRoute } from '../connection/control-link.ts'
 import type { Link } from '../connection/link.ts'
 import { limitPause, waitForMove } from '../connection/move-guards.ts'
 import { checkAssignment } from '../connection/validate-response.ts'
@@ -148,9 +149,7 @@ export class GroupMember {
       const all = [...newest.values()]
       for (let at = 0; at < all.length; at += partitionsPerRequest)
         await this.#send(all.slice(at, at + partitionsPerRequest), fields =>
-          this.#connection.call('commitOffsets', fields, {
-            timeoutMs: this.#settings.commitTimeoutMs,
-          }),
+          this.#acknowledge('commitOffsets', fields),
         )
       for (const { resolve } of commits) resolve()
     } catch (error) {
@@ -223,6 +222,12 @@ export class GroupMember {
     return result
   }
 
+  /** A rebalance waits for these requests, so they overtake the client's data. */
+  #acknowledge(op: 'commitOffsets' | 'releasePartitions', fields: Frame): Promise<Frame> {
+    const timeoutMs = this.#settings.commitTimeoutMs
+    return this.#connection.call(op, fields, { timeoutMs, route: controlRoute })
+  }
+
   /** Releases revoked partitions. */
   async release(revoked: readonly OwnedPartition[]): Promise<void> {
     const { groupId: group } = this.#settings
@@ -233,9 +238,7 @@ export class GroupMember {
       for (let at = 0; at < partitions.length; at += partitionsPerRequest) {
         const chunk = partitions.slice(at, at + partitionsPerRequest)
         const fields = { group, memberId: this.#id, partitions: chunk }
-        await this.#connection.call('releasePartitions', fields, {
-          timeoutMs: this.#settings.commitTimeoutMs,
-        })
+        await this.#acknowledge('releasePartitions', fields)
       }
     } catch {
       // A removed member has nothing to release, and after a disconnect the broker revokes again on the next join.

@@ -6,7 +6,7 @@
 import { type Frame, type LogloomError, onAbort } from '../../wire/index.ts'
 import type { Connection } from '../connection/connection.ts'
 import { findOutdatedError } from '../connection/divergence.ts'
-import type { Link } from '../connection/link.ts'
+import type { Link, Route } from '../connection/link.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import { Lane, type LaneItem, type Stamp } from './lane.ts'
 import type { ProducerIdSource } from './producer-id.ts'
@@ -24,6 +24,7 @@ export interface CommandOptions {
 export class CommandLane {
   readonly #connection: Connection
   readonly #lane: Lane
+  readonly #route: Route | undefined
   readonly #stopListening: () => void
 
   /** Without `ids`, commands carry no producer ID and are not idempotent. */
@@ -34,6 +35,7 @@ export class CommandLane {
     metadata?: MetadataCache,
   ) {
     this.#connection = connection
+    this.#route = ids?.route
     this.#lane = new Lane(connection, ids, name, metadata)
     this.#stopListening = connection.onLink(link => {
       if (link) this.#lane.pump()
@@ -72,7 +74,7 @@ export class CommandLane {
             divergence && divergence !== since.divergence && findOutdatedError(current, divergence)
           return outdated
             ? Promise.reject(outdated)
-            : send(link, op, current, stamp, requestTimeoutMs)
+            : send(this.#route?.(link) ?? link.channel, op, current, stamp, requestTimeoutMs)
         },
         ...(renew && {
           renew: error => {
@@ -93,13 +95,13 @@ export class CommandLane {
 }
 
 function send(
-  link: Link,
+  channel: Pick<Link, 'request'>,
   op: string,
   fields: Frame,
   stamp: Stamp | undefined,
   timeoutMs: number,
 ): Promise<Frame> {
-  if (!stamp) return link.channel.request(op, fields, { timeoutMs })
+  if (!stamp) return channel.request(op, fields, { timeoutMs })
   const producer = { id: stamp.producerId, epoch: stamp.producerEpoch, sequence: stamp.sequence }
-  return link.channel.request(op, { producer, ...fields }, { timeoutMs })
+  return channel.request(op, { producer, ...fields }, { timeoutMs })
 }

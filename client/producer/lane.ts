@@ -162,7 +162,7 @@ export class Lane {
     const link = this.#connection.link
     if (!link || this.#closedBy || this.#cancelRetry || this.idle) return
     const { throttledMs } = this.#connection
-    if (throttledMs > 0) {
+    if (throttledMs > 0 && !this.#ids?.route) {
       this.#pumpAfter(throttledMs)
       return
     }

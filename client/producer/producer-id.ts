@@ -5,6 +5,7 @@
 
 import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { Connection } from '../connection/connection.ts'
+import type { Route } from '../connection/link.ts'
 import { u32Of, uintOf } from '../connection/validate-response.ts'
 
 /** A producer's identity. Sequence numbers restart at 0 for each new one. */
@@ -14,13 +15,16 @@ export interface ProducerId {
 }
 
 export class ProducerIdSource {
+  /** The route of its requests, and of the commands that carry its IDs. */
+  readonly route: Route | undefined
   readonly #connection: Connection
   readonly #transactionalId: string | undefined
   #shared: Promise<ProducerId> | undefined
   #divergence: Connection['divergence']
   #latest: ProducerId | undefined
 
-  constructor(connection: Connection, transactionalId?: string) {
+  constructor(connection: Connection, transactionalId?: string, route?: Route) {
+    this.route = route
     this.#connection = connection
     this.#transactionalId = transactionalId
   }
@@ -67,7 +71,7 @@ export class ProducerIdSource {
 
   async #request(): Promise<ProducerId> {
     const fields = withoutUndefined({ transactionalId: this.#transactionalId })
-    const response = await this.#connection.call('initProducer', fields)
+    const response = await this.#connection.call('initProducer', fields, { route: this.route })
     this.#divergence = this.#connection.divergence
     this.#latest = {
       producerId: uintOf(response, 'producerId'),

@@ -18,6 +18,7 @@ import { yieldCheckFor, yieldInOrder } from '../base/handler-slice.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { topicName } from '../base/topic.ts'
 import type { Connection } from '../connection/connection.ts'
+import { controlRoute } from '../connection/control-link.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
 import { LoopBody } from '../consumer/loop-body.ts'
 import { CommandLane } from '../producer/command-lane.ts'
@@ -218,7 +219,11 @@ export class Queue<V = string, K = string> {
       connection,
       deadLetters: this.#deadLetters,
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
-      lane: new CommandLane(connection, new ProducerIdSource(connection), 'shareAcknowledge'),
+      lane: new CommandLane(
+        connection,
+        new ProducerIdSource(connection, undefined, controlRoute),
+        'shareAcknowledge',
+      ),
       recordsIn,
     })
     this.#member.start()

@@ -21,6 +21,7 @@ import { Notifier } from '../base/notifier.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { explainUnknownOp } from '../commit/commit-request.ts'
 import type { Connection } from '../connection/connection.ts'
+import { controlRoute } from '../connection/control-link.ts'
 import { limitPause } from '../connection/move-guards.ts'
 
 export interface LeaseOptions {
@@ -83,7 +84,7 @@ export class Leases {
     let id: string | undefined
     for (;;) {
       const sentAt = instantOf(connection)
-      const options = { signal, timeoutMs: deadlineMs - sentAt.nowMs }
+      const options = { signal, timeoutMs: deadlineMs - sentAt.nowMs, route: controlRoute }
       // Waiting for a connection may use up the TTL. A slow renewal is repeated only if the next would be too late.
       const elapsedMsMax = id === undefined ? ttlMs / renewalsPerTtl : ttlMs / 2
       try {
@@ -237,7 +238,7 @@ export class Lease {
   async #renew(): Promise<void> {
     this.#checkClock()
     const sentAt = instantOf(this.#connection)
-    const options = { signal: this.#stopped.signal, timeoutMs: this.ttlMs }
+    const options = { signal: this.#stopped.signal, timeoutMs: this.ttlMs, route: controlRoute }
     try {
       await this.#connection.call('renewLease', { lease: this.id }, options)
     } catch (error) {
@@ -287,7 +288,8 @@ export class Lease {
 
   async #revoke(): Promise<void> {
     const { id: lease, ttlMs: timeoutMs } = this
-    await this.#connection.call('endLease', { lease }, { timeoutMs }).finally(this.#onEnded)
+    const options = { timeoutMs, route: controlRoute }
+    await this.#connection.call('endLease', { lease }, options).finally(this.#onEnded)
   }
 }
 

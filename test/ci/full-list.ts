@@ -37,7 +37,8 @@ const fixedParts: TestList = {
   mutations: { programs: [['simulation/mutations/run'], ['simulation/coverage']] },
   sdk: {
     files: longFiles({
-      'simulation/sdk': 'calls/model consumer/model history/model jobs/model network/model takeover',
+      'simulation/sdk': `calls/model calls/overtaking consumer/model history/model jobs/model network/model
+        takeover`,
     }),
   },
   aging: {

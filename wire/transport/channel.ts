@@ -14,7 +14,7 @@ import { largeFrameOps, wireLimits } from '../limits.ts'
 import type { FrameSocket } from './socket.ts'
 
 export interface RequestOptions {
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** How long to wait for the response. After a TIMEOUT, the outcome is unknown. */
   readonly timeoutMs?: number
   /** Replaces the encoding if the socket can send chunks: see {@link zeroCopyField}. */
@@ -61,8 +61,7 @@ export class RequestChannel {
   timeline = ''
   seen = 0
   readonly #socket: FrameSocket
-  readonly #onPush: (frame: Frame, messageBytes: number) => void
-  readonly #onThrottle: (throttleMs: number, isMuted: boolean) => void
+  readonly #options: RequestChannelOptions
   readonly #pending = new RequestMap<PendingRequest>()
   #markClosed: (code: number, reason: string) => void = () => {}
   #nextId = 1
@@ -76,8 +75,7 @@ export class RequestChannel {
 
   constructor(socket: FrameSocket, options: RequestChannelOptions = {}) {
     this.#socket = socket
-    this.#onPush = options.onPush ?? (() => {})
-    this.#onThrottle = options.onThrottle ?? (() => {})
+    this.#options = options
     this.closed = new Promise(resolve => {
       this.#markClosed = (code, reason) => {
         this.#fail(code, reason)
@@ -201,7 +199,7 @@ export class RequestChannel {
       delete frame.seen
     }
     if (typeof frame.throttleMs === 'number' && frame.throttleMs > 0)
-      this.#onThrottle(frame.throttleMs, typeof frame.id === 'number')
+      this.#options.onThrottle?.(frame.throttleMs, typeof frame.id === 'number')
     if (typeof frame.id !== 'number') {
       if (frame.op === 'fragment') this.#reassemble(frame, bytes.length)
       else if (frame.op !== undefined) this.#push(frame, bytes.length)
@@ -235,7 +233,7 @@ export class RequestChannel {
   /** An invalid push closes the connection. Throwing from here would crash the process. */
   #push(frame: Frame, messageBytes: number): void {
     try {
-      this.#onPush(frame, messageBytes)
+      this.#options.onPush?.(frame, messageBytes)
     } catch (error) {
       if ((error as Partial<LogloomError>).code !== 'BAD_FRAME') throw error
       this.closeWithError(error as LogloomError)

@@ -27,7 +27,7 @@ export interface OpenSocketOptions {
   /** Largest message accepted from the broker; default 64 MiB. */
   readonly frameBytesMax?: number
   /** PEM certificates of the CA to trust instead of the system's CAs. Not available in browsers. */
-  readonly ca?: string | readonly string[]
+  readonly ca?: string | readonly string[] | undefined
 }
 
 /** The result of requesting `/health`, which a browser client uses to find out why it could not connect. */

@@ -47,8 +47,15 @@ const byteLimitHint =
   'remove finished ids with jobs.removeFinished or `logloom job remove-finished`, cancel or clear jobs, ' +
   'add them with a lower keepMs, or raise jobsBytesMax on all brokers'
 
+/** The fields of a request that completes jobs, and writes nothing else. */
+const completionFields: ReadonlySet<string> = new Set(['op', 'id', 'producer', 'jobs', 'ack'])
+
 export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitRequest> => ({
   operation: 'commitJobs',
+  isControl: frame =>
+    Object.keys(frame).every(field => completionFields.has(field)) &&
+    Array.isArray(frame['jobs']) &&
+    frame['jobs'].every((job: Frame | null) => job?.['type'] === 'complete'),
   parse(frame) {
     const jobs = rows(frame, 'jobs', parseAction)
     checkJobLimit(jobs.length, 'changes to jobs in one request', 'jobActionsMax')

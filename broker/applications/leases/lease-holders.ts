@@ -65,6 +65,7 @@ export class LeaseHolders {
     if (holder === undefined || caller.isClosing) return
     holder.client = `client ${JSON.stringify(caller.name.slice(0, clientIdLengthMax))} at ${caller.address}`
     holder.stopListening?.()
+    if (caller.isControl === true) return
     holder.stopListening = caller.onClosing(() => {
       holder.disconnectedAt = this.clock.now()
       // It would retain the closed connection.

@@ -80,7 +80,7 @@ export function leaseOperations(broker: ApplicationBroker): Readonly<Record<stri
   }
 }
 
-/** Like the operations of group members, these are never shed under overload. */
+/** Like the operations of group members, these are never shed under overload, and need not wait behind data. */
 function operation<R>(
   parse: (frame: Frame) => R,
   handle: (request: R, caller: Caller) => Promise<Frame>,
@@ -88,6 +88,7 @@ function operation<R>(
   return {
     api: 'group',
     rule: anyPrincipal,
+    isControl: () => true,
     parse,
     handle: (_, request, caller) => handle(request, caller),
   }

@@ -24,8 +24,9 @@ export class ClientProcess extends EventLoop {
   readonly clock: ClientClock
   /** The number of sockets that it has opened. */
   connections = 0
+  /** Oldest first, without those that were reset or severed together. */
+  readonly sockets: SocketPair[] = []
   readonly #broker: BrokerProcess
-  readonly #sockets: SocketPair[] = []
 
   constructor(world: World, broker: BrokerProcess, host: string) {
     super(world)
@@ -52,12 +53,12 @@ export class ClientProcess extends EventLoop {
   }
 
   resetConnections(): void {
-    for (const socket of this.#sockets.splice(0)) socket.reset()
+    for (const socket of this.sockets.splice(0)) socket.reset()
   }
 
   /** Like a change of networks: the open connections deliver nothing more, and neither end is told. */
   severConnections(): void {
-    for (const socket of this.#sockets.splice(0)) socket.sever()
+    for (const socket of this.sockets.splice(0)) socket.sever()
   }
 
   /** Like SIGKILL. Promise callbacks may still run, so handlers must check `alive`. They cannot reach the broker. */
@@ -75,7 +76,7 @@ export class ClientProcess extends EventLoop {
     if (pair === undefined) {
       throw new LogloomError('CONNECTION_CLOSED', `cannot connect to ${this.host}`)
     }
-    this.#sockets.push(pair)
+    this.sockets.push(pair)
     this.connections++
     return pair.client
   }

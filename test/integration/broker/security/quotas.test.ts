@@ -1,7 +1,7 @@
 // Quotas set while a principal is connected apply to all its connections and to no other principal.
 
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import type { Client } from '../../../../client/index.ts'
+import { type Client, connect } from '../../../../client/index.ts'
 import { run } from '../../../support/broker/cli/cli-process.ts'
 import { type Frame, RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
@@ -37,10 +37,11 @@ afterEach(async () => {
 
 afterAll(() => broker.close())
 
-async function authenticate(name: string): Promise<RawClient> {
+async function authenticate(name: string, control?: true): Promise<RawClient> {
   const raw = await RawClient.dial(broker.url)
   opened.push(raw)
-  await raw.call('hello', { protocol: 1, client: 'quotas', auth: { token: keys.get(name) } })
+  const auth = { token: keys.get(name) }
+  await raw.call('hello', { protocol: 1, client: 'quotas', auth, ...(control && { control }) })
   return raw
 }
 
@@ -143,5 +144,51 @@ describe("a principal's quota", () => {
       config,
     })
     expect(await alice.call('describeTopic', { topic: 'alice.made' })).not.toHaveProperty('owner')
+  })
+})
+
+describe('a control connection', () => {
+  it.each([
+    ['publish', { records: [{ topic: 'alice.t', value: 'v' }] }],
+    ['fetch', { topic: 'alice.t', partition: 0, offset: 0 }],
+    ['initProducer', { transactionalId: 'id' }],
+    ['commitJobs', { jobs: [{ type: 'add', topic: 'alice.t', value: new Uint8Array(1) }] }],
+    ['commitJobs', { jobs: [], tables: [{ table: 'alice.table', writes: [] }] }],
+    ['commitJobs', { jobs: [null] }],
+  ])('rejects %s with %j', async (op, fields) => {
+    expect(await (await authenticate('alice', true)).errorOf(op, fields)).toMatchObject({
+      code: 'INVALID_REQUEST',
+      message: expect.stringContaining('only renewals and acks'),
+    })
+  })
+
+  it('has its own count toward the connection quota', async () => {
+    await admin.admin().setQuota('User:alice', { connections: 1 })
+    await authenticate('alice', true)
+    await authenticate('alice')
+    await expect(authenticate('alice', true)).rejects.toThrow(/limited to 1 connection/)
+  })
+
+  it('keeps the lock of a throttled client whose token is refreshed', async () => {
+    await admin.admin().createTable('alice.locks', { ifNotExists: true })
+    const minter = await broker.connect(keys.get('alice'))
+    const operations = ['read', 'write', 'create'] as const
+    const grants = [{ resource: 'topic', pattern: 'prefixed', name: 'alice.', operations }] as const
+    const token = async (): Promise<string> => (await minter.admin().mintToken({ grants })).token
+    await using client = await connect(broker.url, { token })
+    await client.producer().send('alice.t', { value: '' })
+    await client.table('alice.locks').lock(
+      'export',
+      async ({ signal }) => {
+        await client.refreshToken()
+        await admin.admin().setQuota('User:alice', { producerByteRate: 100_000 })
+        const producer = client.producer({ compressionType: 'none' })
+        // The second send waits for the throttle of the first, which outlasts the lease.
+        for (const bytes of [800_000, 1])
+          await producer.send('alice.t', { value: new Uint8Array(bytes) })
+        expect(signal.aborted).toBe(false)
+      },
+      { ttlMs: 5000 },
+    )
   })
 })

@@ -3,7 +3,7 @@
 //
 //   safety     a function overlaps another only once the broker can have expired that one's lease, whose signal has
 //              aborted; fencing tokens rise
-//   progress   each call settles, and both locks are free in the end
+//   progress   each call settles, and both locks are free in the end; a holder's own writes do not expire its lock
 
 import type { Lease, Lock } from '../../../../client/index.ts'
 import { hasCode } from '../../../../wire/errors.ts'
@@ -88,6 +88,8 @@ class LockModel {
         this.#enter(key, lock)
         await process.sleep(rng.pick(workMs))
         this.#running.delete(lock)
+        const isBusy = this.#condition === 'quota' || this.#condition === 'slow link'
+        check(!isBusy || !lock.signal.aborted, `the client's own writes have expired ${key}`)
       }
       try {
         if (kind === 'try') await table.tryLock(key, work, options)
@@ -129,6 +131,10 @@ class LockModel {
       case 'close in an outage':
       case 'outage':
         return this.#endedAt + leftMs
+      // Renewals overtake the client's own data.
+      case 'quota':
+      case 'slow link':
+        return Infinity
       default:
         return this.#endedAt - this.#startedAt > leftMs ? this.#startedAt + leftMs : Infinity
     }
