@@ -22,10 +22,9 @@ export class ClientProcess extends EventLoop {
     bytesToClient: 0,
   }
   readonly clock: ClientClock
-  /** The number of sockets that it has opened. */
-  connections = 0
-  /** Oldest first, without those that were reset or severed together. */
+  /** All that it has opened, oldest first. */
   readonly sockets: SocketPair[] = []
+  readonly #unbroken: SocketPair[] = []
   readonly #broker: BrokerProcess
 
   constructor(world: World, broker: BrokerProcess, host: string) {
@@ -41,6 +40,11 @@ export class ClientProcess extends EventLoop {
     }
   }
 
+  /** The number of sockets that it has opened, other than control connections. */
+  get connections(): number {
+    return this.sockets.filter(({ hello }) => hello?.['control'] !== true).length
+  }
+
   /** The client connects in the background, so this works during an outage. */
   async connect(options: ClientOptions = {}): Promise<Client> {
     await this.sleep(0)
@@ -53,12 +57,12 @@ export class ClientProcess extends EventLoop {
   }
 
   resetConnections(): void {
-    for (const socket of this.sockets.splice(0)) socket.reset()
+    for (const socket of this.#unbroken.splice(0)) socket.reset()
   }
 
   /** Like a change of networks: the open connections deliver nothing more, and neither end is told. */
   severConnections(): void {
-    for (const socket of this.sockets.splice(0)) socket.sever()
+    for (const socket of this.#unbroken.splice(0)) socket.sever()
   }
 
   /** Like SIGKILL. Promise callbacks may still run, so handlers must check `alive`. They cannot reach the broker. */
@@ -77,7 +81,7 @@ export class ClientProcess extends EventLoop {
       throw new LogloomError('CONNECTION_CLOSED', `cannot connect to ${this.host}`)
     }
     this.sockets.push(pair)
-    this.connections++
+    this.#unbroken.push(pair)
     return pair.client
   }
 }

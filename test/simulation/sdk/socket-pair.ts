@@ -1,5 +1,6 @@
 // An in-memory WebSocket between a client process and the broker, with latency, bandwidth, stalls and a send buffer.
 
+import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { FrameSocket } from '../../../wire/transport/socket.ts'
 import { FakeSocket } from '../../support/fuzz/fake-socket.ts'
 import type { World } from '../world.ts'
@@ -112,6 +113,8 @@ export class SocketPair {
   readonly server: FakeSocket
   readonly toBroker: Pipe
   readonly toClient: Pipe
+  /** The client's first frame. */
+  hello: Frame | undefined
   #isClientClosed = false
   #bytesRead = 0
   #onInput: (bytes: number) => void = () => {}
@@ -152,6 +155,7 @@ export class SocketPair {
       onClose: () => {},
       send: bytes => {
         const copy = Buffer.from(bytes)
+        this.hello ??= unpackFrame(copy)
         network.bytesToBroker += copy.length
         this.toBroker.transfer(copy.length, network.uploadRate, (size, left) => {
           if (this.server.isClosed) return

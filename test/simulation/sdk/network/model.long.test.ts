@@ -5,7 +5,7 @@ import { runNetworkModel, workloadNames } from './model.ts'
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, i) => testSeed + 1 + i)
 
 describe.each(workloadNames)('%s', name => {
-  it.each(seeds(5))('needs one connection on a slow link with seed %i', seed =>
+  it.each(seeds(5))('needs no reconnect on a slow link with seed %i', seed =>
     runNetworkModel(name, seed, false),
   )
 

@@ -1,7 +1,7 @@
 import { it } from 'vitest'
 import { runNetworkModel, workloadNames } from './model.ts'
 
-it.each(workloadNames)('%s needs one connection on a slow link', name =>
+it.each(workloadNames)('%s needs no reconnect on a slow link', name =>
   runNetworkModel(name, 1, false),
 )
 
