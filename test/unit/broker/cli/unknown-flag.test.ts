@@ -17,6 +17,17 @@ it.each([
   expect(messageOf(line)).toBe(`unknown option '${wrong}'\n(Did you mean ${right}?)`)
 })
 
+it.each(['--config a.json', '--config=a.json', '--config-file a.json', '-c a.json'])(
+  'names the settings file for start %s',
+  flag => {
+    expect(unknownFlag(buildProgram('0', 'table'), `start ${flag}`.split(' '))).toMatchObject({
+      message: expect.stringContaining('the settings file is always ./logloom.json'),
+      hint: expect.stringContaining('ln -s FILE logloom.json'),
+    })
+    expect(messageOf(`topic list ${flag}`)).not.toContain('logloom.json')
+  },
+)
+
 it('suggests nothing without a similar option, and accepts known options', () => {
   expect(messageOf('topic list --zzzzzz')).toBe("unknown option '--zzzzzz'")
   expect(messageOf('topic list -q')).toBe("unknown option '-q'")

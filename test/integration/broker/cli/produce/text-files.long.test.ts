@@ -135,10 +135,14 @@ describe('logloom.json', () => {
     expect(await startupError(savedAs(encoding, settings))).toContain('logloom.json: port: -1')
   })
 
+  it('may have comments and trailing commas', async () => {
+    const text = '// Development\r\n{\r\n  "port": -1, /* any */\r\n}\r\n'
+    expect(await startupError(text)).toContain('logloom.json: port: -1')
+  })
+
   it.each([
     [savedAs('windows-1252', settings), 'line 2 of ./logloom.json is not UTF-8', 'iconv -f'],
-    ['{\n "port": 1,\n}\n', 'line 3, column 1', 'remove the comma'],
-    ['{\n // the port\n "port": 1 }', 'line 2, column 2', 'does not allow comments'],
+    ['{\n # the port\n "port": 1 }', 'line 2, column 2', 'start a comment with //'],
     ['{ "port": 1\n  "node": "a" }', 'line 2, column 3', 'a comma may be missing'],
     ['{ "port": 1', 'unexpected end of input', 'add the missing closing brackets'],
     ['{ “port”: 1 }', 'line 1, column 3', 'straight quotes'],
