@@ -9,7 +9,7 @@ import { sleepUnref } from '../../loglets/ports/timers.ts'
 import { invalidRequest, LogloomError } from '../../wire/errors.ts'
 import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { type AdminToken, administrator } from './admin-token.ts'
+import { type AdminToken, administrator, enableAuthenticationHint } from './admin-token.ts'
 import { checkApiKey, type KnownKeys, principalOf } from './api-keys.ts'
 import { AuthThrottle } from './auth-throttle.ts'
 import { FailureLog } from './failure-log.ts'
@@ -206,8 +206,8 @@ export class Authenticator {
   ): { readonly token: string; readonly expiresAt: number } {
     if (!this.required)
       throw invalidRequest(
-        'mintToken: authentication is off, so there is no principal to mint a token for',
-        { hint: 'start the broker with --authentication required' },
+        'mintToken: authentication is off, so this broker would not enforce the grants of a token',
+        { hint: enableAuthenticationHint },
       )
     const { mintedTokenLifetimeMaxMs: limit } = this.options.settings
     const ttlMs = requestedTtlMs ?? Math.min(mintTtlMsDefault, limit)

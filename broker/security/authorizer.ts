@@ -6,6 +6,7 @@
 // lookup. It knows nothing about protocol operations.
 
 import { LogloomError } from '../../wire/errors.ts'
+import { withoutUndefined } from '../../wire/without-undefined.ts'
 import type { AclBinding } from './acl.ts'
 import { AclIndex, type Verdict } from './acl-index.ts'
 import {
@@ -40,6 +41,7 @@ const cachedDecisionsMax = 128
 /** No topic name is longer. Decisions about longer names are not cached. */
 const cachedNameLengthMax = 249
 const shownNameLength = 100
+const redacted = '(redacted)'
 
 export class Authorizer {
   /** Whether ACLs have exactly Kafka's meaning (`strictAcls`). */
@@ -240,13 +242,28 @@ export class Access {
       'AUTHORIZATION_FAILED',
       `${principal} may not ${operation} ${resource} ${name}${needed}${scoped}`,
       { principal, operation, resource, name },
+      withoutUndefined({ hint: this.remedy(resource, fullName, operation) }),
     )
   }
 
   /** Like {@link denial}, but hides a name that the request did not include and the principal may not describe. */
   hiddenDenial(resource: ResourceType, name: string, operation: AclOperation): LogloomError {
-    const shown = this.mayDescribe(resource, name) ? name : '(redacted)'
+    const shown = this.mayDescribe(resource, name) ? name : redacted
     return this.denial(resource, shown, operation)
+  }
+
+  /** The command that allows an operation on one topic or group. A wider permission deserves more thought. */
+  private remedy(resource: string, name: string, operation: AclOperation): string | undefined {
+    const { name: principal, scope } = this.principal
+    // An ACL does not widen a token's scope, and a trailing `*` stands for a prefix.
+    if (scope !== undefined || name === redacted || name.endsWith('*')) return undefined
+    if (resource !== 'topic' && resource !== 'group') return undefined
+    const [who, what] = [shellWord(principal), shellWord(name)]
+    if (who === undefined || what === undefined) return undefined
+    return (
+      'ask an administrator to remove any ACL that denies it, and to run ' +
+      `\`logloom acl create --allow-principal ${who} --operation ${operation} --${resource} ${what}\``
+    )
   }
 
   private remember(slot: number, name: string, isAllowed: boolean): void {
@@ -268,6 +285,13 @@ const slots = Object.fromEntries([
   ...allResourceTypes.map((resource, i) => [resource, i * allOperations.length]),
   ...allOperations.map((operation, i) => [operation, i]),
 ]) as Readonly<Record<ResourceType | AclOperation, number>>
+
+/** Quotes a name for a shell. Undefined if it is long, or has characters that could change the command. */
+function shellWord(name: string): string | undefined {
+  if (name.length > cachedNameLengthMax) return undefined
+  if (/^[\w/][\w.:@/+-]*$/.test(name)) return name
+  return /^[\p{L}\p{N}][\p{L}\p{N} _.:@/+|=,-]*$/u.test(name) ? `'${name}'` : undefined
+}
 
 function coversAll(
   grant: Grant,

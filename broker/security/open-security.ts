@@ -91,7 +91,8 @@ function adminToken(options: SecretsOptions): AdminToken {
     throw invalidConfig(
       'authentication=required needs adminTokenFile: an in-memory broker has no data directory for the token',
       'adminTokenFile',
-      'pass --admin-token-file FILE or --data DIR',
+      "add --admin-token-file admin.token, or for startBroker adminTokenFile: 'admin.token'; " +
+        'the broker creates that file, and clients connect with the token in it',
     )
   // Without the setting, each node has a token of its own.
   const isShared = cluster !== undefined && settings.adminTokenFile !== ''

@@ -25,7 +25,7 @@ export const runList: TestList = {
       'integration/broker/kafka': 'groups-failover share/share-consumers',
       'integration/broker/maintenance': 'cleaner/cleaning',
       'integration/broker/schemas': 'decoder-process',
-      'integration/broker/security': 'authentication tls',
+      'integration/broker/security': 'authentication remedies tls',
       'integration/broker/snapshot': 'round-trip',
       'integration/browser': 'browser console samples',
       'integration/client':
