@@ -61,6 +61,8 @@ export type JobQueueListing = JobCounts & {
   readonly topic: string
   readonly paused: boolean
   readonly limit?: JobLimit
+  /** The connected workers, if they were requested. Absent if the number is unknown, as during an upgrade. */
+  readonly workers?: number
 }
 
 /** When a job repeats: by a cron expression, or at a fixed interval. */

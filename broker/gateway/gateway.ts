@@ -35,6 +35,7 @@ import { diskFiles, memoryFiles } from '../service/read/key-index/run-files.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
+import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import {
@@ -152,6 +153,7 @@ export class Gateway {
     )
     options.stats.keyIndexes = () => this.keyIndexes.measure()
     const converter = new BatchConverter()
+    const { cluster, nodes = () => [] } = options
     const services = (): Services => this.services
     this.context = {
       get applications() {
@@ -177,6 +179,7 @@ export class Gateway {
         settings.schemaRegistryUrl === ''
           ? undefined
           : new SchemaDecoder(settings.schemaRegistryUrl, logger),
+      shareWorkers: new ShareWorkers({ broker, cluster, nodes }),
       joins: new JoinBatcher(this.clock),
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),
       snapshots: new SnapshotImageCache(() => this.clock.now()),
@@ -184,8 +187,8 @@ export class Gateway {
       brokers: options.brokers ?? (() => []),
       cordon: options.cordon,
       directory: options.directory,
-      nodes: options.nodes ?? (() => []),
-      cluster: options.cluster,
+      nodes,
+      cluster,
       kafkaClusterId: options.kafkaClusterId,
       storageCopyId: options.storageCopyId,
       kafkaNodeIds: options.kafkaNodeIds,
@@ -341,6 +344,7 @@ export class Gateway {
     for (const cancel of this.intervals) cancel()
     this.unwatch()
     this.stopListening()
+    this.context.shareWorkers.close()
     this.denials.flush()
     await this.kafka?.close()
     await this.keyIndexes.close(ms)

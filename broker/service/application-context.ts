@@ -47,6 +47,10 @@ export interface ApplicationContext {
   /** The quotas of principals. */
   readonly load: Pick<LoadControl, 'accounts'>
   readonly topics: Pick<TopicDirectory, 'find' | 'partition'>
+  readonly shareWorkers: {
+    /** Resolves to the number of each share group's workers on all brokers, or undefined if that is unknown. */
+    count(): Promise<(group: string) => number | undefined>
+  }
   /** The hooks of all applications. Not available until they have started. */
   readonly applications: ApplicationHooks
   /** Runs the handler of the operation, for a caller that is already authorized. */

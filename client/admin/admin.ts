@@ -184,9 +184,19 @@ export class Admin {
     }
   }
 
-  /** Lists the job queues with their counts. Use {@link Client.jobs} for the jobs themselves. */
-  listJobQueues(options: AdminOptions = {}): Promise<readonly JobQueueListing[]> {
-    return this.#list('describeJobs', 'queues', {}, options).catch(explainOldBroker)
+  /**
+   * Lists the job queues with their counts. With `workers`, it also counts the workers on all brokers. Use
+   * {@link Client.jobs} for the jobs themselves.
+   */
+  listJobQueues({
+    workers,
+    ...options
+  }: AdminOptions & { readonly workers?: boolean | undefined } = {}): Promise<
+    readonly JobQueueListing[]
+  > {
+    return this.#list('describeJobs', 'queues', withoutUndefined({ workers }), options).catch(
+      explainOldBroker,
+    )
   }
 
   /**
@@ -196,7 +206,16 @@ export class Admin {
    */
   listJobs(
     topic: TopicOrName,
-    { state, cursor, limit, id, offset, ...options }: AdminOptions & ListJobsOptions,
+    {
+      state,
+      cursor,
+      limit,
+      id,
+      offset,
+      reverse,
+      repeats,
+      ...options
+    }: AdminOptions & ListJobsOptions,
   ): Promise<{ readonly jobs: readonly JobEntry[]; readonly cursor?: string }> {
     const fields = withoutUndefined({
       topic: unwrapTopic(topic),
@@ -205,6 +224,8 @@ export class Admin {
       limit,
       jobId: id,
       offset,
+      reverse,
+      repeats,
     })
     return this.#query('listJobs', fields, options).catch(explainOldBroker)
   }

@@ -60,6 +60,10 @@ export interface ListJobsOptions {
   readonly id?: string
   /** Starts the page at the failed job with this offset, instead of the cursor. */
   readonly offset?: number
+  /** Lists the newest failed job first. Brokers before 0.21.0 ignore it. */
+  readonly reverse?: boolean | undefined
+  /** Lists only the scheduled jobs that repeat, or only the others. Brokers before 0.21.0 ignore it. */
+  readonly repeats?: boolean | undefined
 }
 
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */

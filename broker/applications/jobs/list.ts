@@ -1,18 +1,21 @@
 // `describeJobs` and `listJobs` (protocol.md 17.4). A page is current when it is read; the pages are not one snapshot.
 
-import { mapSliced } from '../../../wire/async/time-slice.ts'
+import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { partitionPoint } from '../../../wire/binary-search.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import { invalidField } from '../../../wire/errors.ts'
-import { optStr, optUint, str } from '../../../wire/frames/fields.ts'
+import { optBool, optStr, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import {
   failedTopicName,
   type JobEntry,
   type ListedState,
   listedStates,
+  workersGroupName,
 } from '../../../wire/jobs.ts'
+import { withoutUndefined } from '../../../wire/without-undefined.ts'
 import {
+  type ApplicationBroker,
   type ApplicationContext,
   type ApplicationOperation,
   existingTopic,
@@ -20,15 +23,20 @@ import {
   unpackTrusted,
 } from '../../application-api.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
-import { failureField, idOf, type JobRecord, readJobs } from './read-jobs.ts'
+import { failureField, idOf, type JobPage, type JobRecord, readJobs } from './read-jobs.ts'
 import { parseId, timeMax } from './requests.ts'
 import { mayWrite } from './scheduler.ts'
-import { unresolvedCursor } from './state/failed-jobs.ts'
+import { resolvedRangeStart, unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 import { dueKey, parseDueKey, type Schedule, sectionKey, sections } from './state/rows.ts'
 
 /** A partition and an offset, or a due time and a sequence. */
 type Cursor = readonly [number, number]
+
+interface DescribeJobsRequest {
+  readonly topic: string | undefined
+  readonly workers: boolean
+}
 
 interface ListJobsRequest {
   readonly topic: string
@@ -37,6 +45,10 @@ interface ListJobsRequest {
   readonly limit: number
   /** Starts at this job instead of the cursor. */
   readonly jobId: string | undefined
+  /** Lists the newest failed job first. */
+  readonly reverse: boolean
+  /** Lists only the scheduled jobs that repeat, or only the others. */
+  readonly repeats: boolean | undefined
 }
 
 interface Page {
@@ -49,15 +61,19 @@ const pageJobsDefault = 100
 const pageJobsMax = 200
 const pageBytes = 512 << 10
 const recordBytesMax = (1 << 20) + (64 << 10)
+/** Repeating jobs have no index, so a page ends when its filter has read this much. */
+const scannedBytesMax = 2 << 20
+const rowsPerScan = 32
 
-export const describeJobsOperation: ApplicationOperation<{ readonly topic: string | undefined }> = {
+export const describeJobsOperation: ApplicationOperation<DescribeJobsRequest> = {
   api: 'admin',
-  parse: frame => ({ topic: optStr(frame, 'topic') }),
+  parse: frame => ({ topic: optStr(frame, 'topic'), workers: optBool(frame, 'workers') ?? false }),
   rule: (access, { topic }) => {
     if (topic !== undefined) access.require('topic', topic, 'describe')
   },
-  handle: async (context, { topic }, { access }) => {
+  handle: async (context, { topic, workers }, { access }) => {
     const { broker } = context
+    const countWorkers = workers ? await context.shareWorkers.count() : undefined
     await broker.fresh()
     const topics =
       topic === undefined
@@ -65,7 +81,11 @@ export const describeJobsOperation: ApplicationOperation<{ readonly topic: strin
         : [await existingTopic(context, topic)]
     const queues = await mapSliced(
       topics,
-      each => broker.topicById(each.id) && describeQueue(broker, each),
+      each =>
+        broker.topicById(each.id) && {
+          ...describeQueue(broker, each),
+          ...withoutUndefined({ workers: countWorkers?.(workersGroupName(each.name)) }),
+        },
     )
     return {
       queues: queues
@@ -112,10 +132,18 @@ function parseListJobs(frame: Frame): ListJobsRequest {
   const offset = optUint(frame, 'offset')
   if (offset !== undefined && state !== 'failed')
     throw invalidField('offset', 'it applies only to failed jobs')
+  const reverse = optBool(frame, 'reverse') ?? false
+  if (reverse && state !== 'failed') throw invalidField('reverse', 'it applies only to failed jobs')
+  const repeats = optBool(frame, 'repeats')
+  if (repeats !== undefined && state !== 'scheduled')
+    throw invalidField('repeats', 'it applies only to scheduled jobs')
+  const start = offset ?? (reverse && optStr(frame, 'cursor') === undefined ? Infinity : undefined)
   return {
     topic: str(frame, 'topic'),
     state,
-    cursor: offset === undefined ? cursor : [0, offset],
+    cursor: start === undefined ? cursor : [0, start],
+    reverse,
+    repeats,
     limit,
     jobId,
   }
@@ -135,33 +163,36 @@ function startOf(
   return position && [position.partition, position.offset]
 }
 
-function listScheduled(
+async function listScheduled(
   context: ApplicationContext,
   topic: TopicState,
   request: ListJobsRequest,
-): Page {
+): Promise<Page> {
   const { store } = context.broker.machineOf(jobState)
   const [dueAt, sequence] = request.cursor
   const to = sectionKey(sections.due + 1)
   const jobs: JobEntry[] = []
-  let bytes = 0
-  for (let from: Uint8Array = dueKey({ dueAt, sequence }); ; ) {
-    const [row] = store.scan(topic.id, { from, to }, 1)
-    if (row === undefined) return { jobs, next: undefined }
-    const [key, stored] = row
-    const slot = parseDueKey(key)
-    if (jobs.length === request.limit || bytes >= pageBytes)
-      return { jobs, next: [slot.dueAt, slot.sequence] }
-    const { id, value, repeat, owner } = unpackTrusted(stored) as Schedule
-    jobs.push({
-      time: slot.dueAt,
-      value,
-      ...(id !== undefined && { id }),
-      ...(repeat && { repeat }),
-      ...(owner && !mayWrite(context, owner, topic) && { denied: true }),
-    })
-    bytes += stored.length
-    from = keyAfter(key)
+  let [bytes, scannedBytes] = [0, 0]
+  for (let from: Uint8Array = dueKey({ dueAt, sequence }); ; await yieldIfNeeded()) {
+    const rows = store.scan(topic.id, { from, to }, rowsPerScan)
+    if (rows.length === 0) return { jobs, next: undefined }
+    for (const [key, stored] of rows) {
+      const slot = parseDueKey(key)
+      if (jobs.length === request.limit || bytes >= pageBytes || scannedBytes >= scannedBytesMax)
+        return { jobs, next: [slot.dueAt, slot.sequence] }
+      from = keyAfter(key)
+      scannedBytes += stored.length
+      const { id, value, repeat, owner } = unpackTrusted(stored) as Schedule
+      if (request.repeats === (repeat === undefined)) continue
+      jobs.push({
+        time: slot.dueAt,
+        value,
+        ...(id !== undefined && { id }),
+        ...(repeat && { repeat }),
+        ...(owner && !mayWrite(context, owner, topic) && { denied: true }),
+      })
+      bytes += stored.length
+    }
   }
 }
 
@@ -209,7 +240,7 @@ async function listQueued(
 async function listFailed(
   { broker }: ApplicationContext,
   topic: TopicState,
-  { cursor: [, from], limit }: ListJobsRequest,
+  { cursor: [, from], limit, reverse }: ListJobsRequest,
 ): Promise<Page> {
   const failed = failedTopicOf(broker, topic)
   if (failed === undefined) return { jobs: [], next: undefined }
@@ -217,7 +248,9 @@ async function listFailed(
   const next = unresolvedCursor(store, failed.id)
   const end = failed.partitions[0]?.next ?? 0
   const selection = { topicId: failed.id, partition: 0, next, recordBytesMax }
-  const page = await readJobs(broker, selection, Math.min(from, end), limit)
+  const page = reverse
+    ? await readNewestFailed(broker, failed, Math.min(from + 1, end), limit)
+    : await readJobs(broker, selection, Math.min(from, end), limit)
   const jobs = page.records.map((record): JobEntry => {
     const stack = failureField(record, 'stack')
     const attempts = Number(failureField(record, 'delivery.count'))
@@ -230,6 +263,36 @@ async function listFailed(
     }
   })
   return { jobs, next: page.next >= end ? undefined : [0, page.next] }
+}
+
+/** Reads the last unresolved jobs below the offset `to`, the newest first. */
+async function readNewestFailed(
+  broker: ApplicationBroker,
+  { id: topicId, partitions: [partition] }: TopicState,
+  to: number,
+  limit: number,
+): Promise<JobPage> {
+  if (partition === undefined) return { records: [], next: Infinity }
+  const { store } = broker.machineOf(jobState)
+  /** Ascending. One more than the limit is found, where the next page starts. */
+  const offsets: number[] = []
+  for (let below = to; offsets.length <= limit; ) {
+    const offset = broker.shiftOffset(partition, below, -1)
+    if (offset < partition.start) break
+    const resolvedFrom = resolvedRangeStart(store, topicId, offset)
+    if (resolvedFrom === undefined) offsets.unshift(offset)
+    below = resolvedFrom ?? offset
+  }
+  const next = (from: number): number =>
+    offsets[partitionPoint(offsets, each => each < from)] ?? Infinity
+  const selection = { topicId, partition: 0, next, recordBytesMax }
+  // Records are read forward, so a page that reaches its size lacks the newest ones, and is read again with fewer.
+  for (let count = limit; ; ) {
+    const page = await readJobs(broker, selection, offsets.at(-count) ?? 0, count)
+    if (page.next === Infinity || count === 1)
+      return { records: page.records.toReversed(), next: offsets.at(-count - 1) ?? Infinity }
+    count = Math.max(1, Math.min(page.records.length, count >> 1))
+  }
 }
 
 function entryOf(record: JobRecord, partition: number): JobEntry {

@@ -76,6 +76,7 @@ export async function pollShareGroup(
   const startMs = context.broker.clock.now()
   const deadline = startMs + waitMs
   const resumeAt = throttleAcquisitions(broker.clock, caller, call, lease.lockMs)
+  context.shareWorkers.onRequest(caller, name, memberId, waitMs)
   if (broker.shareGroup(name) === undefined) await broker.fresh()
   for (;;) {
     caller.access?.require('group', name, 'read')

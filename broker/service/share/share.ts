@@ -79,6 +79,9 @@ export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, r
   const missing: RecordRun[] = []
   const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing)
   return runOnLane(context, request, caller, prepare, async (producer, ack) => {
+    // A busy worker that has reconnected does not fetch.
+    if (request.records.some(({ type }) => type === 'renew'))
+      context.shareWorkers.onRequest(caller, ack.group, ack.memberId)
     const { accepted, tooMany } = request.backpressure
       ? { accepted: ack.acks, tooMany: [] }
       : applyDelayLimit(context, ack)
@@ -129,6 +132,7 @@ export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, req
     if (topicId !== undefined) except.push([topicId, run.partition, run.offset, runLength(run)])
   }
   checkAckCount(except)
+  if (except.length === 0) context.shareWorkers.onLeave(caller, group, memberId)
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const command = { type: 'releaseRecords', group, memberId, except, ...producer } as const
     return resultOf<{ released: number }>(await proposeOrThrow(context, command), {

@@ -15,6 +15,16 @@ export function nextUnresolved(store: JobStore, topicId: number, offset: number)
   return Math.max(offset, range?.to ?? 0)
 }
 
+/** The start of the resolved range that contains `offset`; undefined if it is not resolved. */
+export function resolvedRangeStart(
+  store: JobStore,
+  topicId: number,
+  offset: number,
+): number | undefined {
+  const [range] = rangesUpTo(store, topicId, offset, 1)
+  return range !== undefined && offset < range.to ? range.from : undefined
+}
+
 /**
  * Like {@link nextUnresolved}, for the ascending offsets of one page. It reads rows only where a resolved range starts,
  * so it may miss one that is added meanwhile.
