@@ -93,7 +93,7 @@ export function clusterDenial(
   return notice(`To see ${what}, ${principal} needs the ${needs} permission on the cluster.`)
 }
 
-const isDenial = (error: unknown): boolean =>
+export const isDenial = (error: unknown): boolean =>
   (error as { code?: unknown }).code === 'AUTHORIZATION_FAILED'
 
 export function showError(element: HTMLElement, error: unknown): void {

@@ -1,15 +1,27 @@
-// The Jobs view: the job queues with their counts, and one queue with a tab for each state.
+// The Jobs view: the job queues with their workers and counts, and one queue with a tab for each state and a search.
 
 import type { JobQueueListing, ListedState } from '../../../client/index.ts'
 import { listedStates, workersGroupName } from '../../../wire/jobs.ts'
 import { formatLimit } from '../../../wire/text/job-limit.ts'
-import { type Column, pagedTable } from '../data-table.ts'
-import { badge, type Child, fill, h, heading, notice, panel, refill, tiles } from '../dom.ts'
+import { type Column, numberColumn, pagedTable } from '../data-table.ts'
+import {
+  badge,
+  type Child,
+  fill,
+  h,
+  heading,
+  notice,
+  panel,
+  refill,
+  type Tile,
+  tiles,
+} from '../dom.ts'
 import { count } from '../format.ts'
 import { href, linkColumn, type Tab, tabs } from '../route.ts'
 import { polled, repeat, type View, type ViewContext } from '../view.ts'
 import { failedJobsButtons, pauseButton, type QueueContext, removeButtons } from './actions.ts'
-import { jobList } from './job-list.ts'
+import { jobList, scheduledLists } from './job-list.ts'
+import { jobSearch } from './job-search.ts'
 
 const titles: Readonly<Record<ListedState, string>> = {
   scheduled: 'Scheduled',
@@ -18,9 +30,13 @@ const titles: Readonly<Record<ListedState, string>> = {
   failed: 'Failed',
 }
 
-export const jobsView: View = (context, [topic, tab]) => {
+export const jobsView: View = (context, [topic, tab, id]) => {
   if (topic === undefined) return fill(context.main, heading(['Jobs']), queueList(context))
-  queueView({ ...context, topic }, listedStates.find(state => state === tab) ?? 'failed')
+  queueView(
+    { ...context, topic },
+    [...listedStates, 'find'].find(each => each === tab) ?? 'failed',
+    id,
+  )
 }
 
 function queueList(context: ViewContext): HTMLElement {
@@ -30,9 +46,10 @@ function queueList(context: ViewContext): HTMLElement {
       linkColumn('Queue', 'jobs', queue => queue.topic),
       {
         title: 'State',
-        value: stateOf,
-        cell: queue => badge(stateOf(queue), queue.paused ? 'warn' : 'good'),
+        value: queue => stateOf(queue)[0],
+        cell: queue => badge(...stateOf(queue)),
       },
+      numberColumn('Workers', queue => queue.workers),
       ...listedStates.map(countColumn),
     ],
     'No job queues yet. An application creates one with client.jobs(topic).' +
@@ -40,13 +57,22 @@ function queueList(context: ViewContext): HTMLElement {
         ? ''
         : ' You see only queues whose topic you may describe.'),
   )
-  const load = (): Promise<readonly JobQueueListing[]> => context.client.admin().listJobQueues()
-  return polled(context, load, list.show, panel(list.element))
+  return polled(context, () => listQueues(context), list.show, panel(list.element))
 }
 
-function stateOf({ paused, limit }: JobQueueListing): string {
-  if (paused) return 'paused'
-  return limit ? `limited to ${formatLimit(limit)}` : 'active'
+const listQueues = ({ client }: ViewContext): Promise<readonly JobQueueListing[]> =>
+  client.admin().listJobQueues({ workers: true })
+
+/** Without a worker, the jobs that count as running are those of a crashed one. */
+const isUnattended = ({ workers, waiting, running }: JobQueueListing): boolean =>
+  workers === 0 && waiting + running > 0
+
+function stateOf(queue: JobQueueListing): Parameters<typeof badge> {
+  const { paused, limit, workers } = queue
+  if (paused) return ['paused', 'warn']
+  if (workers === undefined) return ['workers unknown', 'dim']
+  if (workers === 0) return ['no worker', isUnattended(queue) ? 'bad' : 'dim']
+  return [limit ? `limited to ${formatLimit(limit)}` : 'active', 'good']
 }
 
 function countColumn(state: ListedState): Column<JobQueueListing> {
@@ -58,15 +84,24 @@ function countColumn(state: ListedState): Column<JobQueueListing> {
   return { title: titles[state], isNumber: true, value: queue => queue[state], cell }
 }
 
-function queueView(context: QueueContext, state: ListedState): void {
+function queueView(context: QueueContext, selected: string, id: string | undefined): void {
   const { client, main, topic } = context
   const errors = h('div', {}, h('p', { class: 'dim' }, 'Loading…'))
   const [actions, summary, body] = [h('div', { class: 'queue-actions' }), h('div'), h('div')]
   const bulkActions = h('div', { class: 'controls' })
-  const tab = (each: ListedState): readonly [string, Tab] => [
-    each,
-    { title: titles[each], render: () => jobList(context, each, bulkActions) },
-  ]
+  const allTabs = ({ scheduled }: JobQueueListing): Readonly<Record<string, Tab>> => {
+    const tab = (state: ListedState): Tab => ({
+      title: titles[state],
+      render: () =>
+        state === 'scheduled'
+          ? scheduledLists(context, scheduled)
+          : jobList(context, state, { actions: bulkActions }),
+    })
+    return {
+      ...Object.fromEntries(listedStates.map(state => [state, tab(state)])),
+      find: { title: 'Find by id', render: () => jobSearch(context, id) },
+    }
+  }
   fill(
     main,
     heading(
@@ -80,10 +115,13 @@ function queueView(context: QueueContext, state: ListedState): void {
     body,
   )
   repeat(context, 2000, errors, async () => {
-    const queue = (await client.admin().listJobQueues()).find(each => each.topic === topic)
+    const queue = (await listQueues(context)).find(each => each.topic === topic)
     // Pausing would create a missing topic, so the buttons need an existing queue.
     refill(actions, ...(queue ? [pauseButton(context, queue), ...removeButtons(context)] : []))
-    refill(bulkActions, ...(queue && state === 'failed' ? failedJobsButtons(context, queue) : []))
+    refill(
+      bulkActions,
+      ...(queue && selected === 'failed' ? failedJobsButtons(context, queue) : []),
+    )
     refill(summary, ...(queue ? summaryOf(queue) : []))
     body.hidden = queue === undefined
     if (queue === undefined) {
@@ -91,15 +129,26 @@ function queueView(context: QueueContext, state: ListedState): void {
       await client.admin().describeTopic(topic)
       throw new Error(`${topic} is not a job queue. A topic becomes one with its first worker.`)
     }
-    if (!body.hasChildNodes())
-      fill(body, ...tabs(['jobs', topic], state, Object.fromEntries(listedStates.map(tab))))
+    if (!body.hasChildNodes()) fill(body, ...tabs(['jobs', topic], selected, allTabs(queue)))
   })
 }
 
 function summaryOf(queue: JobQueueListing): readonly Child[] {
+  const { workers } = queue
+  const value = workers === undefined ? 'unknown' : count(workers)
+  const workersTile: Tile = isUnattended(queue) ? ['Workers', value, 'bad'] : ['Workers', value]
   return [
+    isUnattended(queue) &&
+      notice(
+        'No worker is connected, so no job runs. Start one with ',
+        h('code', {}, 'jobs.work(handler)'),
+        '.',
+      ),
     queue.paused && notice('This queue is paused: workers get no further jobs.'),
     queue.limit && notice(`Jobs are limited to ${formatLimit(queue.limit)}, across all workers.`),
-    tiles(listedStates.map(state => [titles[state], count(queue[state])])),
+    tiles([
+      workersTile,
+      ...listedStates.map((state): Tile => [titles[state], count(queue[state])]),
+    ]),
   ]
 }

@@ -40,6 +40,18 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
   const alert = (text: string | RegExp): Promise<void> =>
     browser.page.getByRole('alert').getByText(text).first().waitFor()
 
+  const details = (): Promise<string> => browser.page.locator('.job-details').innerText()
+
+  /** Searches the open queue for a job, and waits for the `status`. */
+  async function find(id: string, status: string): Promise<void> {
+    const { page } = browser
+    await follow('Find by id')
+    await page.getByText('Enter the id').waitFor()
+    await page.getByLabel('Job id').fill(id)
+    await page.keyboard.press('Enter')
+    await page.locator('.job-details').getByRole('status').getByText(status).first().waitFor()
+  }
+
   /** Checks that the page is accessible and fits the window. */
   async function check(name: string): Promise<void> {
     const { page } = browser
@@ -74,7 +86,7 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
   it('shows why jobs have failed, and retries or discards one or all', async () => {
     const jobs = await failJobs('emails', ['welcome-7', undefined, 'c', undefined, undefined])
     await open('jobs')
-    await rows('Job queues').toEqual(['emails|active|0|0|0|5'])
+    await rows('Job queues').toEqual(['emails|no worker|0|0|0|0|5'])
     await follow('5')
     await rows().toContainEqual(like(/^welcome-7\|.*mail server is down\|\{"to":"user0.* UTC\|1\|/))
     await check('failed')
@@ -110,7 +122,8 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     await ui.act('Pause…', {}, 'This queue is paused')
     await jobs.add({ month: 3 }, { id: 'next' })
     await follow('Scheduled')
-    await rows().toEqual([like(/^digest.*\(Europe\/Berlin\).*Cancel/), like(/^no id\|2999-01-01/)])
+    await rows('Repeating jobs').toEqual([like(/^digest.*\(Europe\/Berlin\).*Cancel/)])
+    await rows('Delayed jobs').toEqual([like(/^no id\|2999-01-01/)])
     await check('scheduled')
     await ui.act('Cancel digest', {}, 'Cancelled 1 job.')
     await follow('Waiting')
@@ -134,6 +147,83 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     await check('limit')
     await ui.act('Clear…', { typed: 'imports' }, 'Removed 2 jobs.')
     await ui.act('Remove finished ids…', { typed: 'imports' }, 'Removed 1 id.')
+  })
+
+  it('shows whether a queue has workers, even if they are idle', async () => {
+    const { page } = browser
+    const queue = (row: string) => rows('Job queues').toContainEqual(`thumbnails|${row}`)
+    const badge = page.locator('tr', { hasText: 'thumbnails' }).locator('.badge')
+    const jobs = client.jobs('thumbnails')
+    await jobs.add({})
+    await open('jobs')
+    await queue('no worker|0|0|1|0|0')
+    expect(await badge.getAttribute('class')).toBe('badge bad')
+    await follow('thumbnails')
+    await page.getByText('No worker is connected').waitFor()
+    await check('no-worker')
+    await ui.go('jobs')
+    for (const _ of [1, 2]) void jobs.work(() => {})
+    await queue('active|2|0|0|0|0')
+    expect(await badge.getAttribute('class')).toBe('badge good')
+    await jobs.close()
+    await queue('no worker|0|0|0|0|0')
+    expect(await badge.getAttribute('class')).toBe('badge dim')
+  })
+
+  it('finds a job by its id, and follows it to its result or its error', async () => {
+    const { page } = browser
+    const id = 'order/7?#%'
+    const jobs = await failJobs('invoices', ['broken'])
+    await jobs.add({ order: 7 }, { id })
+    await open('jobs/invoices')
+    await find(id, 'waiting')
+    expect(await details()).toMatch(/0 attempts[^]*"order": 7/)
+    let finish = (): void => {}
+    const finished = new Promise<void>(resolve => {
+      finish = resolve
+    })
+    void jobs.work(async ({ progress }) => {
+      await progress({ page: 3 })
+      await finished
+      return { url: '<b>7.pdf</b>' }
+    })
+    await expect.poll(details, { timeout: 60_000 }).toMatch(/^running[^]*1 attempt\b[^]*"page": 3/)
+    finish()
+    await page.reload()
+    await expect
+      .poll(details, { timeout: 60_000 })
+      .toMatch(/^completed[^]*Result\s+.*\s+"url": "<b>7/)
+    await check('completed')
+    await jobs.close()
+    await find('broken', 'failed')
+    expect(await details()).toMatch(/1 attempt\b[^]*mail server is down[^]*Stack[^]*"percent": 40/)
+    await check('find-failed')
+    await ui.act('Retry broken', {}, 'It is waiting for a worker')
+    await ui.act('Cancel broken', {}, 'It was cancelled')
+    await find('broken ', 'No job has the id')
+    await page.getByText('ends with white space').waitFor()
+  })
+
+  it('shows the newest of many failures first', async () => {
+    const jobs = client.jobs('webhooks')
+    await Promise.all(Array.from({ length: 120 }, (_, n) => jobs.add({ n })))
+    void jobs.work(job => job.reject(new Error('status 500')), {
+      concurrency: 20,
+      onError: () => {},
+    })
+    await until(async () => (await jobs.counts()).failed === 120)
+    await jobs.close()
+    const page = (from: number): readonly unknown[] =>
+      Array.from({ length: Math.min(50, from + 1) }, (_, i) =>
+        like(RegExp(`^offset ${from - i}\\|`)),
+      )
+    await open('jobs/webhooks')
+    await rows().toEqual(page(119))
+    for (const from of [69, 19]) {
+      await ui.button('Next').click()
+      await rows().toEqual(page(from))
+    }
+    expect(await ui.button('Next').isEnabled()).toBe(false)
   })
 
   it('pages across partitions', async () => {
@@ -169,10 +259,12 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     const admin = client.admin()
     await admin.createAcls([{ principal, resource: 'topic', name: 'private', operation: 'read' }])
     await open('jobs', (await admin.createToken({ principal })).token)
-    await rows('Job queues').toEqual(['private|active|0|0|0|1'])
+    await rows('Job queues').toEqual(['private|no worker|0|0|0|0|1'])
     await follow('private')
     await alert(/AUTHORIZATION_FAILED.*private\.failed/)
     await check('denied')
+    await find('a', 'failed')
+    expect(await details()).toMatch(/mail server is down[^]*stack are hidden: .*private\.failed/)
     await ui.act('Pause…', {}, /AUTHORIZATION_FAILED.*alter/)
     await open('jobs/typo')
     await alert('UNKNOWN_TOPIC')
@@ -187,10 +279,16 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     await page.setViewportSize({ width: 390, height: 800 })
     await page.emulateMedia({ colorScheme: 'dark' })
     await open('jobs/odd')
-    await rows().toEqual([like(/^<b>\\u202eid<\/b>\|.*<img src=x>e/), like(/^k+…\|/)])
+    await rows().toEqual([like(/^k+…\|/), like(/^<b>\\u202eid<\/b>\|.*<img src=x>e/)])
     await check('phone')
     await page.getByRole('button', { name: /^kkk/ }).click()
     await check('phone-details')
+    await ui.button('Close').click()
+    await find('<b>\u202eid</b>', 'failed')
+    await page.getByText(/^<img src=x>e/).waitFor()
+    await check('phone-find')
+    await find(`<img src=y>${'k'.repeat(200)}`, 'No job has the id <img src=y>')
+    await check('phone-missing')
     expect(await page.locator('img, b').count()).toBe(0)
     expect(errors).toEqual([])
   })
