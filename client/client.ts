@@ -367,7 +367,7 @@ export class Client {
    * Returns a log position that includes every record acknowledged so far, to any client. Pass it to `read(topics, {
    * asOf })` at any later time for a consistent view of the topics as they are now.
    */
-  async snapshot(options: { readonly signal?: AbortSignal } = {}): Promise<Lsn> {
+  async snapshot(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<Lsn> {
     this.#assertOpen()
     const timeoutMs = this.#connection.requestTimeoutMs
     const response = await this.#connection.pinned(() =>

@@ -21,18 +21,18 @@ type AttributeValue = string | number | boolean
 
 export interface CloudEventOptions {
   /** Must be unique within the source. Default: a random UUID. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** Default: now. */
-  readonly time?: Date
-  readonly subject?: string
+  readonly time?: Date | undefined
+  readonly subject?: string | undefined
   /** URI of the data's schema. */
-  readonly dataschema?: string
+  readonly dataschema?: string | undefined
   /** Default: `text/plain` for a string, `application/octet-stream` for bytes, otherwise `application/json`. */
-  readonly datacontenttype?: string
+  readonly datacontenttype?: string | undefined
   /** Extension attributes. Names consist of lowercase letters and digits. */
-  readonly extensions?: Readonly<Record<string, AttributeValue>>
+  readonly extensions?: Readonly<Record<string, AttributeValue>> | undefined
   /** The record key. Events with the same key stay in order. */
-  readonly key?: string | Uint8Array
+  readonly key?: string | Uint8Array | undefined
 }
 
 export const cloudEventOptions: KnownOptions<CloudEventOptions> = {

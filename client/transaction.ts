@@ -42,8 +42,8 @@ import type { TransactionRow } from './table/table-view.ts'
 
 export interface TransactionOptions {
   /** Like Kafka's `transactional.id`: using this ID fences all earlier producers that used it, even across restarts. */
-  readonly transactionalId?: string
-  readonly signal?: AbortSignal
+  readonly transactionalId?: string | undefined
+  readonly signal?: AbortSignal | undefined
 }
 
 export const transactionOptions: KnownOptions<TransactionOptions> = {

@@ -33,6 +33,9 @@ export const addedSettings = {
 /** The package's `Settings`, which such a program can still build. */
 export type ExportedSettings = Omit<Settings, keyof typeof addedSettings> & Partial<Settings>
 
+/** A setting that is undefined has its default. */
+export type OptionalSettings = { readonly [Name in keyof Settings]?: Settings[Name] | undefined }
+
 export type PortSetting = Extract<SettingName, `${string}Port`>
 
 export interface SettingSources {

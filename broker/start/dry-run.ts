@@ -17,7 +17,7 @@ import { resolveSettings } from '../applications/settings.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import { clusterConfigOf, type Role } from '../cluster/cluster-settings.ts'
 import { metaStoreKindOf, openDetachedMetaStore } from '../cluster/metastore-kind.ts'
-import type { Settings } from '../config/settings.ts'
+import type { OptionalSettings, Settings } from '../config/settings.ts'
 import { checkStore } from '../engine/check-store.ts'
 import { promotedError } from '../engine/mirror/mirror-status.ts'
 import { findLockConflict } from '../host/directory-lock.ts'
@@ -41,7 +41,7 @@ export interface DryRun extends PlanDescription {
 
 /** @throws the error with which the start would fail */
 export async function dryRun(
-  flags: Partial<Settings>,
+  flags: OptionalSettings,
   role: Role,
   logger: BrokerLogger,
 ): Promise<DryRun> {

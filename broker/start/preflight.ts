@@ -7,7 +7,7 @@ import { AwsEnvironment } from '../backends/aws-environment.ts'
 import { checkCredentials } from '../backends/credentials.ts'
 import { LogletModules } from '../backends/loglet-modules.ts'
 import { clusterConfigOf, readFormerClusterSecret } from '../cluster/cluster-settings.ts'
-import type { Settings } from '../config/settings.ts'
+import type { OptionalSettings, Settings } from '../config/settings.ts'
 import type { Application } from '../gateway/application.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { checkBind } from '../security/bind.ts'
@@ -20,7 +20,7 @@ import type { BackendAccess } from './plan/make-plan.ts'
 import type { ResourceStack } from './resource-stack.ts'
 
 export interface PreflightOptions {
-  readonly flags: Partial<Settings>
+  readonly flags: OptionalSettings
   readonly applications: readonly Application[]
   readonly engines?: Engines | undefined
   readonly resources: ResourceStack

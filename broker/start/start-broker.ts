@@ -10,7 +10,7 @@ import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
 import { invalidConfig } from '../config/setting-value.ts'
-import type { Settings } from '../config/settings.ts'
+import type { OptionalSettings, Settings } from '../config/settings.ts'
 import type { Application } from '../gateway/application.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import { reservePorts } from '../gateway/listen-on.ts'
@@ -38,7 +38,7 @@ import { type RunningBroker, runBroker } from './run-broker.ts'
 import { retryReadErrors, toLogloomError } from './startup-errors.ts'
 import { warnOfUnknownOptions } from './unknown-options.ts'
 
-export interface StartBrokerOptions extends Partial<Settings> {
+export interface StartBrokerOptions extends OptionalSettings {
   readonly logger?: BrokerLogger
   /** Custom storage backends: additional kinds of loglets and metastores. */
   readonly engines?: Engines
@@ -113,7 +113,7 @@ interface LastRun {
 
 /** What one attempt to start has been given. */
 interface Attempt extends Required<Omit<StartBrokerOptions, keyof Settings | 'engines'>> {
-  readonly flags: Partial<Settings>
+  readonly flags: OptionalSettings
   readonly engines: Engines | undefined
   readonly applications: readonly Application[]
   readonly lastRun: LastRun

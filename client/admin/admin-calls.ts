@@ -7,9 +7,9 @@ import { clampedOption } from '../base/validate-number.ts'
 
 /** Options accepted by every admin call. */
 export interface AdminOptions {
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** Timeout of the whole call in ms, including reconnects. Default: the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 /** How {@link Admin} sends requests. `query` is retried freely, and `mutate` takes effect at most once. */

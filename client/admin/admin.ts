@@ -124,7 +124,7 @@ export class Admin {
    */
   async createTopic(
     topic: TopicOrName | WithTypedTopic<NewTopic, 'topic'>,
-    options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean } = {},
+    options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean | undefined } = {},
   ): Promise<CreatedTopic> {
     const spec: WithTypedTopic<NewTopic, 'topic'> =
       typeof topic === 'string' || isTypedTopic(topic) ? { topic } : topic
@@ -142,7 +142,7 @@ export class Admin {
   /** Creates topics in order and stops at the first error. Topics created before the error remain. */
   async createTopics(
     topics: readonly (TopicOrName | WithTypedTopic<NewTopic, 'topic'>)[],
-    options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean } = {},
+    options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean | undefined } = {},
   ): Promise<readonly CreatedTopic[]> {
     if (!Array.isArray(topics))
       throw invalidRequest('createTopics expects an array of names or topics')
@@ -157,7 +157,8 @@ export class Admin {
    */
   createTable(
     table: TopicOrName,
-    options: AdminOptions & Pick<TopicSettings, 'config'> & { readonly ifNotExists?: boolean } = {},
+    options: AdminOptions &
+      Pick<TopicSettings, 'config'> & { readonly ifNotExists?: boolean | undefined } = {},
   ): Promise<CreatedTable> {
     const { config, ifNotExists = false } = options
     const fields = { table: unwrapTopic(table), ifNotExists, ...withoutUndefined({ config }) }
@@ -343,7 +344,7 @@ export class Admin {
   describeLoad({
     since,
     ...options
-  }: AdminOptions & { readonly since?: number } = {}): Promise<LoadDescription> {
+  }: AdminOptions & { readonly since?: number | undefined } = {}): Promise<LoadDescription> {
     return this.#query('describeLoad', withoutUndefined({ since }), options)
   }
 
@@ -417,7 +418,7 @@ export class Admin {
    * @throws INVALID_REQUEST if the prefix is still in use, or was another log's; LOG_LOST, LOG_UNAVAILABLE
    */
   retirePrefix(spec: string, options: AdminOptions = {}): Promise<{ readonly deleted: number }> {
-    return this.#query('retirePrefix', { spec }, { timeoutMs: longTimeoutMs, ...options })
+    return this.#query('retirePrefix', { spec }, withLongTimeout(options))
   }
 
   /**
@@ -540,7 +541,7 @@ export class Admin {
    * @throws INVALID_SPEC, RECONFIGURE_CONFLICT; INVALID_REQUEST if the segment does not exist or is not sealed
    */
   moveSegment(index: number, spec: string, options: AdminOptions = {}): Promise<SegmentMove> {
-    return this.#query('moveSegment', { index, spec }, { timeoutMs: longTimeoutMs, ...options })
+    return this.#query('moveSegment', { index, spec }, withLongTimeout(options))
   }
 
   /**
@@ -553,7 +554,7 @@ export class Admin {
     { node, ...options }: AdminOptions & { readonly node?: string | undefined } = {},
   ): Promise<LogDirDrain> {
     const fields = { dir, ...(node === undefined ? {} : { node }) }
-    return this.#query('drainLogDir', fields, { timeoutMs: longTimeoutMs, ...options })
+    return this.#query('drainLogDir', fields, withLongTimeout(options))
   }
 
   /**
@@ -562,14 +563,14 @@ export class Admin {
    */
   trimLog(
     lsn: number,
-    options: AdminOptions & { force?: boolean } = {},
+    options: AdminOptions & { force?: boolean | undefined } = {},
   ): Promise<{ readonly trim: Lsn }> {
     return this.#query('trimLog', options.force ? { lsn, force: true } : { lsn }, options)
   }
 
   /** Reads the whole log and checks it for corruption. The default timeout is 10 minutes. */
   verifyLog(options: AdminOptions = {}): Promise<LogVerification> {
-    return this.#query('verifyLog', {}, { timeoutMs: longTimeoutMs, ...options })
+    return this.#query('verifyLog', {}, withLongTimeout(options))
   }
 
   /** Lists the cluster's nodes as the connected broker sees them. The list is empty for a standalone broker. */
@@ -620,10 +621,13 @@ export class Admin {
    * Removes a node from the cluster at once, whether it is up or not. Its replicas are then repaired from the others.
    * @throws UNKNOWN_NODE; TOO_FEW_NODES if too few others are up, or a segment would lose its quorum or its last copy
    */
-  removeNode(node: string, options?: AdminOptions & { readonly force?: boolean }): Promise<void>
+  removeNode(
+    node: string,
+    options?: AdminOptions & { readonly force?: boolean | undefined },
+  ): Promise<void>
   async removeNode(
     node: string,
-    { force, ...options }: AdminOptions & { readonly force?: boolean } = {},
+    { force, ...options }: AdminOptions & { readonly force?: boolean | undefined } = {},
   ): Promise<readonly SegmentLoss[] | void> {
     const { losses = [] } = await this.#query(
       'removeNode',
@@ -705,7 +709,7 @@ export class Admin {
   /** Deletes and returns the bindings that match the filter. With `dryRun`, it only returns them. */
   deleteAcls(
     filter: WithTypedTopic<AclFilter, 'name'>,
-    options: AdminOptions & { readonly dryRun?: boolean } = {},
+    options: AdminOptions & { readonly dryRun?: boolean | undefined } = {},
   ): Promise<readonly AclBinding[]> {
     warnIfUndefined('deleteAcls', filter, Object.keys({ ...filter }))
     return deleteAcls(this.#calls, unwrapTopicField<AclFilter, 'name'>(filter, 'name'), options)
@@ -778,7 +782,10 @@ export class Admin {
   }
 
   /** Lists the connected broker's client connections, oldest first, up to `limit` (default 1000). */
-  listConnections({ limit, ...options }: AdminOptions & { readonly limit?: number } = {}): Promise<{
+  listConnections({
+    limit,
+    ...options
+  }: AdminOptions & { readonly limit?: number | undefined } = {}): Promise<{
     readonly total: number
     readonly connections: readonly ConnectionDescription[]
   }> {
@@ -803,7 +810,7 @@ export class Admin {
   listTransactions({
     limit,
     ...options
-  }: AdminOptions & { readonly limit?: number } = {}): Promise<{
+  }: AdminOptions & { readonly limit?: number | undefined } = {}): Promise<{
     readonly total: number
     readonly transactions: readonly TransactionDescription[]
   }> {
@@ -910,4 +917,8 @@ function unwrapEach<T, R>(list: readonly T[], unwrap: (item: T) => R): readonly 
 function withoutId(response: Frame): unknown {
   const { id: _, ...rest } = response
   return rest
+}
+
+function withLongTimeout(options: AdminOptions): AdminOptions {
+  return { ...options, timeoutMs: options.timeoutMs ?? longTimeoutMs }
 }

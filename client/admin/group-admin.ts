@@ -12,7 +12,7 @@ export interface ResetOffsetsOptions {
   /** Limits the reset to these partitions of `topics`. Default: all. */
   readonly partitions?: readonly number[]
   /** Reports the new offsets without applying them. */
-  readonly dryRun?: boolean
+  readonly dryRun?: boolean | undefined
 }
 
 export const resetFields: KnownOptions<ResetOffsetsOptions & AdminOptions> = {

@@ -19,11 +19,11 @@ import { scramVerifiers } from './scram-verifiers.ts'
 export interface NewToken {
   /** The key's owner, such as `User:alice`. */
   readonly principal: string
-  readonly description?: string
+  readonly description?: string | undefined
   /** When the key expires, as Unix time in ms. Default: never. */
-  readonly expiresAt?: number
+  readonly expiresAt?: number | undefined
   /** The key's lifetime from now in ms, as an alternative to `expiresAt`. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
 }
 
 export const newTokenFields: KnownOptions<NewToken> = {
@@ -39,7 +39,7 @@ export interface NewScopedToken {
   /** The end user, who gets their own quota and can be revoked. A token that is minted from this one inherits it. */
   readonly subject?: string
   /** The token's lifetime in ms. Default: 15 minutes. The broker's `mintedTokenLifetimeMaxMs` caps it. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
 }
 
 export const newScopedTokenFields: KnownOptions<NewScopedToken> = {
@@ -68,7 +68,7 @@ export interface RevokeSubjectOptions extends AdminOptions {
   /** The principal that minted the tokens, or `jwt` for JWTs. Default: this client's. Others need an administrator. */
   readonly minter?: string
   /** The longest lifetime of the issuer's JWTs in ms, after which the revocation is dropped. Default: it is kept. */
-  readonly jwtLifetimeMs?: number
+  readonly jwtLifetimeMs?: number | undefined
 }
 
 export const revokeSubjectOptions: KnownOptions<RevokeSubjectOptions> = {
@@ -182,7 +182,7 @@ export async function createAcls(
 export async function deleteAcls(
   calls: AdminCalls,
   filter: AclFilter,
-  o: AdminOptions & { readonly dryRun?: boolean },
+  o: AdminOptions & { readonly dryRun?: boolean | undefined },
 ): Promise<readonly AclBinding[]> {
   const { dryRun = false, ...options } = o
   if (dryRun) {

@@ -15,7 +15,7 @@ export const newTopicFields: KnownOptions<NewTopic> = {
 
 export interface TopicSettings {
   /** Default: the broker's `num.partitions`. */
-  readonly partitions?: number
+  readonly partitions?: number | undefined
   /** Topic configuration with Kafka's dotted keys, such as `retention.ms`. */
-  readonly config?: Readonly<Record<string, string>>
+  readonly config?: Readonly<Record<string, string>> | undefined
 }

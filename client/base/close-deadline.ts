@@ -18,7 +18,7 @@ declare global {
 
 export interface CloseOptions {
   /** Timeout of the whole close, in ms. Default: 30000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 const cleanupMsMax = 1000

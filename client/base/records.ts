@@ -11,11 +11,11 @@ import type { Lsn, Offset, TopicPartition } from './positions.ts'
  * an explicit `value: undefined` is rejected.
  */
 export interface OutgoingRecord<T> {
-  readonly key?: string | Uint8Array | null
+  readonly key?: string | Uint8Array | null | undefined
   readonly value?: T | null
-  readonly headers?: HeadersInput
+  readonly headers?: HeadersInput | undefined
   /** Unix time in ms. Default: now. */
-  readonly timestamp?: number
+  readonly timestamp?: number | undefined
 }
 
 /** The acknowledgment of a record: where and when it was written. With `acks: 0`, `offset` and `lsn` are −1. */

@@ -64,7 +64,7 @@ export function jobBytes(jobs: readonly Frame[]): number {
 /** When a row is deleted automatically. A write without these options makes the row permanent. */
 export interface ExpiryOptions {
   /** Deletes the row this many ms after the write, by the broker's clock. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /** Deletes the row when this lease ends. */
   readonly lease?: { readonly id: string }
 }

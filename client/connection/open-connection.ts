@@ -17,49 +17,49 @@ import type { TokenSource } from './credential.ts'
 /** Options of {@link connect}. */
 export interface ClientOptions {
   /** Identifies this client in the broker's logs. Default: `logloom-client`. */
-  readonly clientId?: string
+  readonly clientId?: string | undefined
   /**
    * An API key, a JWT or a scoped token. If it is a function, it is called for each connection, before the token
    * expires, and after a denial. If it fails, it is retried; if it returns null, the client closes.
    */
-  readonly token?: TokenSource
+  readonly token?: TokenSource | undefined
   /**
    * TLS options for `wss://`, in Node only. `ca` holds the PEM certificates of the CA that signed the broker's
    * certificate, and replaces the default trust store.
    */
-  readonly tls?: { readonly ca?: string | readonly string[] }
+  readonly tls?: { readonly ca?: string | readonly string[] } | undefined
   /**
    * If true, a client with several URLs moves between those of one cluster, so that its brokers have similar numbers of
    * clients. If false, it stays on the first broker that works. Default: true.
    */
-  readonly balance?: boolean
+  readonly balance?: boolean | undefined
   /** The client's rack or availability zone. Balancing prefers the brokers that were started with this `--rack`. */
   readonly rack?: string | undefined
   /** Aborts the initial connection attempt. To close a connected client, use {@link Client.close}. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** How long `connect` waits for the first connection, and the timeout of each attempt, in ms. Default: 10000. */
-  readonly connectTimeoutMs?: number
+  readonly connectTimeoutMs?: number | undefined
   /** How long a request waits for its response, in ms. Default: 30000. */
-  readonly requestTimeoutMs?: number
+  readonly requestTimeoutMs?: number | undefined
   /**
    * How long a record may take to be acknowledged, including retries, in ms. The time starts when the record enters the
    * producer's buffer. Default: 120000.
    */
-  readonly deliveryTimeoutMs?: number
+  readonly deliveryTimeoutMs?: number | undefined
   /** The initial retry backoff in ms. It doubles with each attempt, and the actual delay is jittered. Default: 50. */
-  readonly retryBackoffMs?: number
+  readonly retryBackoffMs?: number | undefined
   /** The maximum retry backoff in ms. Default: 2000. */
-  readonly retryBackoffMaxMs?: number
+  readonly retryBackoffMaxMs?: number | undefined
   /** Fail over if the broker sends nothing for this long while requests are pending, in ms. Default: 2000. */
-  readonly brokerTimeoutMs?: number
+  readonly brokerTimeoutMs?: number | undefined
   /** How often to ping an idle connection, in ms. Default: 20000. */
-  readonly keepAliveMs?: number
+  readonly keepAliveMs?: number | undefined
   /** If true, `connect` returns immediately and connects in the background. Default: false. */
-  readonly lazy?: boolean
+  readonly lazy?: boolean | undefined
   /** Enables OpenTelemetry spans for sending and processing records, and `traceparent` headers. Default: off. */
-  readonly tracing?: TracingOptions
+  readonly tracing?: TracingOptions | undefined
   /** Replaces the source of time and randomness, for tests. */
-  readonly clock?: ClientClock
+  readonly clock?: ClientClock | undefined
 }
 
 export const connectOptions: KnownOptions<ClientOptions> = {

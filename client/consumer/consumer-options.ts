@@ -26,42 +26,42 @@ export interface ConsumerOptions extends DecodeOptions {
    */
   readonly pattern?: string | RegExp
   /** Enables static membership: a process that restarts with the same ID regains its partitions without a rebalance. */
-  readonly groupInstanceId?: string
+  readonly groupInstanceId?: string | undefined
   /** The assignment strategy. Default: `sticky`, which balances partitions while moving as few as possible. */
-  readonly assignor?: 'sticky' | 'range' | 'roundrobin'
+  readonly assignor?: 'sticky' | 'range' | 'roundrobin' | undefined
   /** How long the member may be disconnected before the group removes it, in ms. Default: 45000. */
-  readonly sessionTimeoutMs?: number
+  readonly sessionTimeoutMs?: number | undefined
   /** How long in-flight work may continue on a partition that is being revoked, in ms. Default: 300000. */
-  readonly rebalanceTimeoutMs?: number
+  readonly rebalanceTimeoutMs?: number | undefined
   /**
    * Where to start in a partition that has no committed offset. `beginning` and `end` are aliases of `earliest` and
    * `latest`. Default: `latest`, as in Kafka.
    */
-  readonly autoOffsetReset?: PartitionEnd | 'error'
+  readonly autoOffsetReset?: PartitionEnd | 'error' | undefined
   /**
    * What to do if retention has deleted the record at the committed offset. Unlike in Kafka, this is separate from
    * {@link autoOffsetReset}, because it means that records were missed. Default: `error`.
    */
-  readonly onTrimmed?: 'error' | 'skip'
+  readonly onTrimmed?: 'error' | 'skip' | undefined
   /** Commits processed offsets every {@link autoCommitIntervalMs}, on revocation and on close. Default: true. */
-  readonly autoCommit?: boolean
+  readonly autoCommit?: boolean | undefined
   /** The auto-commit interval in ms. Default: 5000. */
-  readonly autoCommitIntervalMs?: number
+  readonly autoCommitIntervalMs?: number | undefined
   /** The maximum number of bytes to buffer across all partitions. Default: 4 MiB. */
-  readonly maxBytes?: number
+  readonly maxBytes?: number | undefined
   /**
    * What to do with a value that cannot be decoded. With `{ deadLetter }`, the record is copied unchanged to that topic
    * and counts as processed. Default: the `deadLetter` option of {@link Consumer.run} if set, otherwise `error`.
    */
-  readonly onInvalid?: OnInvalid | { readonly deadLetter: TopicOrName }
+  readonly onInvalid?: OnInvalid | { readonly deadLetter: TopicOrName } | undefined
   /** What to do with a corrupt batch. Default: `error`. */
-  readonly onCorrupt?: 'error' | 'skip'
+  readonly onCorrupt?: 'error' | 'skip' | undefined
   /** What to do if the log has lost records. Default: as for `read`, continue only if the cause was a power failure. */
-  readonly onLost?: OnLost
+  readonly onLost?: OnLost | undefined
   /** Called for each range of offsets that the consumer skips. */
-  readonly onGap?: (gap: ReadGap) => void
+  readonly onGap?: ((gap: ReadGap) => void) | undefined
   /** Emits `stalled` if a partition has records but delivers none for this long, in ms. Default: 30000. */
-  readonly stalledAfterMs?: number
+  readonly stalledAfterMs?: number | undefined
 }
 
 export const consumerOptions: KnownOptions<ConsumerOptions> = {

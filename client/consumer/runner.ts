@@ -25,14 +25,14 @@ export type Handler<V, K> = (record: GroupRecord<V, K>) => unknown
 /** Options of {@link Consumer.run}. For a variable with `maxRetries`, use `RunOptions<{ maxRetries: number }>`. */
 export interface RunOptions<Retry = { readonly attempts: number }> {
   /** The maximum number of handlers running in parallel. Default: 1. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /**
    * The unit of ordering: each `key` (default) or each `partition`. With a concurrency above 1, {@link
    * GroupRecord.commit} and transactions require `partition`.
    */
-  readonly order?: 'key' | 'partition'
+  readonly order?: 'key' | 'partition' | undefined
   /** Retries a failed handler, with jittered exponential backoff. Default: no retries. */
-  readonly retry?: RetryOptions & Retry
+  readonly retry?: (RetryOptions & Retry) | undefined
   /**
    * A topic or function for records whose handler still fails after all retries. They then count as processed. Default:
    * none, so the run ends with the error.
@@ -40,7 +40,7 @@ export interface RunOptions<Retry = { readonly attempts: number }> {
    * A topic receives the original bytes, plus headers that give the record's origin and the error. Undecodable records
    * are treated the same way unless the consumer sets `onInvalid`; a function receives those as bytes.
    */
-  readonly deadLetter?: TopicOrName | GiveUp
+  readonly deadLetter?: TopicOrName | GiveUp | undefined
 }
 
 interface RetryOptions {

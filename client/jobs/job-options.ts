@@ -18,44 +18,44 @@ import type { QueueErrorInfo } from '../queue/queue-options.ts'
 
 export interface AddJobOptions {
   /** Adds the job only if no job has this id, and gives it a state, progress and a result. At most 256 bytes. */
-  readonly id?: string
+  readonly id?: string | undefined
   /**
    * What happens if a job has this id. `replace` with `delayMs` debounces. A running job finishes its attempt before
    * the new one starts. Default: `ignore`.
    */
-  readonly ifExists?: 'ignore' | 'replace'
+  readonly ifExists?: 'ignore' | 'replace' | undefined
   /** Runs the job no earlier than this many ms from now, by the broker's clock. */
-  readonly delayMs?: number
+  readonly delayMs?: number | undefined
   /** Runs the job no earlier than this date or Unix time in ms. */
-  readonly at?: Date | number
+  readonly at?: Date | number | undefined
   /** How long the id and the result are kept after the job has finished, in ms. Default: one day. */
-  readonly keepMs?: number
+  readonly keepMs?: number | undefined
 }
 
 export interface WorkOptions {
   /** The maximum number of handlers running in parallel. Default: 1. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /** How often a job is tried before it fails, at most 100. Default: 5. */
-  readonly attempts?: number
+  readonly attempts?: number | undefined
   /** The delay before the second attempt, in ms. It doubles up to `maxBackoffMs`. Default: 1000. */
-  readonly backoffMs?: number
+  readonly backoffMs?: number | undefined
   /** Default: 60000. */
-  readonly maxBackoffMs?: number
+  readonly maxBackoffMs?: number | undefined
   /** How long an attempt may take, in ms. Then its signal aborts, and it fails. Default: 300000. */
-  readonly maxProcessingMs?: number
+  readonly maxProcessingMs?: number | undefined
   /** How long the jobs of a crashed worker stay locked, in ms. Default: 30000. */
-  readonly recordLockDurationMs?: number
+  readonly recordLockDurationMs?: number | undefined
   /** Called for each failed attempt. Default: a rate-limited warning. */
-  readonly onError?: (error: unknown, info: QueueErrorInfo) => unknown
+  readonly onError?: ((error: unknown, info: QueueErrorInfo) => unknown) | undefined
   /** Stops this worker gracefully. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface ListJobsOptions {
   readonly state: ListedState
   /** From the previous page. */
   readonly cursor?: string | undefined
-  readonly limit?: number
+  readonly limit?: number | undefined
   /** Starts the page at the job with this id, instead of the cursor. */
   readonly id?: string
   /** Starts the page at the failed job with this offset, instead of the cursor. */

@@ -162,7 +162,7 @@ export class Jobs<V = unknown, Input = V> {
    */
   async result<R = unknown>(
     id: string,
-    options: { readonly signal?: AbortSignal } = {},
+    options: { readonly signal?: AbortSignal | undefined } = {},
   ): Promise<R> {
     const waiting = this.#client.results.wait(this.name, checkJobId(id), options.signal)
     const job = await waiting.catch(ifMissing(undefined))

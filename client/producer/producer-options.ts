@@ -17,45 +17,45 @@ export type Partitioner = (topic: string, key: Uint8Array | null, partitions: nu
 /** Options of {@link Client.producer}. */
 export interface ProducerOptions {
   /** When a record counts as written. With 0 there is no response, so losses are silent. Default: `'all'`. */
-  readonly acks?: 'all' | -1 | 0 | 1
+  readonly acks?: 'all' | -1 | 0 | 1 | undefined
   /**
    * How long a batch waits for more records, in ms. By default it waits for at most 5 ms, and not at all if no request
    * is in flight and acks take at most 10 ms.
    */
-  readonly lingerMs?: number
+  readonly lingerMs?: number | undefined
   /** A batch is sent without lingering once it reaches this size in bytes. Default: 65536. */
-  readonly batchSize?: number
+  readonly batchSize?: number | undefined
   /**
    * The size of the producer's buffer, like Kafka's `buffer.memory`. When unacknowledged records, including the
    * per-record overhead of `send`, take this much, `send` and {@link Producer.ready} apply backpressure. Default: 32
    * MiB.
    */
-  readonly maxInflightBytes?: number
+  readonly maxInflightBytes?: number | undefined
   /** How long `send` and `ready` wait for buffer space, in ms. Default: 60000. */
-  readonly maxBlockMs?: number
+  readonly maxBlockMs?: number | undefined
   /**
    * How long a record may take to be acknowledged, including retries, in ms. The time starts when the record enters the
    * buffer, or for an atomic batch when `sendBatch` is called. Default: the client's `deliveryTimeoutMs`.
    */
-  readonly deliveryTimeoutMs?: number
+  readonly deliveryTimeoutMs?: number | undefined
   /** The compression codec for batches. Default: `none`. */
-  readonly compressionType?: Codec
+  readonly compressionType?: Codec | undefined
   /** Prevents retries from duplicating or reordering records. Default: true. Always off with `acks: 0`. */
-  readonly enableIdempotence?: boolean
+  readonly enableIdempotence?: boolean | undefined
   /**
    * A new producer with the same transactional ID fences all earlier ones, even across restarts. They fail with
    * PRODUCER_FENCED.
    */
-  readonly transactionalId?: string
+  readonly transactionalId?: string | undefined
   /** The maximum batch size in bytes. Default: the broker's limit. */
-  readonly maxRequestSize?: number
+  readonly maxRequestSize?: number | undefined
   /** Chooses each record's partition. Default: murmur2 of the key, and sticky round-robin for keyless records. */
-  readonly partitioner?: Partitioner
+  readonly partitioner?: Partitioner | undefined
   /**
    * Reports failed records, for callers that do not keep tickets. It is called once per failed batch, or once for a
    * record that never reached a batch. Exceptions that it throws are ignored.
    */
-  readonly onRejected?: (error: LogloomError, batch: RejectedBatch) => void
+  readonly onRejected?: ((error: LogloomError, batch: RejectedBatch) => void) | undefined
 }
 
 export const producerOptions: KnownOptions<ProducerOptions> = {
@@ -91,14 +91,14 @@ export interface RejectedBatch extends TopicPartition {
 
 export interface SendOptions {
   /** The partition to write to. Default: chosen by the partitioner. */
-  readonly partition?: number
+  readonly partition?: number | undefined
   /**
    * Makes the write conditional on the partition's next offset being `offset`. Otherwise it fails with OFFSET_CONFLICT,
    * whose details give `expected` and `actual`.
    */
   readonly expect?: { readonly offset: number }
   /** Aborts the wait for the ack. A record that is already in a batch may still be written. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export const sendOptions: KnownOptions<SendOptions> = {
@@ -115,7 +115,7 @@ export type BatchEntry<T, Output = T> =
 
 export interface SendBatchOptions {
   /** Writes all records or none, as one log entry. They must fit in one request. Default: false. */
-  readonly atomic?: boolean
+  readonly atomic?: boolean | undefined
   /**
    * With `atomic`, the expected next offset of each listed partition. If any differs, nothing is written and the call
    * fails with OFFSET_CONFLICT.
@@ -125,7 +125,7 @@ export interface SendBatchOptions {
   readonly commit?: Readonly<Record<string, unknown>>
   /** With `atomic`, queue acknowledgments to apply with the records. Prefer {@link Client.transaction}. */
   readonly ack?: Readonly<Record<string, unknown>>
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export const sendBatchOptions: KnownOptions<SendBatchOptions> = {

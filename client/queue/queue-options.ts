@@ -43,48 +43,48 @@ export interface QueueOptions extends DecodeOptions {
    */
   readonly topics: ReadableTopic | readonly ReadableTopic[]
   /** Where a new group starts: `earliest` (or `beginning`) or `latest` (or `end`). Default: `latest`. */
-  readonly autoOffsetReset?: PartitionEnd
+  readonly autoOffsetReset?: PartitionEnd | undefined
   /**
    * How long a record stays locked after this process stops responding, in ms. While the process is alive, locks are
    * renewed automatically up to {@link maxProcessingMs}. Default: 30000.
    */
-  readonly recordLockDurationMs?: number
+  readonly recordLockDurationMs?: number | undefined
   /**
    * How long the application may take for a record, in ms. Then its signal aborts, the attempt fails with `TIMEOUT`,
    * and {@link Queue.run} starts the next record. Default: 300000.
    */
-  readonly maxProcessingMs?: number
+  readonly maxProcessingMs?: number | undefined
   /** The number of delivery attempts after which a record is dead-lettered or archived. Default: 5. */
-  readonly deliveryCountLimit?: number
+  readonly deliveryCountLimit?: number | undefined
   /**
    * The topic for records that are rejected or reach the delivery limit. They are copied unchanged, atomically with
    * their acknowledgment. Default: none, so they are archived and never delivered again.
    */
-  readonly deadLetter?: TopicOrName
+  readonly deadLetter?: TopicOrName | undefined
   /**
    * The number of records to hold at a time, however slow the handlers are. Default: one per handler, plus those that
    * will start within about 50 ms or three round trips.
    */
-  readonly maxRecords?: number
+  readonly maxRecords?: number | undefined
   /** The maximum size of one fetch in bytes. Default: 1 MiB. */
-  readonly maxBytes?: number
+  readonly maxBytes?: number | undefined
   /**
    * How long acknowledgments are batched before they are sent, in ms. Default: no wait while none are in flight and the
    * broker responds quickly, and otherwise up to 2.
    */
-  readonly ackLingerMs?: number
+  readonly ackLingerMs?: number | undefined
   /** What to do if the log has lost records. Default: warn and continue, or `'skip'` if `onGap` is set. */
-  readonly onLost?: OnLost
+  readonly onLost?: OnLost | undefined
   /**
    * Called for each gap of type `lost` that this member skips, and of type `trimmed` if retention has removed
    * unfinished records. Default: a warning.
    */
-  readonly onGap?: (gap: ReadGap) => void
+  readonly onGap?: ((gap: ReadGap) => void) | undefined
   /**
    * Called when a handler throws or times out, and for each record that is dead-lettered or dropped. Default: a
    * rate-limited warning.
    */
-  readonly onError?: (error: unknown, info: QueueErrorInfo) => unknown
+  readonly onError?: ((error: unknown, info: QueueErrorInfo) => unknown) | undefined
 }
 
 export const queueOptions: KnownOptions<QueueOptions> = {
@@ -116,16 +116,18 @@ export const queueOptions: KnownOptions<QueueOptions> = {
 
 export interface QueueRunOptions {
   /** The maximum number of handlers running in parallel. Default: 1. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /**
    * The redelivery delay after a handler fails. It starts at `backoffMs` (default 1000) and doubles with each delivery,
    * up to `maxBackoffMs` (default 60000). `attempts` is another way to set `deliveryCountLimit`.
    */
-  readonly retry?: {
-    readonly attempts?: number
-    readonly backoffMs?: number
-    readonly maxBackoffMs?: number
-  }
+  readonly retry?:
+    | {
+        readonly attempts?: number
+        readonly backoffMs?: number
+        readonly maxBackoffMs?: number
+      }
+    | undefined
 }
 
 export const queueRunOptions: KnownOptions<QueueRunOptions> = {

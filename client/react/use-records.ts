@@ -18,9 +18,9 @@ import {
 /** Options of {@link useRecords}. */
 export interface RecordsOptions {
   /** The number of records to show, and the page size of `loadOlder`. Default: 100. */
-  readonly last?: number
+  readonly last?: number | undefined
   /** The number of records to keep once `loadOlder` has been called; at least `last`. Default: 10000. */
-  readonly maxRecords?: number
+  readonly maxRecords?: number | undefined
   /** Filters, as for `client.read`. With a value of `null` or `undefined`, such as a missing user, it reads nothing. */
   readonly key?: ReadFilter['key'] | Skip
   readonly keyPrefix?: ReadFilter['keyPrefix'] | Skip

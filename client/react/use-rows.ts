@@ -29,7 +29,7 @@ export interface RowsOptions {
   /** The exclusive upper bound, which the client also applies. */
   readonly to?: string
   /** With more rows than this under `prefix`, the hook stops with LIMIT_EXCEEDED. Default: 10000. */
-  readonly maxRows?: number
+  readonly maxRows?: number | undefined
 }
 
 interface RowsState<V> extends LoadState {

@@ -21,7 +21,7 @@ import {
 /** Options of {@link useStream}. */
 export interface StreamHookOptions {
   /** With a longer stream, the hook stops with LIMIT_EXCEEDED. Default: 1,000,000 characters, or 10,000 values. */
-  readonly maxLength?: number
+  readonly maxLength?: number | undefined
 }
 
 interface StreamContent<V> extends LoadState {

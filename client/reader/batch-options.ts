@@ -8,7 +8,7 @@ export interface BatchOptions {
    * The most records in one batch. Set it if each batch becomes a transaction, which can write at most 1,000 rows.
    * Default: no limit, so a backlog arrives in batches of thousands.
    */
-  readonly maxRecords?: number
+  readonly maxRecords?: number | undefined
 }
 
 export const batchOptions: KnownOptions<BatchOptions> = {

@@ -47,51 +47,51 @@ export interface ReadOptions extends DecodeOptions, ReadFilter {
   /** Reads only this partition. Default: all partitions. */
   readonly partition?: number
   /** Where to start. Default: `'end'` (new records only), or `'beginning'` with `asOf` or an offset as `until`. */
-  readonly from?: ReadFrom
+  readonly from?: ReadFrom | undefined
   /**
    * Reads the topics as they were at this log position (see {@link Client.snapshot}): exactly the records that took
    * effect before it. Transactions that were open at that point count as aborted. If compaction has since removed
    * records, the gaps are handled according to `onTrimmed`. Implies `until: 'end'`.
    */
-  readonly asOf?: number
+  readonly asOf?: number | undefined
   /**
    * With `'end'`, stops at each partition's end as of when reading began. With an offset, also stops before that
    * offset, from which `from: { last: N }` then counts back. Default: waits for new records.
    */
-  readonly until?: 'end' | number
+  readonly until?: 'end' | number | undefined
   /** Stops after this many records, of all partitions together. */
-  readonly limit?: number
+  readonly limit?: number | undefined
   /**
    * The maximum number of bytes to buffer across all partitions. Default: 1 MiB, growing to 4 MiB while the application
    * keeps up.
    */
-  readonly maxBytes?: number
+  readonly maxBytes?: number | undefined
   /** Aborts the read. The iteration then throws the signal's reason. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** What to do if retention deleted unread records. Default: `'error'`, or `'skip'` if `onGap` is set. */
-  readonly onTrimmed?: 'error' | 'skip'
+  readonly onTrimmed?: 'error' | 'skip' | undefined
   /**
    * What to do if the log has lost records. Default: warn and continue after a power failure on a log with `sync=`, and
    * `'error'` after any other loss, such as disk corruption. If `onGap` is set, the default is `'skip'`.
    */
-  readonly onLost?: OnLost
+  readonly onLost?: OnLost | undefined
   /** What to do with a corrupt batch. Default: `'error'`. */
-  readonly onCorrupt?: 'error' | 'skip'
+  readonly onCorrupt?: 'error' | 'skip' | undefined
   /**
    * What to do with a value that the typed topic's codec or the JSON parser rejects. A function receives the record as
    * bytes, and reading continues once it resolves. Default: `'error'`.
    */
-  readonly onInvalid?: OnInvalid
+  readonly onInvalid?: OnInvalid | undefined
   /**
    * Called for each gap. With this set, lost and trimmed records end the read only if `onLost` or `onTrimmed` is
    * explicitly `'error'`.
    */
-  readonly onGap?: (gap: ReadGap) => void
+  readonly onGap?: ((gap: ReadGap) => void) | undefined
   /**
    * Called when a partition is temporarily unreadable, for example with LOG_UNAVAILABLE when too few nodes respond. The
    * reader keeps retrying with backoff and resumes where it left off. Abort it to give up.
    */
-  readonly onRetry?: (retry: ReadRetry) => void
+  readonly onRetry?: ((retry: ReadRetry) => void) | undefined
 }
 
 export const readOptions: KnownOptions<ReadOptions> = {

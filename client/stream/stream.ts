@@ -32,11 +32,11 @@ import type { Target } from './target.ts'
 /** Options of {@link Stream.create}. */
 export interface CreateStreamOptions extends StreamCallOptions {
   /** The stream is deleted after this long without a read or write. Default: 24 hours. `Infinity` keeps it. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /** What HTTP readers get. Default: by `as`. */
-  readonly contentType?: string
+  readonly contentType?: string | undefined
   /** Accepts an existing stream, whatever its options and state. */
-  readonly ifNotExists?: boolean
+  readonly ifNotExists?: boolean | undefined
 }
 
 /** Options of {@link Stream.pipeFrom}. */
@@ -44,7 +44,7 @@ export interface PipeOptions extends StreamCallOptions {
   /**
    * The reason that readers get if the pipe fails. By default they do not learn the error, which may be confidential.
    */
-  readonly reason?: (error: unknown) => string
+  readonly reason?: ((error: unknown) => string) | undefined
 }
 
 const createOptions: KnownOptions<CreateStreamOptions> = {

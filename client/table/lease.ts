@@ -25,9 +25,9 @@ import { limitPause } from '../connection/move-guards.ts'
 
 export interface LeaseOptions {
   /** The lease ends after this long without a renewal: from 2,000 to 3,600,000. Default: 10,000. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /** Cancels the request, not the lease. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export const leaseOptions: KnownOptions<LeaseOptions> = {

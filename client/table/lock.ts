@@ -33,18 +33,18 @@ export interface Lock {
 
 export interface TryLockOptions<V = string> {
   /** The TTL of the lock's own lease: how long a crashed holder keeps the lock. Default: 10,000. */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /** Uses this lease instead. If only its end can release the lock, it is ended after its other locks' functions. */
   readonly lease?: Lease
   /** The row's value, such as a leader's address. Default: the JSON text `null`. */
   readonly value?: V
   /** Stops acquiring the lock. It has no effect once the function runs. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface LockOptions<V = string> extends TryLockOptions<V> {
   /** Throws TIMEOUT if the lock is not acquired in this time. Default: no limit. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 export type TryLockResult<R> =

@@ -20,13 +20,13 @@ import { encodeBound, type RawRow } from './row.ts'
 export interface RowRange<K = string> {
   readonly prefix?: K
   /** The inclusive lower bound, also with `reverse`. */
-  readonly from?: K
+  readonly from?: K | undefined
   /** The exclusive upper bound, also with `reverse`. */
-  readonly to?: K
+  readonly to?: K | undefined
   /** Yields the rows in descending key order. */
-  readonly reverse?: boolean
+  readonly reverse?: boolean | undefined
   /** The maximum number of rows. Default: all. */
-  readonly limit?: number
+  readonly limit?: number | undefined
 }
 
 export const rowRangeOptions: KnownOptions<RowRange> = {

@@ -15,7 +15,7 @@ export const tableOptions: KnownOptions<TableOptions> = { call: 'table', names: 
 
 export interface GetOptions {
   /** Aborts the wait. A write that was already sent may still take effect. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface ListOptions<K = string> extends RowRange<K>, GetOptions {}

@@ -18,10 +18,10 @@ export interface WatchOptions<K = string> {
   readonly prefix?: K
   readonly key?: K
   /** With more rows than this, the watch fails with LIMIT_EXCEEDED instead of loading them. Default: no limit. */
-  readonly maxRows?: number
+  readonly maxRows?: number | undefined
   /** A watch that is behind gets a new snapshot if that is smaller than the changes it has missed. Default: false. */
-  readonly conflate?: boolean
-  readonly signal?: AbortSignal
+  readonly conflate?: boolean | undefined
+  readonly signal?: AbortSignal | undefined
 }
 
 /** A delete has no revision if it was found by comparing with a snapshot. */

@@ -12,6 +12,7 @@ export interface Sample {
 /** The options with which samples must type-check. */
 export const sampleCompilerOptions = {
   strict: true,
+  exactOptionalPropertyTypes: true,
   useUnknownInCatchVariables: false,
   checkJs: true,
   noEmit: true,
