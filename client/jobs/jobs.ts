@@ -123,12 +123,17 @@ export class Jobs<V = unknown, Input = V> {
    * @returns false if there is no such job, or if it is running or has finished. A repeating job always ends, but with
    * `overlap: false` the result is false if a worker has its last run, which may still start.
    */
-  async cancel(id: string): Promise<boolean> {
-    this.#client.options.committer.assertOpen()
-    const fields = { id: checkJobId(id) }
-    return this.#client
-      .inOrder(this.name, () => this.#commit('cancel', fields))
-      .catch(ifMissing(false))
+  cancel(id: string): Promise<boolean> {
+    return this.#change('cancel', id)
+  }
+
+  /**
+   * Makes a delayed job due now, or adds one run of a repeating job without changing its schedule.
+   * @returns false if no job with this id is scheduled or repeating, or with `overlap: false` if a run is unfinished;
+   * nothing has changed then
+   */
+  runNow(id: string): Promise<boolean> {
+    return this.#change('runNow', id)
   }
 
   /**
@@ -285,6 +290,12 @@ export class Jobs<V = unknown, Input = V> {
 
   #addAction(value: Input, options: AddJobOptions): JobAction {
     return Object.assign(addFields(options), { topic: this.name, value: this.#encode(value) })
+  }
+
+  async #change(type: string, id: string): Promise<boolean> {
+    this.#client.options.committer.assertOpen()
+    const fields = { id: checkJobId(id) }
+    return this.#client.inOrder(this.name, () => this.#commit(type, fields)).catch(ifMissing(false))
   }
 
   #commit(type: string, fields: object): Promise<boolean> {

@@ -32,9 +32,10 @@ import {
   type JobResult,
   jobControlsLevel,
   jobsLevel,
+  runNowLevel,
 } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
-import type { Schedule } from './state/rows.ts'
+import { recordBytes, type Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'
 
 interface JobCommitRequest extends TransactionRequest {
@@ -61,6 +62,7 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
     levels.require('jobs', jobsLevel)
     for (const job of jobs) {
       if (job.type === 'replace') levels.require("ifExists: 'replace'", jobControlsLevel)
+      if (job.type === 'runNow') levels.require('runNow', runNowLevel)
       if (job.type === 'repeat' && job.repeat.overlap === false)
         levels.require('overlap: false', jobControlsLevel)
     }
@@ -79,7 +81,7 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
   }),
 })
 
-/** Adding and cancelling are writes. A worker needs what it needs to consume the job. */
+/** Adding, running and cancelling are writes. A worker needs what it needs to consume the job. */
 function requirePermission(access: Access, action: RequestedAction): void {
   // It would run without the user's quota, and after the user's revocation.
   if (action.type === 'repeat' && access.principal.subject !== undefined)
@@ -103,6 +105,8 @@ async function prepare(
   caller: Caller,
   sharesBatches = request.jobs.length > 1 && context.broker.levels.has(jobControlsLevel),
 ): Promise<WriteAction> {
+  // The batch of a run is built from the stored schedule.
+  if (request.jobs.some(({ type }) => type === 'runNow')) await context.broker.fresh()
   const topics = new Map<string, TopicState>()
   for (const { topic } of request.jobs)
     if (!topics.has(topic)) topics.set(topic, await existingTopic(context, topic))
@@ -123,7 +127,7 @@ async function prepare(
   if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false }, byteLimitHint)
   // An application that repeats a job at each start must be able to start, and to drain a full log.
   const isBulk =
-    request.jobs.some(({ type }) => type === 'add' || type === 'replace') ||
+    request.jobs.some(({ type }) => type === 'add' || type === 'replace' || type === 'runNow') ||
     (request.jobs.some(({ type }) => type === 'repeat') && estimateGrowth(machine, actions) > 0)
   const options = { rows: rowsPerJob * actions.length, isBulk }
   const command = commandOf(
@@ -144,7 +148,8 @@ async function prepare(
 
 const hasBatch = (action: JobAction): boolean =>
   (action.type === 'append' && action.shared !== 'next') ||
-  (action.type === 'replace' && action.isDue)
+  (action.type === 'replace' && action.isDue) ||
+  (action.type === 'runNow' && action.hasRun)
 
 const hintFor = ({ details }: Rejection): string | undefined =>
   details['setting'] === 'jobsBytesMax' ? byteLimitHint : undefined
@@ -154,6 +159,8 @@ class ActionBuilder {
   readonly batches: RequestBatches
   private readonly sharesBatches: boolean
   private readonly earlierIds = new Set<string | undefined>()
+  /** The repeating jobs of the earlier actions, by topic id and job id. */
+  private readonly repeated = new Map<string, Schedule>()
   private readonly context: ApplicationContext
   private readonly request: JobCommitRequest
   private readonly caller: Caller
@@ -162,6 +169,8 @@ class ActionBuilder {
   private freeBytes: number
   /** The index of the batch that the last `fail` has used. */
   private deadLetter = -1
+  /** The size of the runs that `runNow` has copied from schedules. The request's size does not bound it. */
+  private runBytes = 0
 
   constructor(
     context: ApplicationContext,
@@ -190,6 +199,7 @@ class ActionBuilder {
     if (job.type === 'add' || job.type === 'replace') return this.add(job, topic)
     if (job.type === 'repeat') return this.repeat(job, topic)
     if (job.type === 'cancel') return { type: 'cancel', topicId, id: job.id }
+    if (job.type === 'runNow') return this.runNow(job, topic)
     const held = { topicId, id: job.id, position: job.position }
     if (job.type === 'start') return { type: 'start', ...held }
     if (job.type === 'progress') return { type: 'progress', progress: job.progress, ...held }
@@ -258,7 +268,21 @@ class ActionBuilder {
     const schedule = { value, headers, id, repeat, owner: { name, mechanism, superUser, address } }
     const dueAt = firstRun(repeat, this.now)
     this.batches.check(schedule, topic)
+    this.repeated.set(`${topic.id}/${id}`, schedule)
     return { type: 'repeat', topicId: topic.id, dueAt, keepMs, schedule }
+  }
+
+  private runNow({ id }: Of<'runNow'>, topic: TopicState): JobAction {
+    const { view } = this.context.broker.machineOf(jobState)
+    const schedule =
+      this.repeated.get(`${topic.id}/${id}`) ?? view.scheduleOf(topic.id, view.row(topic.id, id))
+    const hasRun = schedule?.repeat !== undefined
+    if (hasRun) {
+      this.runBytes += recordBytes(schedule)
+      checkJobLimit(this.runBytes, 'bytes in the runs that one request adds', 'jobBytesMax')
+      this.batches.append(schedule, topic, false)
+    }
+    return { type: 'runNow', topicId: topic.id, id, dueAt: this.now, hasRun }
   }
 
   /** Whether apply will append the job, unless a concurrent request adds its id. */

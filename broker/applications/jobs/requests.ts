@@ -31,6 +31,7 @@ export type RequestedAction =
   | (AddedJob & { readonly type: 'replace' })
   | (NewJob & { readonly type: 'repeat'; readonly id: string; readonly repeat: JobRepeat })
   | { readonly type: 'cancel'; readonly topic: string; readonly id: string }
+  | { readonly type: 'runNow'; readonly topic: string; readonly id: string }
   | (HeldJob & { readonly type: 'start' })
   | (HeldJob & { readonly type: 'progress'; readonly progress: string })
   | (HeldJob & {
@@ -75,6 +76,7 @@ export function parseAction(row: Frame): RequestedAction {
       }
     }
     case 'cancel':
+    case 'runNow':
       return { type, topic, id: parseId(row) }
     case 'start':
       return { type, ...parseHeldJob(row) }
@@ -96,7 +98,7 @@ export function parseAction(row: Frame): RequestedAction {
       throw invalidField(
         'type',
         `${JSON.stringify(type.slice(0, 40))} is not one of ` +
-          `add, replace, repeat, repeatExclusive, cancel, start, progress, complete, fail`,
+          `add, replace, repeat, repeatExclusive, cancel, runNow, start, progress, complete, fail`,
       )
   }
 }

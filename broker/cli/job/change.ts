@@ -1,4 +1,4 @@
-// Implements `logloom job retry`, `discard`, `cancel`, `clear`, `remove-finished`, `pause` and `resume`.
+// Implements `logloom job retry`, `discard`, `cancel`, `run`, `clear`, `remove-finished`, `pause` and `resume`.
 //
 // Guarantees: a command that names one job fails unless it has changed that job.
 
@@ -71,6 +71,17 @@ export function cancel(topic: string, id: string, o: GlobalOptions): Promise<voi
     if (!isStopped && !before?.repeats) throw await explainUnchanged(jobs, { id }, rule)
     const text = `cancelled ${printableLine(id)}${isStopped ? '' : '; a worker still has its last run'}\n`
     await writeResult(o.format, { topic, id, cancelled: true }, text)
+  })
+}
+
+/** @throws UNKNOWN_JOB, CONFLICT */
+export function runNow(topic: string, id: string, o: GlobalOptions): Promise<void> {
+  return withQueue(o.url, topic, async client => {
+    const jobs = client.jobs(topic)
+    const rule =
+      'only a scheduled or repeating job can be run now; with overlap: false, its last run must have finished'
+    if (!(await jobs.runNow(id))) throw await explainUnchanged(jobs, { id }, rule)
+    await writeResult(o.format, { topic, id, due: true }, `${printableLine(id)} is due now\n`)
   })
 }
 

@@ -74,6 +74,13 @@ export function addJobCommand(program: Command): void {
     (await change()).cancel(topic, id, globalsOf(command)),
   )
   add(
+    'run <topic> <id>',
+    'make a delayed job due now, or add one run of a repeating job; exits with 4 in any other state',
+    'run emails digest',
+  ).action(async (topic: string, id: string, _, command: Command) =>
+    (await change()).runNow(topic, id, globalsOf(command)),
+  )
+  add(
     'clear <topic>',
     'remove the waiting and scheduled jobs; running, repeating and failed ones stay',
     'clear emails --yes',

@@ -82,6 +82,7 @@ export const jobCommands: Readonly<Record<string, readonly Case[]>> = {
     commit('jobs that are due at once', { ...later, delayMs: 30 }),
     commit('repeating jobs', { type: 'repeat', value, cron: '0 9 1 1 *', timeZone: 'Asia/Tokyo' }),
     commit('replacements', { type: 'replace', value }, { type: 'add', value }),
+    commit('runs', { type: 'runNow' }, { type: 'repeat', value, everyMs: 86_400_000 }),
     commit('cancellations', { type: 'cancel' }, { type: 'add', value }),
     {
       what: 'a cron expression that matches no date',

@@ -282,7 +282,7 @@ const jobAction = either(
     timeZone: mostlyNil(text('UTC', 'Europe/Berlin', '+01:00', '__proto__', '')),
   }),
   mapOf({
-    type: text('cancel', 'cancel', 'start', 'progress', 'complete', 'fail', 'other'),
+    type: text('cancel', 'cancel', 'runNow', 'start', 'progress', 'complete', 'fail', 'other'),
     topic: queue,
     id: jobId,
     partition,

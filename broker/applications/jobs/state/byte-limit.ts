@@ -38,7 +38,7 @@ export function estimateGrowth(rows: JobRows, actions: readonly JobAction[]): nu
   const ids = new Map<string, ReturnType<typeof storedJob>>()
   let growth = 0
   for (const action of actions) {
-    if ('position' in action) continue
+    if ('position' in action || action.type === 'runNow') continue
     const { type, topicId } = action
     const id = idOf(action)
     if (id === undefined) {

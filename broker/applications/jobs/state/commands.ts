@@ -7,6 +7,8 @@ import type { Position, Schedule, Slot } from './rows.ts'
 export const jobsLevel = 22
 /** Jobs can be replaced, limited and cleared, and workers need not report their start. */
 export const jobControlsLevel = 25
+/** A schedule can be run now. */
+export const runNowLevel = 31
 
 type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */
@@ -56,6 +58,11 @@ export type JobAction =
     }
   /** @returns true if the job was scheduled or waiting, and will not run. A repeating job ends even if it is false. */
   | (ById & { readonly type: 'cancel' })
+  /**
+   * Makes a delayed job due at `dueAt`. With `hasRun` it has the action's next batch, which is appended if the id
+   * repeats. @returns false if the id has no schedule, or if the run would overlap another
+   */
+  | (ById & { readonly type: 'runNow'; readonly dueAt: number; readonly hasRun: boolean })
   /** @returns false if the job is cancelled, or another worker has finished it */
   | (ByRecord & { readonly type: 'start' })
   | (ByRecord & { readonly type: 'progress'; readonly progress: string })

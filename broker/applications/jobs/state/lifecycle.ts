@@ -91,6 +91,8 @@ export class Lifecycle {
           return this.repeat(action)
         case 'cancel':
           return this.cancel(action, time)
+        case 'runNow':
+          return this.runNow(action, publish, action.hasRun ? batch++ : undefined)
         case 'start':
           return this.start(action)
         case 'progress':
@@ -324,6 +326,28 @@ export class Lifecycle {
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false
     this.store.set(topicId, idText(id), finished(row, 'cancelled', time))
+    return true
+  }
+
+  private runNow(
+    { topicId, id, dueAt }: Of<'runNow'>,
+    publish: ActionPublish,
+    batch: number | undefined,
+  ): JobResult {
+    const row = this.view.row(topicId, id)
+    const schedule = this.view.scheduleOf(topicId, row)
+    if (row?.slot === undefined || schedule === undefined) return false
+    if (schedule.repeat === undefined) {
+      // The scheduler would start the delay again after a correction of log time.
+      const { delay: _, ...due } = schedule
+      this.store.set(topicId, dueKey(row.slot), undefined)
+      this.put(topicId, Math.min(dueAt, row.slot.dueAt), due, row.keepMs, row.previous)
+      return 'blocked'
+    }
+    // Without a batch, the id has only begun to repeat during the request.
+    if (batch === undefined || this.view.wouldOverlap(topicId, schedule)) return false
+    const { partition, offset } = publish.append(batch)
+    this.store.set(topicId, idText(id), { ...row, previous: { partition, offset } })
     return true
   }
 

@@ -91,6 +91,8 @@ const clientSequences: Readonly<Record<string, Record<string, Step<Client>>>> = 
   'manage-job-queues': {
     'Jobs.add': (client, name) => client.jobs(name).add(1, { delayMs }),
     'Jobs.pause': (client, name) => client.jobs(name).pause(),
+    'Jobs.runNow': async (client, id) =>
+      (await client.jobs(id).add(1, { id, delayMs })) && client.jobs(id).runNow(id),
     'Jobs.limit': (client, name) => client.jobs(name).limit({ concurrency: 1 }),
     'Admin.listJobQueues': async (client, name) =>
       mentions(await client.admin().listJobQueues(), name),

@@ -534,6 +534,7 @@ export const rows: readonly Row[] = [
     { type: 'add', value: batch, delayMs: 3_600_000 },
     { type: 'repeat', value: batch, everyMs: 3_600_000 },
     { type: 'cancel' },
+    { type: 'runNow' },
   ].map(action => ({ op: 'commitJobs', needs: topic('write'), fields: jobAction(action) })),
   ...[{ type: 'start' }, { type: 'progress', progress: '1' }, { type: 'complete' }].map(action => ({
     op: 'commitJobs',

@@ -1,4 +1,4 @@
-// Replacing jobs, repeats without overlap, clearing a queue, and calls at the byte limit.
+// Replacing jobs, repeats without overlap, running a job now, clearing and rewinding a queue, and calls at the byte limit.
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -249,6 +249,68 @@ describe('overlap: false', () => {
     expect(await listed(jobs, 'waiting')).toMatchObject([{ value: 'failed' }])
     expect([await jobs.discard('all'), await jobs.cancel('r')]).toEqual([runs - 2, true])
     await expectCounts(jobs)
+  })
+})
+
+describe('runNow', () => {
+  const hourly = { everyMs: hourMs }
+
+  it('makes a delayed job due, and returns false for any other id', async () => {
+    const { jobs } = await start()
+    expect(await jobs.runNow('a')).toBe(false)
+    await jobs.add('later', { id: 'a', delayMs: hourMs })
+    await jobs.add('waiting', { id: 'b' })
+    expect(await Promise.all(['a', 'b', 'c'].map(id => jobs.runNow(id)))).toEqual([
+      true,
+      false,
+      false,
+    ])
+    record(jobs)
+    expect([await jobs.result('a'), await jobs.runNow('a')]).toEqual(['later', false])
+    await expectCounts(jobs)
+  })
+
+  it('adds a run for each call, with the latest value, and keeps the schedule', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'old', hourly)
+    const before = await jobs.get('r')
+    await Promise.all([jobs.runNow('r'), jobs.repeat('r', 'new', hourly), jobs.runNow('r')])
+    expect(await jobs.get('r')).toEqual(before)
+    const seen: unknown[] = []
+    void jobs.work(({ repeat, value }) => void seen.push(`${repeat} ${value}`))
+    await expectCounts(jobs, { scheduled: 1 })
+    expect(seen).toEqual(['r old', 'r new'])
+  })
+
+  it('adds no run with overlap: false while one is unfinished, and cancel removes its run', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'tick', { ...hourly, overlap: false })
+    expect(await Promise.all([jobs.runNow('r'), jobs.runNow('r')])).toEqual([true, false])
+    const { finish } = await holdFirst(jobs)
+    expect(await jobs.runNow('r')).toBe(false)
+    finish()
+    await jobs.close()
+    expect([await jobs.runNow('r'), await jobs.cancel('r')]).toEqual([true, true])
+    await expectCounts(jobs)
+  })
+
+  it('lets a successor wait for the running job', async () => {
+    const { jobs } = await start()
+    await jobs.add('old', replace)
+    const { seen, finish } = await holdFirst(jobs)
+    await jobs.add('new', { ...replace, delayMs: hourMs })
+    expect(await jobs.runNow('a')).toBe(true)
+    await jobs.add('other', { id: 'b', delayMs: 20 })
+    await jobs.result('b')
+    finish()
+    expect([await jobs.result('a'), seen]).toEqual(['new', ['old', 'other', 'new']])
+  })
+
+  it('adds concurrent runs of the largest jobs', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'x'.repeat(260_000), hourly)
+    expect(await Promise.all(range(20).map(() => jobs.runNow('r')))).not.toContain(false)
+    await expectCounts(jobs, { scheduled: 1, waiting: 20 })
   })
 })
 

@@ -98,6 +98,18 @@ describe('logloom job', () => {
     expect(output).toBe('cancelled r; a worker still has its last run\n')
   })
 
+  it('runs a delayed or repeating job now', async () => {
+    const jobs = (await client()).jobs('mail')
+    await jobs.add(1, { id: 'later', at: Date.UTC(2999, 0) })
+    await jobs.repeat('r', 2, { everyMs: 5_400_000, overlap: false })
+    expect(await stdout('run mail later')).toBe('later is due now\n')
+    expect(await json('run mail r')).toEqual([{ topic: 'mail', id: 'r', due: true }])
+    await until(async () => (await jobs.counts()).waiting === 2)
+    expect(await job('run mail later')).toMatchObject(failure(4, 'has the state waiting'))
+    expect(await job('run mail r')).toMatchObject(failure(4, 'last run must have finished'))
+    expect(await job('run mail b')).toMatchObject(failure(3, 'no job with the id "b"'))
+  })
+
   it('shows scheduled, running and completed jobs, and cancels those that have not started', async () => {
     const jobs = (await client()).jobs('mail')
     await jobs.add(1, { id: 'later', at: Date.UTC(2999, 0) })
