@@ -78,7 +78,7 @@ export class Job<V> {
     return Promise.resolve()
   }
 
-  /** Lets the attempt run for `ms` from now (at most one hour), even beyond `maxProcessingMs`. */
+  /** Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. */
   readonly extend = (ms: number): Promise<void> => this.#record.extend(ms)
 
   /** The queue record of a job; undefined for other values. */

@@ -32,7 +32,8 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
    */
   reject(error?: unknown): Promise<void>
   /**
-   * Extends the record's lock to `ms` from now (at most one hour), even beyond `maxProcessingMs`.
+   * Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. The lock still
+   * expires `recordLockDurationMs` after a crash.
    * @throws INVALID_RECORD_STATE, INVALID_REQUEST
    */
   extend(ms: number): Promise<void>

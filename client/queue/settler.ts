@@ -163,14 +163,16 @@ export class Settler {
     )
   }
 
+  /** Moves the attempt's deadline. The lock keeps its duration, and is renewed to confirm that it is still held. */
   async extend(held: HeldRecord, requested: number): Promise<void> {
     const ms = durationOf('ms', requested, 1, recordLockDurationMsMax)
     const { acks, clock, settings } = this.#options
     if (held.isSettled) throw notHeld(held.raw, settings.group)
     const sentMs = clock.nowMs()
     held.deadlineMs = Math.max(held.deadlineMs, sentMs + ms)
-    await acks.add(ackOf(held, 'renew', ms))
-    held.lockedUntilMs = sentMs + ms
+    const lockMs = settings.recordLockDurationMs
+    await acks.add(ackOf(held, 'renew', lockMs))
+    held.lockedUntilMs = Math.max(held.lockedUntilMs, sentMs + lockMs)
   }
 
   /** Calls `send` with the `ack` field of a publish that acknowledges the records. They are settled if it resolves. */
