@@ -240,14 +240,16 @@ export class Client {
 
   /**
    * Returns a handle to a queue of background jobs, without contacting the broker. With a name instead of a typed
-   * topic, values are JSON, and `V` is not checked at run time.
+   * topic, values are JSON, and `V` is not checked at run time. `Result` is the type of the jobs' results.
    * @throws INVALID_TOPIC_NAME
    */
-  jobs<V = unknown, Input = V>(topic: string | Topic<V, Input>): Jobs<V, Input> {
+  jobs<V = unknown, Input = V, Result = unknown>(
+    topic: string | Topic<V, Input>,
+  ): Jobs<V, Input, Result> {
     this.#assertUsable()
     checkTopicName(topicName(topic))
     const typed = typeof topic === 'string' ? (jsonTopic(topic) as Topic<V, unknown>) : topic
-    return new Jobs<V, Input>(this.#jobs, typed)
+    return new Jobs<V, Input, Result>(this.#jobs, typed)
   }
 
   /**

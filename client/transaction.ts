@@ -187,7 +187,10 @@ export class Transaction {
   /** Acknowledges a queue record or completes a job as part of the transaction. @throws INVALID_REQUEST */
   ack(record: object): void
   /** `result` is for a job with an id. It has its own signature so that `records.forEach(tx.ack, tx)` compiles. */
-  ack(record: object, options?: { readonly result?: unknown }): void
+  ack<Result = unknown>(
+    record: Job<unknown, Result> | object,
+    options?: { readonly result?: NoInfer<Result> },
+  ): void
   ack(record: object, { result }: { readonly result?: unknown } = {}): void {
     this.#attempt.assertOpen()
     const jobRecord = Job.recordOf(record)

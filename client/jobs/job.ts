@@ -12,8 +12,12 @@ import type { JobAction, JobClient } from './job-client.ts'
 import { isLonger, jobIdOf, lastHeader } from './job-headers.ts'
 import { ProgressWriter } from './progress-writer.ts'
 
+declare const resultType: unique symbol
+
 /** One attempt of a job. */
-export class Job<V> {
+export class Job<V, Result = unknown> {
+  /** Exists only as a type, by which {@link Transaction.ack} checks a result. */
+  declare readonly [resultType]?: Result
   /** The id that the job was added with, if any. */
   readonly id: string | undefined
   /** The id of the repeating job that this is a run of, if any. */

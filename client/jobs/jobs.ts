@@ -39,9 +39,9 @@ import {
 import { type JobHandler, runWorker, workerQueue } from './worker.ts'
 
 /** The state of a job with an id. */
-export interface JobStatus extends Omit<JobDescription, 'progress' | 'result'> {
+export interface JobStatus<Result = unknown> extends Omit<JobDescription, 'progress' | 'result'> {
   readonly progress?: unknown
-  readonly result?: unknown
+  readonly result?: Result
 }
 
 /** A job from {@link Jobs.list}. */
@@ -62,8 +62,11 @@ export const jobAdders = new WeakMap<
 
 const noJobs: JobCounts = { scheduled: 0, waiting: 0, running: 0, failed: 0 }
 
-/** A queue of jobs. Create one with {@link Client.jobs}. Jobs have the type `V`, and are added as `Input`. */
-export class Jobs<V = unknown, Input = V> {
+/**
+ * A queue of jobs. Create one with {@link Client.jobs}. Jobs have the type `V`, and are added as `Input`. Their results
+ * have the type `Result`, which is not checked at run time.
+ */
+export class Jobs<V = unknown, Input = V, Result = unknown> {
   /** The name of the topic. */
   readonly name: string
   readonly #client: JobClient
@@ -142,7 +145,7 @@ export class Jobs<V = unknown, Input = V> {
    * @returns a promise that resolves once the worker has closed
    * @throws the error that stopped the worker, such as AUTHORIZATION_FAILED
    */
-  async work(handler: JobHandler<V>, options: WorkOptions = {}): Promise<void> {
+  async work(handler: JobHandler<V, Result>, options: WorkOptions = {}): Promise<void> {
     checkRun(workOptions, handler, options)
     const queue = workerQueue(this.#client, this.#topic, options)
     this.#workers.add(queue)
@@ -154,18 +157,18 @@ export class Jobs<V = unknown, Input = V> {
   }
 
   /** The state of a job; undefined if no job has this id, or if it has expired. */
-  async get(id: string): Promise<JobStatus | undefined> {
+  async get(id: string): Promise<JobStatus<Result> | undefined> {
     const fields = { topic: this.name, ids: [checkJobId(id)] }
     const response = await this.#client.call('getJobs', fields).catch(ifMissing(undefined))
     const [job] = (response?.['jobs'] ?? []) as readonly (JobDescription | null)[]
-    return job ? statusOf(job) : undefined
+    return job ? (statusOf(job) as JobStatus<Result>) : undefined
   }
 
   /**
    * Waits for a job, also through outages, and returns what its handler has returned, as JSON. `R` is not checked.
    * @throws JOB_FAILED if it fails, is cancelled or has no storable result; UNKNOWN_JOB
    */
-  async result<R = unknown>(
+  async result<R extends Result = Result>(
     id: string,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<R> {

@@ -7,6 +7,7 @@ import { invalidRequest } from '../../wire/errors.ts'
 import { onAbort } from '../../wire/index.ts'
 import { failedTopicName, workersGroupName } from '../../wire/jobs.ts'
 import { withoutUndefined } from '../../wire/without-undefined.ts'
+import type { Ack } from '../base/records.ts'
 import type { Topic } from '../base/topic.ts'
 import { type DeadLetters, storedMessage } from '../consumer/dead-letter.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
@@ -17,8 +18,13 @@ import type { JobClient } from './job-client.ts'
 import { jobIdOf } from './job-headers.ts'
 import type { WorkOptions } from './job-options.ts'
 
-/** Processes one attempt. Returning completes the job with that result, and throwing fails the attempt. */
-export type JobHandler<V> = (job: Job<V>) => unknown
+/**
+ * Processes one attempt. Returning completes the job with that result, and throwing fails the attempt. A handler that
+ * ends with `reject`, `retryLater` or `tx.ack` has no result, so it may return nothing, or its transaction.
+ */
+export type JobHandler<V, Result = unknown> = (
+  job: Job<V, Result>,
+) => Result | void | PromiseLike<Result | void> | Promise<readonly Ack[]>
 
 /** @throws INVALID_REQUEST for invalid options */
 export function workerQueue<V>(
@@ -39,16 +45,16 @@ export function workerQueue<V>(
 }
 
 /** Resolves when the queue has closed. */
-export async function runWorker<V>(
+export async function runWorker<V, Result>(
   client: JobClient,
   topic: string,
   queue: Queue<V, unknown>,
-  handler: JobHandler<V>,
+  handler: JobHandler<V, Result>,
   { concurrency, attempts, backoffMs, maxBackoffMs, signal }: WorkOptions,
 ): Promise<void> {
   const run = (record: QueueRecord<V, unknown>): unknown => {
     if (record.value === null) return record.reject(invalidRequest('the job has no value'))
-    const job = new Job(client, record)
+    const job = new Job<V, Result>(client, record)
     return job.id === undefined
       ? handler(job)
       : runWithRow(client, record, job.id, () => handler(job))
