@@ -1,4 +1,4 @@
-// The buttons that change a job queue: retry, discard, cancel, clear, remove finished ids, pause and resume.
+// The buttons that change a job queue: retry, discard, run, cancel, clear, remove finished ids, pause and resume.
 
 import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
 import { type Child, h } from '../dom.ts'
@@ -65,6 +65,24 @@ export function cancelButton(context: QueueContext, id: string, repeats: boolean
     },
   })
   return actionButton(context, 'Cancel', describe, { subject: id })
+}
+
+export function runButton(context: QueueContext, id: string, repeats: boolean): HTMLElement {
+  const effect = repeats
+    ? ' gets one extra run. Its schedule does not change.'
+    : ' moves to the queue now, instead of at its due time.'
+  const describe = (): DialogAction => ({
+    title: 'Run the job now?',
+    submit: 'Run now',
+    body: [h('p', {}, h('code', {}, shortText(id)), effect)],
+    run: async () => {
+      if (await context.client.jobs(context.topic).runNow(id))
+        return repeats ? 'Added 1 run to the queue.' : 'The job is due now.'
+      const overlap = repeats ? ', or would overlap an unfinished run' : ''
+      throw new Error(`This job is no longer scheduled${overlap}, so nothing has changed.`)
+    },
+  })
+  return actionButton(context, 'Run now', describe, { subject: id })
 }
 
 export function removeButtons(context: QueueContext): readonly HTMLElement[] {

@@ -5,7 +5,7 @@ import { actionsColumn, type Column, numberColumn, table } from '../data-table.t
 import { badge, type Child, card, h, note, panel, refill } from '../dom.ts'
 import { count, sum } from '../format.ts'
 import { refresh, repeat } from '../view.ts'
-import { cancelButton, type QueueContext, resolveButton } from './actions.ts'
+import { cancelButton, type QueueContext, resolveButton, runButton } from './actions.ts'
 import { openJob } from './job-dialog.ts'
 import { deniedText, jobName, jobTime, repeatText, shortText, valueText } from './job-text.ts'
 
@@ -45,7 +45,7 @@ const selections: Readonly<Record<ListKind, ListJobsOptions>> = {
 
 const notes: Readonly<Record<ListKind, string>> = {
   repeating: 'Each run is added to the queue as a separate job.',
-  delayed: 'The next job comes first. Only a job with an id can be cancelled.',
+  delayed: 'The next job comes first. Only a job with an id can be run now or cancelled.',
   waiting:
     'By partition, oldest first, including jobs between two attempts. Only a job with an id can be cancelled.',
   running: 'Includes jobs that a worker has fetched but not started yet.',
@@ -138,16 +138,19 @@ function columnsOf(context: QueueContext, kind: ListKind): readonly Column<JobEn
     title: 'Value',
     cell: job => h('code', {}, shortText(valueText(job), valueLengthMax)),
   }
-  const cancel = actionsColumn<JobEntry>(
-    ({ id, repeat }) => id !== undefined && cancelButton(context, id, repeat !== undefined),
-  )
+  const withId =
+    (button: typeof cancelButton) =>
+    ({ id, repeat }: JobEntry): Child =>
+      id !== undefined && button(context, id, repeat !== undefined)
+  const cancel = actionsColumn(withId(cancelButton))
+  const runOrCancel = actionsColumn(withId(runButton), withId(cancelButton))
   const resolve = actionsColumn<JobEntry>(
     job => resolveButton(context, 'retry', job),
     job => resolveButton(context, 'discard', job),
   )
   return {
-    repeating: [name, { title: 'Repeats', cell: repeatCell }, time('Next run'), value, cancel],
-    delayed: [name, time('Due'), value, cancel],
+    repeating: [name, { title: 'Repeats', cell: repeatCell }, time('Next run'), value, runOrCancel],
+    delayed: [name, time('Due'), value, runOrCancel],
     waiting: [name, time('Queued'), attempts, value, cancel],
     running: [name, time('Queued'), attempts, value],
     failed: [name, { title: 'Error', cell: errorCell }, value, time('Failed'), attempts, resolve],

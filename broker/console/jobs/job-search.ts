@@ -7,7 +7,7 @@ import { counted } from '../format.ts'
 import { input } from '../forms.ts'
 import { href } from '../route.ts'
 import { isDenial, polled, refresh } from '../view.ts'
-import { cancelButton, type QueueContext, resolveButton } from './actions.ts'
+import { cancelButton, type QueueContext, resolveButton, runButton } from './actions.ts'
 import { jobSections } from './job-dialog.ts'
 import { jobTime, repeatText, shortText } from './job-text.ts'
 
@@ -85,6 +85,7 @@ function describeJob(
     entry && repeatText(entry),
   ]
   const buttons = [
+    state === 'scheduled' && runButton(context, id, repeats),
     (state === 'scheduled' || state === 'waiting') && cancelButton(context, id, repeats),
     ...(state === 'failed' && entry
       ? [resolveButton(context, 'retry', entry), resolveButton(context, 'discard', entry)]
@@ -98,9 +99,9 @@ function describeJob(
       ` ${repeats ? 'Each run is a separate job without an id.' : meaning}`,
     ),
     h('p', { class: 'dim' }, facts.filter(Boolean).join(', ')),
+    h('div', { class: 'actions' }, ...buttons),
     ...jobSections(entry, status),
     denial !== undefined && note(`The value and the stack are hidden: ${denial}.`),
-    h('div', { class: 'actions' }, ...buttons),
   ]
 }
 

@@ -107,7 +107,7 @@ function queueView(context: QueueContext, selected: string, id: string | undefin
     heading(
       ['Job queue ', h('code', {}, topic)],
       h('a', { href: href('topics', topic) }, 'Topic'),
-      h('a', { href: href('groups', workersGroupName(topic)) }, 'Workers'),
+      h('a', { href: href('groups', workersGroupName(topic)) }, 'Share group'),
       actions,
     ),
     errors,

@@ -131,7 +131,7 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     await rows().toEqual([])
     await follow('Running')
     await rows().toEqual([like(/^slow\|/)])
-    await follow('Workers')
+    await follow('Share group')
     await follow('Job queue')
     await ui.act('Resume…', {}, 'Resumed reports.')
     expect(await jobs.counts()).toMatchObject({ scheduled: 1, waiting: 0, paused: false })
@@ -202,6 +202,21 @@ describe.skipIf(isSkipped)(`jobs in the console (needs ${chromiumPath})`, () => 
     await ui.act('Cancel broken', {}, 'It was cancelled')
     await find('broken ', 'No job has the id')
     await page.getByText('ends with white space').waitFor()
+  })
+
+  it('runs a delayed or a repeating job now', async () => {
+    const jobs = client.jobs('reminders')
+    await jobs.repeat('weekly', {}, { everyMs: 7 * 86_400_000, overlap: false })
+    await jobs.add({}, { id: 'trial', delayMs: 86_400_000 })
+    const schedule = await jobs.get('weekly')
+    await open('jobs/reminders/scheduled')
+    await ui.act('Run now trial', {}, 'The job is due now.')
+    await rows('Delayed jobs').toEqual([])
+    await ui.act('Run now weekly', {}, 'Added 1 run to the queue.')
+    await find('weekly', 'repeating')
+    await ui.act('Run now weekly', {}, 'would overlap an unfinished run')
+    expect(await jobs.counts()).toMatchObject({ scheduled: 1, waiting: 2 })
+    expect(await jobs.get('weekly')).toEqual(schedule)
   })
 
   it('shows the newest of many failures first', async () => {
