@@ -27,7 +27,7 @@ export function unknownFlag(program: Command, args: readonly string[]): UsageErr
   if (isStart && /^(-c|--(conf(ig)?|settings)(-?(file|path))?)$/.test(text)) {
     return new UsageError(
       `unknown option '${text}': the settings file is always ./logloom.json`,
-      'name your file logloom.json, or link it with `ln -s FILE logloom.json`, and run `logloom start` in that directory',
+      'rename your file, or link it with `ln -s FILE logloom.json`, and run `logloom start` in that directory',
     )
   }
   const suggestion = text.startsWith('--') ? nearestName(text, known) : undefined

@@ -19,7 +19,8 @@ export const administrator: Principal = {
 /** The remedy for a request that needs authentication, on a broker without it. */
 export const enableAuthenticationHint =
   "restart the broker with --authentication required, or startBroker({ authentication: 'required', data }); " +
-  "it creates admin.token in its data directory, so connect with { token: await readFile('.logloom/admin.token', 'utf8') }"
+  'it creates admin.token in its data directory, so connect with ' +
+  "{ token: await readFile('.logloom/admin.token', 'utf8') }"
 
 const pattern = /^lla_[A-Za-z0-9_-]{43,}$/
 

@@ -3,10 +3,12 @@
 //
 // The counts are for display only, and decide nothing.
 
+import type { Net } from '../../../loglets/ports/net.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
+import type { ClusterNodeStatus } from '../../../wire/responses/log.ts'
+import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn } from '../../state/share/share-group.ts'
 import type { Caller } from '../caller.ts'
-import type { ServiceContext } from '../context.ts'
 import { memberKey } from '../groups/memberships.ts'
 
 interface Worker {
@@ -18,7 +20,12 @@ interface Worker {
 
 type MembersByGroup = readonly (readonly [group: string, memberIds: readonly string[]])[]
 
-type Dependencies = Pick<ServiceContext, 'broker' | 'cluster' | 'nodes'>
+interface Dependencies {
+  readonly broker: Pick<BrokerCore, 'clock' | 'shareGroup'>
+  /** Undefined for a standalone broker. */
+  readonly cluster: { readonly net: Net } | undefined
+  readonly nodes: () => readonly ClusterNodeStatus[]
+}
 
 const verb = 'share.workers'
 const timeoutMs = 1000
