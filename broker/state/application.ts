@@ -55,6 +55,7 @@ export interface ApplicationHost {
     before: number,
     limit: number,
     time: number,
+    onDelivered?: (offset: number) => void,
   ): { readonly delivered: number; readonly from: number; readonly to: number }
   /** The log's finalized feature level. */
   level(): number

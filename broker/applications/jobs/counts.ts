@@ -20,9 +20,12 @@ import { isFailedTopic } from './open.ts'
 import { resolvedFrom } from './state/failed-jobs.ts'
 import { readLimit } from './state/limit.ts'
 import { jobState } from './state/machine.ts'
-import { type Cancellation, sectionKey, sections } from './state/rows.ts'
+import { type Cancellation, type SkippedRange, sectionKey, sections } from './state/rows.ts'
+import { skippedAfter } from './state/skipped-records.ts'
 
 const scannedCancellationsMax = 500
+/** Per queue. Only after a reset of their group are skipped ranges ahead of the workers. */
+const scannedRangesMax = 1000
 
 /** The topics that `client.jobs` has created or worked on, or that have rows. */
 export function* jobTopics(broker: ApplicationBroker): Generator<TopicState> {
@@ -70,15 +73,38 @@ function cancelledWaiting(broker: ApplicationBroker, topicId: number): number {
   return cancelled - cancelledRunning + releasedCancellations(broker, topicId).length
 }
 
+/** How many records at the offsets `[from, to)` are in these ranges. */
+export function countSkipped(
+  broker: ApplicationBroker,
+  topicId: number,
+  ranges: readonly SkippedRange[],
+  from: number,
+  to = Infinity,
+): number {
+  let count = 0
+  for (const range of ranges) {
+    if (range.from >= to || range.to <= from) continue
+    count +=
+      broker.lagRecords(topicId, range.partition, Math.max(from, range.from)) -
+      broker.lagRecords(topicId, range.partition, Math.min(to, range.to))
+  }
+  return count
+}
+
 export function describeQueue(broker: ApplicationBroker, topic: TopicState): JobQueueListing {
   const { store } = broker.machineOf(jobState)
   const { scheduled } = store.counters(topic.id)
-  let [unfinished, running] = [0, 0]
+  let [unfinished, running, rangesLeft] = [0, 0, scannedRangesMax]
   for (const { partition, start } of topic.partitions) {
     const share = workersPartition(broker, topic, partition)
     running += share?.held ?? 0
+    const end = share?.end ?? start
+    const skipped = rangesLeft > 0 ? skippedAfter(store, topic.id, partition, end, rangesLeft) : []
+    rangesLeft -= skipped.length
     unfinished +=
-      (share?.records.size ?? 0) + broker.lagRecords(topic.id, partition, share?.end ?? start)
+      (share?.records.size ?? 0) +
+      broker.lagRecords(topic.id, partition, end) -
+      countSkipped(broker, topic.id, skipped, end)
   }
   const failedTopic = failedTopicOf(broker, topic)
   const start = failedTopic?.partitions[0]?.start ?? 0

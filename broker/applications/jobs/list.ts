@@ -25,7 +25,14 @@ import { parseId, timeMax } from './requests.ts'
 import { mayWrite } from './scheduler.ts'
 import { unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
-import { dueKey, parseDueKey, type Schedule, sectionKey, sections } from './state/rows.ts'
+import {
+  dueKey,
+  type Position,
+  parseDueKey,
+  type Schedule,
+  sectionKey,
+  sections,
+} from './state/rows.ts'
 
 /** A partition and an offset, or a due time and a sequence. */
 type Cursor = readonly [number, number]
@@ -173,6 +180,8 @@ async function listQueued(
 ): Promise<Page> {
   const { view } = broker.machineOf(jobState)
   const topicId = topic.id
+  const mayRun = (position: Position): boolean =>
+    !view.isCancelled(topicId, position) && !view.isSkipped(topicId, position)
   for (
     let [partition, from] = cursor;
     partition < topic.partitions.length;
@@ -194,9 +203,7 @@ async function listQueued(
     if (next(from) === Infinity) continue
     const page = await readJobs(broker, { topicId, partition, next, recordBytesMax }, from, limit)
     const jobs = page.records
-      .filter(
-        ({ offset }) => state === 'running' || !view.isCancelled(topicId, { partition, offset }),
-      )
+      .filter(({ offset }) => state === 'running' || mayRun({ partition, offset }))
       .map(record => ({
         ...entryOf(record, partition),
         attempts: attempts.get(record.offset) ?? 0,

@@ -19,7 +19,7 @@ import {
   topicRule,
 } from '../../application-api.ts'
 import { rowsPerJob } from './batches.ts'
-import { describeQueue, releasedCancellations, workersPartition } from './counts.ts'
+import { countSkipped, describeQueue, releasedCancellations, workersPartition } from './counts.ts'
 import { requireJobTopic } from './open.ts'
 import { optDuration, parseId } from './requests.ts'
 import { type JobCommand, jobControlsLevel, type RemovalFilter } from './state/commands.ts'
@@ -32,6 +32,7 @@ import {
   skippedRecordsMax,
 } from './state/removal.ts'
 import { idKey, sectionKey, sections } from './state/rows.ts'
+import { skippedAfter } from './state/skipped-records.ts'
 
 type Cursor = {
   readonly topicId: number
@@ -207,18 +208,21 @@ async function skipRecords(
     (workersPartition(broker, topic, partition) ?? topic.partitions[partition])?.start ?? Infinity
   if (start < before) {
     await openReservedGroup(context, workersGroupName(topic.name), topicId)
+    const { store, view } = broker.machineOf(jobState)
     const released = releasedCancellations(broker, topicId)
+    const end = workersPartition(broker, topic, partition)?.end ?? start
+    const skipped = skippedAfter(store, topicId, partition, end, removedRowsMax)
     const result = await propose(context, { type: 'skipJobs', topicId, partition, before })
     // The topic or the group was deleted meanwhile.
     if (result['to'] === undefined) return
-    const { delivered, from, to } = result as SkipResult
-    const { view } = broker.machineOf(jobState)
+    const { delivered, from, to, more = delivered === skippedRecordsMax } = result as SkipResult
     const cancelled = released.filter(row => view.recordState(topicId, row) === 'gone')
     cursor.count +=
       Math.max(0, delivered - cancelled.length) +
       broker.lagRecords(topicId, partition, from) -
-      broker.lagRecords(topicId, partition, to)
-    if (delivered === skippedRecordsMax) return
+      broker.lagRecords(topicId, partition, to) -
+      countSkipped(broker, topicId, skipped, from, to)
+    if (more) return
   }
   ends.pop()
 }

@@ -23,7 +23,7 @@ import {
   parseRecord,
   timeMax,
 } from './requests.ts'
-import { jobControlsLevel } from './state/commands.ts'
+import { jobControlsLevel, skippedRangesLevel } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
 import {
   cancellationKey,
@@ -33,6 +33,7 @@ import {
   resolvedKey,
   rowStates,
   sections,
+  skippedKey,
 } from './state/rows.ts'
 import { pageRowsMax } from './state/snapshot.ts'
 
@@ -48,6 +49,8 @@ export async function restorePage(context: ApplicationContext, page: Frame): Pro
     if (!expectedKey.equals(key)) throw malformed()
     if (needsJobControls(row))
       context.broker.levels.require('restoring the jobs of this snapshot', jobControlsLevel)
+    if (key[0] === sections.skipped)
+      context.broker.levels.require('restoring the jobs of this snapshot', skippedRangesLevel)
     return [key, packFrame(withoutUndefined(row))]
   })
   const command = { type: 'restoreJobs', topicId: uint(page, 'topicId'), rows }
@@ -89,7 +92,9 @@ function parseRow(key: Buffer, row: Frame): readonly [Buffer, Frame] {
   }
   const range = { from: uint(row, 'from'), to: uint(row, 'to') }
   if (range.to <= range.from) throw malformed()
-  return [resolvedKey(range.from), range]
+  if (key[0] !== sections.skipped) return [resolvedKey(range.from), range]
+  const { partition } = parsePosition({ ...row, offset: range.to })
+  return [skippedKey(partition, range.to), { partition, ...range }]
 }
 
 function parseSchedule(row: Frame): Frame {
@@ -115,7 +120,7 @@ function parseSchedule(row: Frame): Frame {
 
 function parseJobRow(row: Frame): Frame {
   const [slot, position] = [optMap(row, 'slot'), optMap(row, 'position')]
-  const previous = optMap(row, 'previous')
+  const [previous, failedRecord] = [optMap(row, 'previous'), optMap(row, 'failedRecord')]
   return {
     state: oneOf(rowStates, row['state']),
     keepMs: optDuration(row, 'keepMs') ?? 0,
@@ -124,6 +129,7 @@ function parseJobRow(row: Frame): Frame {
     position: position && parsePosition(position),
     previous: previous && parsePosition(previous),
     failedOffset: optUint(row, 'failedOffset'),
+    failedRecord: failedRecord && parsePosition(failedRecord),
     finishedAt: optTime(row, 'finishedAt'),
     expiresAt: optTime(row, 'expiresAt') ?? optTime(row, 'keptUntil'),
     progress: optText(row, 'progress', 'jobProgressBytesMax'),

@@ -37,6 +37,7 @@ import {
   sections,
   timeOfKey,
 } from './state/rows.ts'
+import { findTrimmed } from './state/skipped-records.ts'
 import { TimeZoneCheck } from './time-zone-data.ts'
 
 /**
@@ -102,7 +103,7 @@ export class Scheduler {
     }
   }
 
-  /** Deletes the expired rows. */
+  /** Deletes the expired rows, and the skipped ranges whose records are gone. */
   async expire(signal: AbortSignal): Promise<void> {
     const { broker } = this.context
     const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
@@ -110,9 +111,12 @@ export class Scheduler {
     // Apply knows only of the wait after a jump.
     if (!broker.isOldest || (doubtMs > 0 && wait.kind !== 'ahead')) return
     const { lifecycle } = broker.machineOf(jobState)
-    const due = this.findTopics(now, id => this.store.firstTime(id, sections.expiry)).due.filter(
-      ({ id }) => lifecycle.findExpired(id, now, wait, 1).length > 0,
-    )
+    const hasExpired = (id: number): boolean =>
+      this.store.firstTime(id, sections.expiry) <= now &&
+      lifecycle.findExpired(id, now, wait, 1).length > 0
+    const due = [...this.store.topicIds()]
+      .flatMap(id => broker.topicById(id) ?? [])
+      .filter(topic => hasExpired(topic.id) || findTrimmed(this.store, topic, 1).length > 0)
     await this.forEach(
       due,
       async ({ id: topicId }) => {

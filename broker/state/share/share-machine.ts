@@ -186,14 +186,21 @@ export class ShareMachine {
    * See {@link SharePartition.skip}. The group MUST read the topic.
    * @returns the number of skipped records that had been delivered, and the offsets `[from, to)` of the others
    */
-  skip(group: ShareGroup, state: PartitionState, before: number, limit: number, time: number) {
+  skip(
+    group: ShareGroup,
+    state: PartitionState,
+    before: number,
+    limit: number,
+    time: number,
+    onDelivered?: (offset: number) => void,
+  ) {
     const { topicId, partition: number, start, next } = state
     const partition =
       group.partitions.get(topicPartitionKey(topicId, number)) ??
       this.registry.add(group, new SharePartition(topicId, number, start))
     partition.expire(time, group)
     const from = partition.end
-    const delivered = partition.skip(Math.min(before, next), limit)
+    const delivered = partition.skip(Math.min(before, next), limit, onDelivered)
     this.registry.partitionChanged(group, partition)
     this.touched.add(group.name)
     this.hash.number(delivered)

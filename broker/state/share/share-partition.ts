@@ -539,14 +539,15 @@ export class SharePartition {
 
   /**
    * Finishes the unlocked records below `before`: up to `limit` that were delivered, and all that were not.
-   * @returns the number of delivered ones
+   * @returns the number of delivered ones, for each of which it calls `onDelivered`
    */
-  skip(before: number, limit: number): number {
+  skip(before: number, limit: number, onDelivered?: (offset: number) => void): number {
     let [count, last] = [0, -1]
     for (const [offset, { holder }] of this.records) {
       if (offset >= before || count === limit) break
       if (holder !== undefined) continue
       this.remove(offset)
+      onDelivered?.(offset)
       last = offset
       count++
     }

@@ -9,6 +9,8 @@ export const jobsLevel = 22
 export const jobControlsLevel = 25
 /** A schedule can be run now. */
 export const runNowLevel = 31
+/** The records of cancelled, replaced and cleared jobs are skipped after a reset of the workers' group too. */
+export const skippedRangesLevel = 31
 
 type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */
@@ -122,7 +124,7 @@ export type JobPublishCommand =
     }
 
 export type JobCommand =
-  /** Deletes the first rows that have expired in log time. Its result says whether there may be more. */
+  /** Deletes the first rows that have expired in log time or were trimmed. Its result says whether there may be more. */
   | { readonly type: 'expireJobs'; readonly topicId: number }
   /** Moves the workers past unlocked records below `before`. Its result is a `SkipResult`. */
   | {

@@ -53,7 +53,7 @@ const cachedRowsMax = 512
 const cachedRowBytesMax = 1024
 
 export class JobStore {
-  /** The size of all topics' rows. */
+  /** The sum of all topics' `Counters.bytes`. */
   bytes = 0
   readonly listeners = new Set<RowListener>()
   private readonly host: ApplicationHost
@@ -82,6 +82,10 @@ export class JobStore {
   /** The topics that have had rows. */
   topicIds(): Iterable<number> {
     return this.byTopic.keys()
+  }
+
+  get isEmpty(): boolean {
+    return this.bytes === 0 && [...this.byTopic.values()].every(({ skipped }) => !skipped)
   }
 
   counters(topicId: number): Readonly<Counters> {
@@ -195,10 +199,14 @@ export class JobStore {
     sign: 1 | -1,
   ): void {
     const counters = this.mutableCounters(topicId)
+    const section = key.charCodeAt(0)
+    if (section === sections.skipped) {
+      counters.skipped = (counters.skipped ?? 0) + sign
+      return
+    }
     const bytes = sign * (rowOverheadBytes + key.length + valueBytes)
     counters.bytes += bytes
     this.bytes += bytes
-    const section = key.charCodeAt(0)
     if (section === sections.due) {
       const { dueAt, sequence } = parseDueKey(latin1Bytes(key))
       counters.scheduled += sign

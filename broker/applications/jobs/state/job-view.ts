@@ -19,6 +19,7 @@ import {
   type Position,
   type Schedule,
 } from './rows.ts'
+import { skippedAfter } from './skipped-records.ts'
 
 export class JobView {
   private readonly host: ApplicationHost
@@ -38,6 +39,12 @@ export class JobView {
     return this.store.get(topicId, cancellationKey(position)) !== undefined
   }
 
+  /** Whether the record's job was cancelled, replaced or cleared, and the workers' group has passed it before. */
+  isSkipped(topicId: number, { partition, offset }: Position): boolean {
+    const [range] = skippedAfter(this.store, topicId, partition, offset, 1)
+    return range !== undefined && range.from <= offset
+  }
+
   /** Whether a locked job may be in a handler. From `jobControlsLevel` on, workers with isolation need not say so. */
   mayHaveStarted(topicId: number, { isStarted, position }: JobRow): boolean {
     if (isStarted === true) return true
@@ -46,22 +53,25 @@ export class JobView {
     return delivery?.stage !== undefined && this.host.level() >= jobControlsLevel
   }
 
-  private sharePartition(topicId: number, partition: number): SharePartition | undefined {
+  sharePartition(topicId: number, partition: number): SharePartition | undefined {
     const topic = this.host.topics.byId.get(topicId)
     const group = topic && this.host.shares.byName.get(workersGroupName(topic.name))
     return group?.partitions.get(topicPartitionKey(topicId, partition))
   }
 
   /** Where a record of the topic is, for the workers' group. */
-  recordState(topicId: number, { partition, offset }: Position): 'waiting' | 'locked' | 'gone' {
+  recordState(topicId: number, position: Position): 'waiting' | 'locked' | 'gone' {
+    const { partition, offset } = position
     const topic = this.host.topics.byId.get(topicId)
     if (topic === undefined || offset < (topic.partitions[partition]?.start ?? Infinity))
       return 'gone'
     const share = this.sharePartition(topicId, partition)
-    if (share === undefined || offset >= share.end) return 'waiting'
-    const delivery = share.records.get(offset)
-    if (delivery === undefined) return 'gone'
-    return delivery.holder === undefined ? 'waiting' : 'locked'
+    if (share !== undefined && offset < share.end) {
+      const delivery = share.records.get(offset)
+      if (delivery === undefined) return 'gone'
+      if (delivery.holder !== undefined) return 'locked'
+    }
+    return this.isSkipped(topicId, position) ? 'gone' : 'waiting'
   }
 
   /** The record of this id that a worker has locked. */

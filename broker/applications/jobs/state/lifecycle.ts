@@ -6,6 +6,7 @@
 //                 cancelled ◄────┴───► failed ──► discarded
 //
 // A record cannot be taken out of its topic, so a cancellation stays until the workers' group has passed that record.
+// It then becomes a skipped range, in case the group is reset.
 //
 // Replacing a running job cancels its further attempts. The row then describes the successor, which is a schedule, and
 // names the running record as `previous`. The scheduler checks that record until it is unlocked, however that happens.
@@ -19,6 +20,7 @@ import {
   type JobResult,
   jobControlsLevel,
   type ResolvedJob,
+  skippedRangesLevel,
 } from './commands.ts'
 import { resolve } from './failed-jobs.ts'
 import type { JobStore, StoredRow } from './job-store.ts'
@@ -34,9 +36,11 @@ import {
   nextCheckAt,
   type Position,
   type Schedule,
+  type SkippedRange,
   type Slot,
   sections,
 } from './rows.ts'
+import { addSkipped, findTrimmed } from './skipped-records.ts'
 
 type Of<T extends JobAction['type']> = Extract<JobAction, { readonly type: T }>
 
@@ -58,7 +62,19 @@ export class Lifecycle {
   takeCancellation(topicId: number, position: Position): boolean {
     if (!this.view.isCancelled(topicId, position)) return false
     this.store.set(topicId, cancellationKey(position), undefined)
+    this.skipRecord(topicId, position)
     return true
+  }
+
+  /** Keeps a record that has left the queue from running after a reset of the workers' group. */
+  skipRecord(topicId: number, { partition, offset }: Position): void {
+    this.skipRange(topicId, { partition, from: offset, to: offset + 1 })
+  }
+
+  skipRange(topicId: number, range: SkippedRange): void {
+    if (this.host.level() < skippedRangesLevel) return
+    const start = this.host.topics.byId.get(topicId)?.partitions[range.partition]?.start ?? Infinity
+    if (range.to > Math.max(start, range.from)) addSkipped(this.store, topicId, range)
   }
 
   /** Applies the actions in order. @returns their results */
@@ -156,11 +172,15 @@ export class Lifecycle {
           ...finished(row, 'discarded', time),
           error: row.error ?? '',
         })
-      else this.enqueue(topicId, id, row.keepMs, position, time)
+      else {
+        // The job may yet be cancelled, which would only cover its new record.
+        if (row.failedRecord !== undefined) this.skipRecord(topicId, row.failedRecord)
+        this.enqueue(topicId, id, row.keepMs, position, time)
+      }
     })
   }
 
-  /** Deletes up to `limit` expired rows, or postpones them if their jobs are unfinished. @returns how many */
+  /** Deletes up to `limit` expired or trimmed rows, or postpones them if their jobs are unfinished. @returns how many */
   expire(topicId: number, time: number, limit: number): number {
     const expired = this.findExpired(topicId, time, this.host.time().wait, limit)
     for (const [indexKey] of expired) {
@@ -177,8 +197,12 @@ export class Lifecycle {
             this.view.isHeld(topicId, row as JobRow)
           : this.view.recordState(topicId, row as Cancellation) !== 'gone'
       this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
+      if (!isNeeded && key[0] === sections.cancelled) this.skipRecord(topicId, row as Cancellation)
     }
-    return expired.length
+    const topic = this.host.topics.byId.get(topicId)
+    const trimmed = topic ? findTrimmed(this.store, topic, limit - expired.length) : []
+    for (const key of trimmed) this.store.set(topicId, key, undefined)
+    return expired.length + trimmed.length
   }
 
   /** Returns rows of the expiry index. It skips those whose time lies in a gap of the clock. */
@@ -221,6 +245,9 @@ export class Lifecycle {
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
     if (row?.position !== undefined) this.cancelRecord(topicId, row.position, time)
     if (row !== undefined) this.discardFailure(topicId, row)
+    // A job that has failed or was dropped gets no cancellation.
+    const record = row?.position ?? row?.failedRecord
+    if (record && !this.view.isCancelled(topicId, record)) this.skipRecord(topicId, record)
     if (batch === undefined) this.put(topicId, dueAt, schedule, keepMs, running)
     else if (running === undefined) {
       const { partition, offset } = publish.append(batch)
@@ -354,7 +381,8 @@ export class Lifecycle {
   /** A worker may have lost its lock, and the next one may have acknowledged the record and its cancellation. */
   private start(action: Of<'start'>): boolean {
     const { topicId, id, position } = action
-    if (this.view.isCancelled(topicId, position)) return false
+    if (this.view.isCancelled(topicId, position) || this.view.isSkipped(topicId, position))
+      return false
     const isGone = this.view.recordState(topicId, position) === 'gone'
     if (isGone && !belongsTo(this.view.row(topicId, id), position)) return false
     return this.update(action, row => ({ ...row, isStarted: true }))
@@ -371,7 +399,12 @@ export class Lifecycle {
     return this.update(action, row => {
       if (action.type === 'fail') {
         const { offset } = letter as PartitionOffset
-        return { ...finished(row, 'failed', time), error: action.error, failedOffset: offset }
+        return {
+          ...finished(row, 'failed', time),
+          error: action.error,
+          failedOffset: offset,
+          ...(this.host.level() >= skippedRangesLevel && { failedRecord: position }),
+        }
       }
       const { result } = action
       // Most jobs have no result, and skip the cost of the spreads.

@@ -45,7 +45,8 @@ import type { JobView } from './job-view.ts'
 import { Lifecycle } from './lifecycle.ts'
 import { deliveryLimit } from './limit.ts'
 import { Removal } from './removal.ts'
-import { dueKey, type ResolvedRange, type Schedule, sections } from './rows.ts'
+import { dueKey, type ResolvedRange, type Schedule, type SkippedRange, sections } from './rows.ts'
+import { addSkipped, skippedCursor } from './skipped-records.ts'
 import { snapshotOf } from './snapshot.ts'
 import { checkJobTopicChange, oldestUnfinished } from './topic-rules.ts'
 
@@ -88,12 +89,16 @@ export class JobMachine implements ApplicationMachine {
     deliveryLimit: topic =>
       this.host.level() < jobControlsLevel ? undefined : deliveryLimit(topic),
     recordSkipper: ({ id, name }, partition, group) => {
-      const hasCancelled = this.store.counters(id).cancelled > 0 && group === workersGroupName(name)
-      if (!hasCancelled || this.host.level() < jobControlsLevel) return undefined
+      const { cancelled, skipped = 0 } = this.store.counters(id)
+      const maySkip = cancelled + skipped > 0 && group === workersGroupName(name)
+      if (!maySkip || this.host.level() < jobControlsLevel) return undefined
+      const start = this.view.sharePartition(id, partition)?.start ?? 0
+      const isSkipped = skippedCursor(this.store, id, partition, start)
+      if (cancelled === 0) return isSkipped
       return offset => {
         const isCancelled = this.lifecycle.takeCancellation(id, { partition, offset })
         this.store.flush()
-        return isCancelled
+        return isCancelled || isSkipped?.(offset) === true
       }
     },
     // Finished jobs would run again if the group of their workers expired.
@@ -174,14 +179,15 @@ export class JobMachine implements ApplicationMachine {
   }
 
   snapshot(): ApplicationSnapshot | undefined {
-    return this.store.bytes === 0 ? undefined : snapshotOf(this.store)
+    return this.store.isEmpty ? undefined : snapshotOf(this.store)
   }
 
   /** Skips a range that was resent, or that would break the invariant of failed-jobs.ts. */
   private restore(topicId: number, key: Uint8Array, row: Frame): void {
     if (key[0] === sections.resolved && touchesResolved(this.store, topicId, row as ResolvedRange))
       return
-    this.store.set(topicId, Buffer.from(key), row)
+    if (key[0] === sections.skipped) addSkipped(this.store, topicId, row as SkippedRange)
+    else this.store.set(topicId, Buffer.from(key), row)
   }
 
   private change(

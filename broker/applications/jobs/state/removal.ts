@@ -10,7 +10,7 @@ import {
   unpackTrusted,
   unverifiedMs,
 } from '../../../application-api.ts'
-import type { RemovalFilter } from './commands.ts'
+import { type RemovalFilter, skippedRangesLevel } from './commands.ts'
 import type { JobStore } from './job-store.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import {
@@ -22,8 +22,12 @@ import {
   sectionKey,
   sections,
 } from './rows.ts'
+import { skippedAfter } from './skipped-records.ts'
 
-export type SkipResult = ReturnType<ApplicationHost['skipRecords']>
+export type SkipResult = ReturnType<ApplicationHost['skipRecords']> & {
+  /** From `skippedRangesLevel` on: the command has reached a limit, so there may be more records. */
+  readonly more?: boolean
+}
 
 export type RemovalResult = {
   /** The removed jobs or ids, less the cancelled records that `skipJobs` has counted. */
@@ -34,6 +38,7 @@ export type RemovalResult = {
 
 /** Per command. Records that were never delivered do not count. */
 export const skippedRecordsMax = 5000
+/** Per command. From `skippedRangesLevel` on, it also limits the skipped records, each of which may need a row. */
 export const removedRowsMax = 256
 const pageBytes = 1 << 20
 /** Keeps a scan of the largest rows at a few MiB. */
@@ -56,7 +61,18 @@ export class Removal {
     const state = topic?.partitions[partition]
     const group = topic && this.host.shares.byName.get(workersGroupName(topic.name))
     if (state === undefined || group?.topics.has(topicId) !== true) return undefined
-    return this.host.skipRecords(group, state, before, skippedRecordsMax, time)
+    if (this.host.level() < skippedRangesLevel)
+      return this.host.skipRecords(group, state, before, skippedRecordsMax, time)
+    // After a reset of the group, the new range is merged with all that it overlaps.
+    const end = this.lifecycle.view.sharePartition(topicId, partition)?.end ?? state.start
+    const overlapped = skippedAfter(this.store, topicId, partition, end, removedRowsMax)
+    const stop = Math.min(before, overlapped[removedRowsMax - 1]?.to ?? Infinity)
+    const result = this.host.skipRecords(group, state, stop, removedRowsMax, time, offset =>
+      this.lifecycle.skipRecord(topicId, { partition, offset }),
+    )
+    const { delivered, from, to } = result
+    this.lifecycle.skipRange(topicId, { partition, from, to })
+    return { ...result, more: delivered === removedRowsMax || (stop < before && to > from) }
   }
 
   /** The matching rows of the page that starts at the key `start`. Has no side effects. */
@@ -83,6 +99,7 @@ export class Removal {
     for (const [key, row] of rows) {
       this.store.set(topicId, key, undefined)
       if (key[0] === sections.due) this.freeId(topicId, row as Schedule, time)
+      if (key[0] === sections.cancelled) this.lifecycle.skipRecord(topicId, row as Cancellation)
       if (key[0] === sections.due || 'finishedBy' in filter) count++
       else if (key[0] === sections.cancelled && !(row as Cancellation).wasRunning) count--
     }

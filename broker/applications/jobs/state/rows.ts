@@ -5,6 +5,7 @@
 //   1, topic id, 'd', due time, sequence     → Schedule
 //   1, topic id, 'i', job id                 → JobRow
 //   1, topic id, 'r', first offset           → ResolvedRange, in a topic of failed jobs
+//   1, topic id, 's', partition, end offset  → SkippedRange
 //   1, topic id, 'x', time, key of a c or i  → nothing: the expiry index
 //
 // A key below is the part after the topic id.
@@ -65,6 +66,8 @@ export type JobRow = {
   readonly isStarted?: true
   /** While it is failed: the offset of its dead letter. */
   readonly failedOffset?: number
+  /** While it is failed, from `skippedRangesLevel` on: its record in the queue. */
+  readonly failedRecord?: Position
   readonly finishedAt?: number
   /** When the row is deleted, unless the job is still unfinished. Absent while it is scheduled. */
   readonly expiresAt?: number
@@ -84,7 +87,15 @@ export type Cancellation = Position & {
 /** Failed jobs that were retried or discarded, up to the exclusive offset `to`. */
 export type ResolvedRange = { readonly from: number; readonly to: number }
 
+/** Records that no worker may get, up to the exclusive offset `to`. */
+export type SkippedRange = {
+  readonly partition: number
+  readonly from: number
+  readonly to: number
+}
+
 export type Counters = {
+  /** Without the skipped ranges, which retention bounds. */
   bytes: number
   scheduled: number
   cancelled: number
@@ -97,6 +108,8 @@ export type Counters = {
   sequenceAtJump?: number
   /** The rows with `keptUntil`. */
   unindexed?: number
+  /** The number of skipped ranges. */
+  skipped?: number
 }
 
 export const sections = {
@@ -104,6 +117,7 @@ export const sections = {
   due: 0x64,
   ids: 0x69,
   resolved: 0x72,
+  skipped: 0x73,
   expiry: 0x78,
 } as const
 
@@ -129,8 +143,14 @@ export function parseDueKey(key: Buffer): Slot {
   return { dueAt: timeOfKey(key), sequence: key.readUIntBE(1 + numberBytes, numberBytes) }
 }
 
-export function cancellationKey({ partition, offset }: Position): Buffer {
-  const key = Buffer.alloc(13, sections.cancelled)
+export const cancellationKey = ({ partition, offset }: Position): Buffer =>
+  offsetKey(sections.cancelled, partition, offset)
+
+export const skippedKey = (partition: number, to: number): Buffer =>
+  offsetKey(sections.skipped, partition, to)
+
+function offsetKey(section: number, partition: number, offset: number): Buffer {
+  const key = Buffer.alloc(13, section)
   key.writeUInt32BE(partition, 1)
   key.writeBigUInt64BE(BigInt(offset), 5)
   return key

@@ -7,7 +7,7 @@ import { jobState } from '../../../../../broker/applications/jobs/state/machine.
 import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../../broker/cli/snapshot/snapshot-restore.ts'
 import type { StartBrokerOptions } from '../../../../../broker/index.ts'
-import type { Job, Jobs, WorkOptions } from '../../../../../client/index.ts'
+import type { Client, Job, Jobs, WorkOptions } from '../../../../../client/index.ts'
 import { repeatHeader } from '../../../../../wire/jobs.ts'
 import {
   expectCounts,
@@ -437,6 +437,101 @@ describe('clear', () => {
     await repeat()
     expect(await jobs.clear()).toBe(count)
     await until(async () => (await add()) === true)
+  })
+})
+
+describe('a rewind', () => {
+  const group = 'work.workers'
+  const rewinds: Record<string, (client: Client) => Promise<unknown>> = {
+    reset: client => client.admin().resetOffsets(group, { to: 'beginning' }),
+    deletion: client => client.admin().deleteGroup(group),
+  }
+  const rewind = rewinds['reset'] as (client: Client) => Promise<unknown>
+
+  /** @returns the values that have run */
+  async function drain(jobs: Jobs<string>): Promise<string[]> {
+    await jobs.add('end')
+    const seen = record(jobs)
+    await until(() => seen.includes('end'))
+    await expectCounts(jobs)
+    await jobs.close()
+    return seen.filter(value => value !== 'end')
+  }
+
+  /** Completes `first` and `last`, and removes jobs in each way between them. */
+  async function fill(jobs: Jobs<string>): Promise<void> {
+    await jobs.add('first')
+    await drain(jobs)
+    await jobs.add('cleared in backoff')
+    ;(await holdFirst(jobs, { backoffMs: 600_000, maxBackoffMs: 600_000 })).finish(fail)
+    await jobs.close()
+    await Promise.all(range(600).map(() => jobs.add('cleared')))
+    await jobs.clear()
+    for (const id of ['a', 'b']) {
+      await jobs.add('failed', { id })
+      ;(await holdFirst(jobs, { attempts: 1 })).finish(fail)
+      await jobs.close()
+    }
+    expect([await jobs.retry({ id: 'b' }), await jobs.cancel('b')]).toEqual([1, true])
+    await jobs.add('replaced while running', replace)
+    const { finish } = await holdFirst(jobs)
+    await jobs.add('never due', { ...replace, delayMs: hourMs })
+    finish()
+    await jobs.close()
+    await jobs.add('replaced', replace)
+    await jobs.add('last', replace)
+    await jobs.repeat('r', 'cancelled run', { everyMs: hourMs, overlap: false })
+    expect([await jobs.runNow('r'), await jobs.cancel('r')]).toEqual([true, true])
+    expect(await drain(jobs)).toEqual(['last'])
+    await jobs.removeFinished()
+  }
+
+  it.each(Object.entries(rewinds))(
+    'by a %s runs only completed jobs, also after a restart',
+    async (_, rewindBy) => {
+      const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
+      const first = await start(options)
+      await fill(first.jobs)
+      await first.client.close()
+      await first.running.close()
+      const { client, jobs } = await start(options)
+      await rewindBy(client)
+      await expectCounts(jobs, { waiting: 4 })
+      const waiting = await listed(jobs, 'waiting')
+      expect(waiting.map(({ value }) => value)).toEqual(['first', 'end', 'last', 'end'])
+      expect(await drain(jobs)).toEqual(['first', 'last'])
+    },
+  )
+
+  it('runs only completed jobs after a restore', async () => {
+    const source = await start()
+    await fill(source.jobs)
+    await connected(source.running.url, to => createSnapshot(to, fixture.snapshot))
+    const { client, jobs, running } = await start()
+    await connected(running.url, to => restoreSnapshot(to, fixture.snapshot))
+    await rewind(client)
+    expect(await drain(jobs)).toEqual(['first', 'last'])
+  })
+
+  it('can be cleared, which counts no cancelled job and leaves one range', async () => {
+    const { client, jobs, store } = await start()
+    await Promise.all(range(1200).map(i => jobs.add('x', { id: `${i}` })))
+    await Promise.all(range(600).map(i => jobs.cancel(`${2 * i}`)))
+    await drain(jobs)
+    expect(store.counters(1).skipped).toBe(600)
+    await rewind(client)
+    expect([await jobs.clear(), store.counters(1).skipped]).toEqual([601, 1])
+    await rewind(client)
+    expect(await drain(jobs)).toEqual([])
+  })
+
+  it('needs no row for the records that were deleted', async () => {
+    const { client, jobs, store } = await start({ retentionCheckIntervalMs: 100 })
+    await fill(jobs)
+    expect(store.counters(1).skipped).toBeGreaterThan(0)
+    await client.admin().alterTopic('work', { 'retention.ms': '1' })
+    await until(() => store.counters(1).skipped === 0)
+    expect(store.scan(1, { from: Buffer.alloc(0) }, 1)).toEqual([])
   })
 })
 
