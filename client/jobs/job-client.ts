@@ -170,7 +170,7 @@ export function explainOldBroker(cause: unknown): never {
   if (cause.code !== 'UNKNOWN_OP' && !isUnknownAction && !isUnknownLimit) throw cause
   const hint =
     'upgrade the broker to 0.10.0 or newer; to 0.12.0 for ifExists, overlap, limit, clear and removeFinished; ' +
-    'to 0.21.0 for runNow'
+    'to 0.21.0 for runNow and maxDelayMs'
   throw new LogloomError(
     'UNKNOWN_OP',
     'this broker does not support jobs, or this feature of them',

@@ -26,6 +26,11 @@ export interface AddJobOptions {
   readonly ifExists?: 'ignore' | 'replace'
   /** Runs the job no earlier than this many ms from now, by the broker's clock. */
   readonly delayMs?: number
+  /**
+   * With `ifExists: 'replace'`: a job that is replaced again and again is due at most this many ms after the first of
+   * those calls, whatever its delay. Default: no limit.
+   */
+  readonly maxDelayMs?: number
   /** Runs the job no earlier than this date or Unix time in ms. */
   readonly at?: Date | number
   /** How long the id and the result are kept after the job has finished, in ms. Default: one day. */
@@ -73,8 +78,8 @@ const lacking = 'see "Coming from BullMQ" in docs/guides/jobs.md for what is not
 // An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {
   call: 'jobs.add',
-  names: { id: true, ifExists: true, delayMs: true, at: true, keepMs: true },
-  aliases: { jobid: 'id', delay: 'delayMs', runat: 'at' },
+  names: { id: true, ifExists: true, delayMs: true, maxDelayMs: true, at: true, keepMs: true },
+  aliases: { jobid: 'id', delay: 'delayMs', maxwait: 'maxDelayMs', runat: 'at' },
   unsupported: [
     [
       /^(attempts|retries|backoff(ms)?|timeout(ms)?)$/i,
@@ -141,7 +146,7 @@ type ActionFields = Frame & { readonly type: string }
 /** @throws INVALID_REQUEST */
 export function addFields(options: AddJobOptions): ActionFields {
   checkOptions(addOptions, options)
-  const { id, at, ifExists = 'ignore' } = options
+  const { id, at, maxDelayMs, ifExists = 'ignore' } = options
   if (ifExists !== 'ignore' && (ifExists !== 'replace' || id === undefined)) {
     throw invalidField(
       'ifExists',
@@ -150,7 +155,9 @@ export function addFields(options: AddJobOptions): ActionFields {
         : `use 'ignore' or 'replace', not ${String(ifExists)}`,
     )
   }
-  const duration = (name: 'delayMs' | 'keepMs'): number | undefined => {
+  if (maxDelayMs !== undefined && ifExists !== 'replace')
+    throw invalidField('maxDelayMs', "it works only with an id and ifExists: 'replace'")
+  const duration = (name: 'delayMs' | 'maxDelayMs' | 'keepMs'): number | undefined => {
     const ms = options[name]
     // Rounding down could make a job early.
     const given = typeof ms === 'number' ? Math.ceil(ms) : ms
@@ -159,9 +166,11 @@ export function addFields(options: AddJobOptions): ActionFields {
   const fields = withoutUndefined({
     id: id === undefined ? id : checkJobId(id),
     delayMs: duration('delayMs'),
+    maxDelayMs: duration('maxDelayMs'),
     at: at === undefined ? at : timeOf(at),
     keepMs: duration('keepMs'),
   })
+  if (maxDelayMs !== undefined) return { type: 'replaceWithMaxDelay', ...fields }
   return { type: ifExists === 'replace' ? ifExists : 'add', ...fields }
 }
 

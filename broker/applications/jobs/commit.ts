@@ -28,10 +28,12 @@ import { checkJobLimit, parseAction, type RequestedAction } from './requests.ts'
 import { checkByteLimit, estimateGrowth } from './state/byte-limit.ts'
 import {
   compactActions,
+  hasBatch,
   type JobAction,
   type JobResult,
   jobControlsLevel,
   jobsLevel,
+  maxDelayLevel,
   runNowLevel,
 } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
@@ -62,6 +64,8 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
     levels.require('jobs', jobsLevel)
     for (const job of jobs) {
       if (job.type === 'replace') levels.require("ifExists: 'replace'", jobControlsLevel)
+      if (job.type === 'replace' && job.maxDelayMs !== undefined)
+        levels.require('maxDelayMs', maxDelayLevel)
       if (job.type === 'runNow') levels.require('runNow', runNowLevel)
       if (job.type === 'repeat' && job.repeat.overlap === false)
         levels.require('overlap: false', jobControlsLevel)
@@ -146,11 +150,6 @@ async function prepare(
   return { command, batches, appended, hintFor, fallback }
 }
 
-const hasBatch = (action: JobAction): boolean =>
-  (action.type === 'append' && action.shared !== 'next') ||
-  (action.type === 'replace' && action.isDue) ||
-  (action.type === 'runNow' && action.hasRun)
-
 const hintFor = ({ details }: Rejection): string | undefined =>
   details['setting'] === 'jobsBytesMax' ? byteLimitHint : undefined
 
@@ -217,7 +216,7 @@ class ActionBuilder {
   }
 
   private add(
-    { type, id, value, headers, delayMs = 0, at, keepMs }: Of<'add' | 'replace'>,
+    { type, id, value, headers, delayMs = 0, at, maxDelayMs, keepMs }: Of<'add' | 'replace'>,
     topic: TopicState,
   ): JobAction {
     const schedule = id === undefined ? { value, headers } : { value, headers, id }
@@ -229,7 +228,8 @@ class ActionBuilder {
     const isDue = dueAt <= this.now
     const stored = isDue || at !== undefined ? schedule : withDelay(broker, schedule, delayMs)
     if (type === 'add' && isDue) return this.append(schedule, topic, keepMs)
-    if (isDue) this.batches.append(schedule, topic, false)
+    // Only apply knows whether maxDelayMs has passed.
+    if (isDue || maxDelayMs !== undefined) this.batches.append(schedule, topic, false)
     else this.batches.check(schedule, topic)
     if (type === 'replace' && id !== undefined) {
       return {
@@ -237,6 +237,7 @@ class ActionBuilder {
         topicId,
         dueAt: Math.max(dueAt, this.now),
         isDue,
+        ...(maxDelayMs !== undefined && { burst: { now: this.now, maxDelayMs } }),
         keepMs,
         schedule: { ...stored, id },
       }

@@ -24,6 +24,7 @@ interface AddedJob extends NewJob {
   readonly id: string | undefined
   readonly delayMs: number | undefined
   readonly at: number | undefined
+  readonly maxDelayMs: number | undefined
 }
 
 export type RequestedAction =
@@ -53,15 +54,29 @@ export function parseAction(row: Frame): RequestedAction {
   const topic = str(row, 'topic')
   switch (type) {
     case 'add':
-    case 'replace': {
+    case 'replace':
+    case 'replaceWithMaxDelay': {
       const id = type === 'add' && optStr(row, 'id') === undefined ? undefined : parseId(row)
       const [delayMs, at] = [optDuration(row, 'delayMs'), optUint(row, 'at')]
       if (delayMs !== undefined && at !== undefined)
         throw invalidField('at', 'use either at or delayMs')
       if (at !== undefined && at > timeMax)
         throw invalidField('at', `${at} is not a Unix time in ms`)
+      const maxDelayMs = optDuration(row, 'maxDelayMs')
+      if ((maxDelayMs !== undefined) !== (type === 'replaceWithMaxDelay'))
+        throw invalidField('maxDelayMs', 'replaceWithMaxDelay needs it, and no other type has it')
       const { value, headers } = parseRecord(row)
-      return { type, topic, id, delayMs, at, value, headers, keepMs: parseKeepMs(row) }
+      return {
+        type: type === 'add' ? type : 'replace',
+        topic,
+        id,
+        delayMs,
+        at,
+        maxDelayMs,
+        value,
+        headers,
+        keepMs: parseKeepMs(row),
+      }
     }
     case 'repeat':
     case 'repeatExclusive': {
@@ -98,7 +113,7 @@ export function parseAction(row: Frame): RequestedAction {
       throw invalidField(
         'type',
         `${JSON.stringify(type.slice(0, 40))} is not one of ` +
-          `add, replace, repeat, repeatExclusive, cancel, runNow, start, progress, complete, fail`,
+          `add, replace, replaceWithMaxDelay, repeat, repeatExclusive, cancel, runNow, start, progress, complete, fail`,
       )
   }
 }

@@ -108,6 +108,7 @@ function parseSchedule(row: Frame): Frame {
     id: (repeat ?? optStr(row, 'id')) === undefined ? undefined : parseId(row),
     repeat,
     isBlocked: row['isBlocked'] === true || undefined,
+    burstStartedAt: optTime(row, 'burstStartedAt'),
     startAt: optTime(row, 'startAt'),
     owner: owner && {
       name: str(owner, 'name'),
@@ -127,6 +128,7 @@ function parseJobRow(row: Frame): Frame {
     slot: slot && parseSlot(slot),
     repeats: row['repeats'] === true || undefined,
     position: position && parsePosition(position),
+    burstStartedAt: optTime(row, 'burstStartedAt'),
     previous: previous && parsePosition(previous),
     failedOffset: optUint(row, 'failedOffset'),
     failedRecord: failedRecord && parsePosition(failedRecord),

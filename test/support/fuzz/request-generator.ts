@@ -265,6 +265,7 @@ const jobAction = either(
     delayMs: mostlyNil(duration),
     at: mostlyNil(duration),
   }),
+  mapOf({ type: text('replaceWithMaxDelay'), ...newJob, delayMs: duration, maxDelayMs: duration }),
   mapOf({ type: text('repeat', 'repeatExclusive'), ...newJob, everyMs: duration }),
   mapOf({
     type: text('repeat'),

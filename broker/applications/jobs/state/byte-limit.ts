@@ -49,7 +49,7 @@ export function estimateGrowth(rows: JobRows, actions: readonly JobAction[]): nu
     const old = ids.get(key) ?? storedJob(rows, topicId, id)
     if (type === 'cancel') ids.set(key, { ...old, exists: false, repeats: false })
     else if (type === 'repeat' || (type === 'replace' ? !old.repeats : !old.exists)) {
-      const isAppended = type === 'replace' && action.isDue && !old.isRunning
+      const isAppended = type === 'replace' && action.isDue && !action.burst && !old.isRunning
       const bytes = isAppended ? rowBytes(id) : addedBytes(action)
       // A repeat may be refused, and then frees nothing.
       growth += Math.max(bytes - old.bytes, type === 'repeat' ? 0 : -Infinity)

@@ -9,6 +9,8 @@ export const jobsLevel = 22
 export const jobControlsLevel = 25
 /** A schedule can be run now. */
 export const runNowLevel = 31
+/** A replacement can have a longest delay. */
+export const maxDelayLevel = 31
 /** The records of cancelled, replaced and cleared jobs are skipped after a reset of the workers' group too. */
 export const skippedRangesLevel = 31
 
@@ -39,14 +41,16 @@ export type JobAction =
       readonly schedule: Schedule
     }
   /**
-   * Adds a job in place of the one with its id. With `isDue` it has the action's next batch, which is appended unless
-   * that job is running. @returns false if the id repeats
+   * Adds a job in place of the one with its id. With `isDue` or `burst` it has the action's next batch, which is
+   * appended if the new job is due and need not wait for the old one. @returns false if the id repeats
    */
   | {
       readonly type: 'replace'
       readonly topicId: number
       readonly dueAt: number
       readonly isDue: boolean
+      /** From `maxDelayLevel` on: see burst.ts. `now` is the proposer's time. */
+      readonly burst?: { readonly now: number; readonly maxDelayMs: number }
       readonly keepMs: number
       readonly schedule: Schedule & { readonly id: string }
     }
@@ -149,6 +153,12 @@ export type JobCommand =
 
 /** A string is the id of an `append` with `shared: 'next'`, and the other fields of the action before it. */
 export type StoredAction = JobAction | string
+
+/** Whether the action has a batch of its own in the publish. */
+export const hasBatch = (action: JobAction): boolean =>
+  (action.type === 'append' && action.shared !== 'next') ||
+  (action.type === 'replace' && (action.isDue || action.burst !== undefined)) ||
+  (action.type === 'runNow' && action.hasRun)
 
 export function compactActions(actions: readonly JobAction[]): readonly StoredAction[] {
   return actions.map((action, i) => {

@@ -74,6 +74,13 @@ export class JobView {
     return this.isSkipped(topicId, position) ? 'gone' : 'waiting'
   }
 
+  /** Whether the record is waiting, and has neither run nor been cancelled. */
+  awaitsFirstAttempt(topicId: number, position: Position): boolean {
+    if (this.recordState(topicId, position) !== 'waiting' || this.isCancelled(topicId, position))
+      return false
+    return !this.sharePartition(topicId, position.partition)?.records.get(position.offset)?.count
+  }
+
   /** The record of this id that a worker has locked. */
   runningRecord(topicId: number, row: JobRow | undefined): Position | undefined {
     const record = row?.position ?? row?.previous

@@ -14,11 +14,14 @@
 import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { ActionPublish, ApplicationHost, PartitionOffset } from '../../../application-api.ts'
 import { type ClockWait, clockJumpsLevel } from '../../../application-api.ts'
+import { planReplacement } from './burst.ts'
 import {
   type DueJob,
+  hasBatch,
   type JobAction,
   type JobResult,
   jobControlsLevel,
+  maxDelayLevel,
   type ResolvedJob,
   skippedRangesLevel,
 } from './commands.ts'
@@ -102,7 +105,7 @@ export class Lifecycle {
         case 'schedule':
           return this.schedule(action)
         case 'replace':
-          return this.replace(action, publish, action.isDue ? batch++ : undefined, time)
+          return this.replace(action, publish, hasBatch(action) ? batch++ : undefined, time)
         case 'repeat':
           return this.repeat(action)
         case 'cancel':
@@ -127,6 +130,7 @@ export class Lifecycle {
     for (const job of jobs) {
       const schedule = this.store.get<Schedule>(topicId, dueKey(job)) as Schedule
       if (job.isBlocked) {
+        this.limitAttempts(topicId, schedule.id as string, time)
         if (this.view.wouldOverlap(topicId, schedule))
           this.moveBlocked(topicId, job, schedule, job.nextAt ?? time)
         continue
@@ -143,7 +147,8 @@ export class Lifecycle {
       if (id === undefined || row === undefined) continue
       const isTracked = !job.isSkipped && this.host.level() >= jobControlsLevel
       const previous = isTracked ? position : row.previous
-      if (repeat === undefined) this.enqueue(topicId, id, row.keepMs, position, time)
+      if (repeat === undefined)
+        this.enqueue(topicId, id, row.keepMs, position, time, schedule.burstStartedAt)
       else if (job.nextAt !== undefined)
         this.put(topicId, job.nextAt, schedule, row.keepMs, previous)
       else this.store.set(topicId, idText(id), undefined)
@@ -234,29 +239,52 @@ export class Lifecycle {
   }
 
   private replace(
-    { topicId, dueAt, keepMs, schedule }: Of<'replace'>,
+    action: Of<'replace'>,
     publish: ActionPublish,
     batch: number | undefined,
     time: number,
   ): JobResult {
-    const row = this.view.row(topicId, schedule.id)
+    const {
+      topicId,
+      keepMs,
+      schedule: { id },
+    } = action
+    const row = this.view.row(topicId, id)
     if (row?.repeats) return false
+    const { schedule, dueAt, isDue, kept } = planReplacement(this.view, action, row)
     const running = this.view.runningRecord(topicId, row)
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
-    if (row?.position !== undefined) this.cancelRecord(topicId, row.position, time)
-    if (row !== undefined) this.discardFailure(topicId, row)
-    // A job that has failed or was dropped gets no cancellation.
-    const record = row?.position ?? row?.failedRecord
-    if (record && !this.view.isCancelled(topicId, record)) this.skipRecord(topicId, record)
-    if (batch === undefined) this.put(topicId, dueAt, schedule, keepMs, running)
-    else if (running === undefined) {
+    if (row !== undefined && kept === undefined) this.cancelReplaced(topicId, row, time)
+    const previous = running ?? kept
+    if (batch === undefined || !isDue) this.put(topicId, dueAt, schedule, keepMs, previous)
+    else if (previous === undefined) {
       const { partition, offset } = publish.append(batch)
-      this.enqueue(topicId, schedule.id, keepMs, { partition, offset }, time)
-    } else {
-      this.put(topicId, nextCheckAt(dueAt), { ...schedule, isBlocked: true }, keepMs, running)
-      return 'blocked'
-    }
-    return true
+      this.enqueue(topicId, id, keepMs, { partition, offset }, time, schedule.burstStartedAt)
+      return true
+    } else this.put(topicId, nextCheckAt(dueAt), { ...schedule, isBlocked: true }, keepMs, previous)
+    return batch === undefined ? true : 'blocked'
+  }
+
+  private cancelReplaced(topicId: number, row: JobRow, time: number): void {
+    if (row.position !== undefined) this.cancelRecord(topicId, row.position, time)
+    this.cancelKept(topicId, row, time)
+    this.discardFailure(topicId, row)
+    // A job that has failed or was dropped gets no cancellation.
+    const record = row.position ?? row.failedRecord
+    if (record && !this.view.isCancelled(topicId, record)) this.skipRecord(topicId, record)
+  }
+
+  /** Cancels the previous record of a successor, if `maxDelayMs` has kept that in the queue. */
+  private cancelKept(topicId: number, { previous, repeats }: JobRow, time: number): void {
+    if (previous === undefined || repeats || this.host.level() < maxDelayLevel) return
+    if (!this.view.isCancelled(topicId, previous)) this.cancelRecord(topicId, previous, time)
+  }
+
+  /** Once its successor is due, a kept record gets no attempt after its first. */
+  private limitAttempts(topicId: number, id: string, time: number): void {
+    const row = this.view.row(topicId, id)
+    if (row?.previous && !this.view.awaitsFirstAttempt(topicId, row.previous))
+      this.cancelKept(topicId, row, time)
   }
 
   /** A retry of a replaced job's failure would run the old value. */
@@ -302,6 +330,7 @@ export class Lifecycle {
   /** The row is kept while the previous record runs, so that the id's next job does not overlap with that. */
   markCancelled(topicId: number, id: string, row: JobRow, time: number): void {
     const previous = row.previous && this.view.runningRecord(topicId, row)
+    this.cancelKept(topicId, row, time)
     this.store.set(topicId, idText(id), {
       ...finished(row, 'cancelled', time),
       ...(previous && { previous }),
@@ -352,6 +381,7 @@ export class Lifecycle {
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false
+    this.cancelKept(topicId, row, time)
     this.store.set(topicId, idText(id), finished(row, 'cancelled', time))
     return true
   }
@@ -384,14 +414,14 @@ export class Lifecycle {
     if (this.view.isCancelled(topicId, position) || this.view.isSkipped(topicId, position))
       return false
     const isGone = this.view.recordState(topicId, position) === 'gone'
-    if (isGone && !belongsTo(this.view.row(topicId, id), position)) return false
+    if (isGone && !isAt(this.view.row(topicId, id)?.position, position)) return false
     return this.update(action, row => ({ ...row, isStarted: true }))
   }
 
   private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
     const { topicId, position, error } = action
     const letter = action.type === 'fail' ? publish.offsets[action.deadLetter] : undefined
-    if (this.takeCancellation(topicId, position)) {
+    if (this.takeCancellation(topicId, position) || this.takeKept(action)) {
       // It was replaced, or has failed before its start. A retry would run it.
       if (letter?.partition === 0) resolve(this.store, letter.topicId, letter.offset)
       this.unblock(topicId, action.id, time)
@@ -417,13 +447,22 @@ export class Lifecycle {
     })
   }
 
+  /** Like {@link takeCancellation}, for a replaced record that `maxDelayMs` has kept in the queue. */
+  private takeKept({ topicId, id, position }: Of<'complete' | 'fail'>): boolean {
+    if (this.host.level() < maxDelayLevel) return false
+    const row = this.view.row(topicId, id)
+    if (row?.repeats || !isAt(row?.previous, position)) return false
+    this.skipRecord(topicId, position)
+    return true
+  }
+
   /** Changes the row if it belongs to the record. A record without one, such as a replayed one, still runs. */
   private update(
     { topicId, id, position }: Of<'start' | 'progress' | 'complete' | 'fail'>,
     change: (row: JobRow) => JobRow,
   ): true {
     const row = this.view.row(topicId, id)
-    if (row !== undefined && belongsTo(row, position))
+    if (row !== undefined && isAt(row.position, position))
       this.store.set(topicId, idText(id), change(row))
     return true
   }
@@ -453,21 +492,26 @@ export class Lifecycle {
     keepMs: number,
     position: Position,
     time: number,
+    burstStartedAt?: number,
   ): void {
     const expiresAt = time + Math.max(keepMs, recheckMs)
     const row: JobRow =
       this.host.level() >= jobControlsLevel
         ? { state: 'queued', keepMs, position, keptUntil: expiresAt }
         : { state: 'queued', keepMs, position, expiresAt }
-    this.store.set(topicId, idText(id), row)
+    this.store.set(
+      topicId,
+      idText(id),
+      burstStartedAt === undefined ? row : { ...row, burstStartedAt },
+    )
   }
 }
 
 const timesOf = (repeat: JobRepeat | undefined): string =>
   JSON.stringify({ ...repeat, overlap: undefined })
 
-function belongsTo(row: JobRow | undefined, { partition, offset }: Position): boolean {
-  return row?.position?.partition === partition && row.position.offset === offset
+function isAt(record: Position | undefined, { partition, offset }: Position): boolean {
+  return record?.partition === partition && record.offset === offset
 }
 
 function finished({ keepMs, progress }: JobRow, state: JobRow['state'], time: number): JobRow {

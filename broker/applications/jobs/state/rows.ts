@@ -37,6 +37,8 @@ export type Schedule = {
   readonly delay?: { readonly ms: number; readonly lsn: number; readonly time: number }
   /** It was due while the job that it replaces was running, so its slot is only the time of the next check. */
   readonly isBlocked?: true
+  /** With `maxDelayMs`: when the first of the jobs that it has replaced was added. */
+  readonly burstStartedAt?: number
 }
 
 /** Identifies a schedule. The sequence orders schedules with the same due time, and changes with the schedule. */
@@ -59,10 +61,12 @@ export type JobRow = {
   /** While it is scheduled. */
   readonly slot?: Slot
   readonly repeats?: true
-  /** A record that the id's next one must not overlap: a job that was replaced while running, or the last run. */
+  /** A record that the id's next one must not overlap: a replaced job that runs or is kept, or the last run. */
   readonly previous?: Position
   /** While it is queued. */
   readonly position?: Position
+  /** While it is queued: that of its schedule. */
+  readonly burstStartedAt?: number
   readonly isStarted?: true
   /** While it is failed: the offset of its dead letter. */
   readonly failedOffset?: number

@@ -533,6 +533,7 @@ export const rows: readonly Row[] = [
     { type: 'add', value: batch },
     { type: 'add', value: batch, delayMs: 3_600_000 },
     { type: 'repeat', value: batch, everyMs: 3_600_000 },
+    { type: 'replaceWithMaxDelay', value: batch, maxDelayMs: 1000 },
     { type: 'cancel' },
     { type: 'runNow' },
   ].map(action => ({ op: 'commitJobs', needs: topic('write'), fields: jobAction(action) })),

@@ -176,6 +176,95 @@ describe("ifExists: 'replace'", () => {
   })
 })
 
+describe('maxDelayMs', () => {
+  const debounce = (maxDelayMs: number) => ({ ...replace, delayMs: 2 * hourMs, maxDelayMs })
+
+  /** Leaves `old` waiting after its deadline, and `new` as its successor. */
+  async function keepOld(jobs: Jobs<string>): Promise<void> {
+    await jobs.add('old', debounce(1))
+    await expectCounts(jobs, { waiting: 1 })
+    await jobs.add('other')
+    for (const value of ['skipped', 'new']) await jobs.add(value, debounce(1))
+    await expectCounts(jobs, { waiting: 2, scheduled: 1 })
+  }
+
+  it('counts from the first call of a burst, also in a transaction and after a restore', async () => {
+    const source = await start()
+    await source.jobs.add('1', debounce(hourMs))
+    const first = await source.jobs.get('a')
+    expect(first?.dueAt).toBeLessThanOrEqual(Date.now() + hourMs)
+    await source.client.transaction(tx => tx.add(source.jobs, '2', debounce(hourMs)))
+    await connected(source.running.url, to => createSnapshot(to, fixture.snapshot))
+    const { jobs, running } = await start()
+    await connected(running.url, to => restoreSnapshot(to, fixture.snapshot))
+    await jobs.add('3', debounce(hourMs))
+    expect(await jobs.get('a')).toEqual(first)
+    await jobs.cancel('a')
+    await jobs.add('4', debounce(hourMs))
+    expect((await jobs.get('a'))?.dueAt).toBeGreaterThan(first?.dueAt as number)
+    await jobs.add('5', { ...debounce(hourMs), delayMs: 1 })
+    record(jobs)
+    expect(await jobs.result('a')).toBe('5')
+  })
+
+  it('runs a job that concurrent callers replace without a pause, once per burst', async () => {
+    const { client, jobs, running } = await start()
+    const [seen, startedAt] = [record(jobs), Date.now()]
+    const others = await Promise.all(range(3).map(() => fixture.clientOf(running.url)))
+    await Promise.all(
+      [client, ...others].map(async each => {
+        while (seen.length < 3) await each.jobs('work').add('x', debounce(200))
+      }),
+    )
+    expect(seen.length).toBeLessThanOrEqual((Date.now() - startedAt) / 200)
+  })
+
+  it('replaces a waiting job before the deadline', async () => {
+    const { jobs } = await start()
+    for (const value of ['old', 'new']) await jobs.add(value, { ...replace, maxDelayMs: hourMs })
+    const seen = record(jobs)
+    expect([await jobs.result('a'), seen]).toEqual(['new', ['new']])
+  })
+
+  it.each([
+    ['completes', undefined, {}],
+    ['fails', fail, { attempts: 1 }],
+    ['would be retried later', fail, { backoffMs: 600_000, maxBackoffMs: 600_000 }],
+  ])(
+    'keeps the place of an overdue job, which %s before its successor runs',
+    async (_, end, options) => {
+      const { jobs } = await start()
+      await keepOld(jobs)
+      const { seen, finish } = await holdFirst(jobs, options)
+      finish(end)
+      expect([await jobs.result('a'), seen]).toEqual(['new', ['old', 'other', 'new']])
+      await expectCounts(jobs)
+    },
+  )
+
+  it.each([
+    ['cancel', (jobs: Jobs<string>) => jobs.cancel('a'), ['other']],
+    [
+      'a replacement without it',
+      (jobs: Jobs<string>) => jobs.add('last', replace),
+      ['other', 'last'],
+    ],
+  ])('lets %s remove an overdue job and its successor', async (_, remove, expected) => {
+    const { jobs } = await start()
+    await keepOld(jobs)
+    expect(await remove(jobs)).toBe(true)
+    const seen = record(jobs)
+    await expectCounts(jobs)
+    expect(seen).toEqual(expected)
+  })
+
+  it('is rejected without a replacement, or out of range', async () => {
+    const { jobs } = await start()
+    await expect(jobs.add('x', { id: 'a', maxDelayMs: 1 })).rejects.toThrow(/maxDelayMs.*ifExists/)
+    await expect(jobs.add('x', debounce(-5))).rejects.toThrow(/maxDelayMs.*3155760000000.*-5/)
+  })
+})
+
 describe('overlap: false', () => {
   it('keeps one waiting run across calls and a restart, which cancel removes', async () => {
     const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
