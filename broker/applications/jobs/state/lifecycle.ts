@@ -5,20 +5,22 @@
 //                    ▼           ▼ └── retry
 //                 cancelled ◄────┴───► failed ──► discarded
 //
-// A record cannot be taken out of its topic, so a cancellation stays until the workers' group has passed that record.
-//
 // Replacing a running job cancels its further attempts. The row then describes the successor, which is a schedule, and
 // names the running record as `previous`. The scheduler checks that record until it is unlocked, however that happens.
 
 import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { ActionPublish, ApplicationHost, PartitionOffset } from '../../../application-api.ts'
 import { type ClockWait, clockJumpsLevel } from '../../../application-api.ts'
+import { planReplacement } from './burst.ts'
+import { Cancellations } from './cancellations.ts'
 import {
   type DueJob,
+  hasBatch,
   type JobAction,
   type JobResult,
   jobControlsLevel,
   type ResolvedJob,
+  skippedRangesLevel,
 } from './commands.ts'
 import { resolve } from './failed-jobs.ts'
 import type { JobStore, StoredRow } from './job-store.ts'
@@ -30,21 +32,22 @@ import {
   expiringRowKey,
   expiryKey,
   idText,
+  isAt,
   type JobRow,
   nextCheckAt,
   type Position,
+  recheckMs,
   type Schedule,
   type Slot,
   sections,
 } from './rows.ts'
+import { findTrimmed } from './skipped-records.ts'
 
 type Of<T extends JobAction['type']> = Extract<JobAction, { readonly type: T }>
 
-/** The row of an unfinished job is checked this often, in case the job has left the queue without a worker. */
-export const recheckMs = 3_600_000
-
 export class Lifecycle {
   readonly view: JobView
+  readonly cancellations: Cancellations
   private readonly host: ApplicationHost
   private readonly store: JobStore
 
@@ -52,13 +55,7 @@ export class Lifecycle {
     this.host = host
     this.store = store
     this.view = new JobView(host, store)
-  }
-
-  /** Call this when a record leaves the queue. @returns whether it was cancelled */
-  takeCancellation(topicId: number, position: Position): boolean {
-    if (!this.view.isCancelled(topicId, position)) return false
-    this.store.set(topicId, cancellationKey(position), undefined)
-    return true
+    this.cancellations = new Cancellations(host, store, this.view)
   }
 
   /** Applies the actions in order. @returns their results */
@@ -86,7 +83,7 @@ export class Lifecycle {
         case 'schedule':
           return this.schedule(action)
         case 'replace':
-          return this.replace(action, publish, action.isDue ? batch++ : undefined, time)
+          return this.replace(action, publish, hasBatch(action) ? batch++ : undefined, time)
         case 'repeat':
           return this.repeat(action)
         case 'cancel':
@@ -111,6 +108,7 @@ export class Lifecycle {
     for (const job of jobs) {
       const schedule = this.store.get<Schedule>(topicId, dueKey(job)) as Schedule
       if (job.isBlocked) {
+        this.cancellations.limitAttempts(topicId, schedule.id as string, time)
         if (this.view.wouldOverlap(topicId, schedule))
           this.moveBlocked(topicId, job, schedule, job.nextAt ?? time)
         continue
@@ -127,7 +125,8 @@ export class Lifecycle {
       if (id === undefined || row === undefined) continue
       const isTracked = !job.isSkipped && this.host.level() >= jobControlsLevel
       const previous = isTracked ? position : row.previous
-      if (repeat === undefined) this.enqueue(topicId, id, row.keepMs, position, time)
+      if (repeat === undefined)
+        this.enqueue(topicId, id, row.keepMs, position, time, schedule.burstStartedAt)
       else if (job.nextAt !== undefined)
         this.put(topicId, job.nextAt, schedule, row.keepMs, previous)
       else this.store.set(topicId, idText(id), undefined)
@@ -156,11 +155,15 @@ export class Lifecycle {
           ...finished(row, 'discarded', time),
           error: row.error ?? '',
         })
-      else this.enqueue(topicId, id, row.keepMs, position, time)
+      else {
+        // The job may yet be cancelled, which would only cover its new record.
+        if (row.failedRecord !== undefined) this.cancellations.skipRecord(topicId, row.failedRecord)
+        this.enqueue(topicId, id, row.keepMs, position, time)
+      }
     })
   }
 
-  /** Deletes up to `limit` expired rows, or postpones them if their jobs are unfinished. @returns how many */
+  /** Deletes up to `limit` expired or trimmed rows, or postpones them if their jobs are unfinished. @returns how many */
   expire(topicId: number, time: number, limit: number): number {
     const expired = this.findExpired(topicId, time, this.host.time().wait, limit)
     for (const [indexKey] of expired) {
@@ -177,8 +180,13 @@ export class Lifecycle {
             this.view.isHeld(topicId, row as JobRow)
           : this.view.recordState(topicId, row as Cancellation) !== 'gone'
       this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
+      if (!isNeeded && key[0] === sections.cancelled)
+        this.cancellations.skipRecord(topicId, row as Cancellation)
     }
-    return expired.length
+    const topic = this.host.topics.byId.get(topicId)
+    const trimmed = topic ? findTrimmed(this.store, topic, limit - expired.length) : []
+    for (const key of trimmed) this.store.set(topicId, key, undefined)
+    return expired.length + trimmed.length
   }
 
   /** Returns rows of the expiry index. It skips those whose time lies in a gap of the clock. */
@@ -210,26 +218,40 @@ export class Lifecycle {
   }
 
   private replace(
-    { topicId, dueAt, keepMs, schedule }: Of<'replace'>,
+    action: Of<'replace'>,
     publish: ActionPublish,
     batch: number | undefined,
     time: number,
   ): JobResult {
-    const row = this.view.row(topicId, schedule.id)
+    const {
+      topicId,
+      keepMs,
+      schedule: { id },
+    } = action
+    const row = this.view.row(topicId, id)
     if (row?.repeats) return false
+    const { schedule, dueAt, isDue, kept } = planReplacement(this.view, action, row)
     const running = this.view.runningRecord(topicId, row)
     if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
-    if (row?.position !== undefined) this.cancelRecord(topicId, row.position, time)
-    if (row !== undefined) this.discardFailure(topicId, row)
-    if (batch === undefined) this.put(topicId, dueAt, schedule, keepMs, running)
-    else if (running === undefined) {
+    if (row !== undefined && kept === undefined) this.cancelReplaced(topicId, row, time)
+    const previous = running ?? kept
+    if (batch === undefined || !isDue) this.put(topicId, dueAt, schedule, keepMs, previous)
+    else if (previous === undefined) {
       const { partition, offset } = publish.append(batch)
-      this.enqueue(topicId, schedule.id, keepMs, { partition, offset }, time)
-    } else {
-      this.put(topicId, nextCheckAt(dueAt), { ...schedule, isBlocked: true }, keepMs, running)
-      return 'blocked'
-    }
-    return true
+      this.enqueue(topicId, id, keepMs, { partition, offset }, time, schedule.burstStartedAt)
+      return true
+    } else this.put(topicId, nextCheckAt(dueAt), { ...schedule, isBlocked: true }, keepMs, previous)
+    return batch === undefined ? true : 'blocked'
+  }
+
+  private cancelReplaced(topicId: number, row: JobRow, time: number): void {
+    if (row.position !== undefined) this.cancellations.cancelRecord(topicId, row.position, time)
+    this.cancellations.cancelKept(topicId, row, time)
+    this.discardFailure(topicId, row)
+    // A job that has failed or was dropped gets no cancellation.
+    const record = row.position ?? row.failedRecord
+    if (record && !this.view.isCancelled(topicId, record))
+      this.cancellations.skipRecord(topicId, record)
   }
 
   /** A retry of a replaced job's failure would run the old value. */
@@ -242,17 +264,6 @@ export class Lifecycle {
     const wasClockAhead = createdAt > this.host.time().now && this.host.level() >= clockJumpsLevel
     if (createdAt > timeCorrections.latest(row.finishedAt ?? 0) && !wasClockAhead) return
     resolve(this.store, letter.topicId, letter.offset)
-  }
-
-  /** Prevents further attempts of a record. */
-  private cancelRecord(topicId: number, position: Position, time: number): void {
-    const state = this.view.recordState(topicId, position)
-    if (state === 'gone') return
-    this.store.set(topicId, cancellationKey(position), {
-      ...position,
-      expiresAt: time + recheckMs,
-      ...(state === 'locked' && { wasRunning: true }),
-    } satisfies Cancellation)
   }
 
   /** Keeps the sequence, by which `removeJobs` knows when the job was added. */
@@ -275,6 +286,7 @@ export class Lifecycle {
   /** The row is kept while the previous record runs, so that the id's next job does not overlap with that. */
   markCancelled(topicId: number, id: string, row: JobRow, time: number): void {
     const previous = row.previous && this.view.runningRecord(topicId, row)
+    this.cancellations.cancelKept(topicId, row, time)
     this.store.set(topicId, idText(id), {
       ...finished(row, 'cancelled', time),
       ...(previous && { previous }),
@@ -312,7 +324,7 @@ export class Lifecycle {
       // The schedule ends in any case, or one whose runs follow each other closely could never be cancelled.
       if (this.view.isExclusive(topicId, id)) {
         this.store.set(topicId, dueKey(row.slot), undefined)
-        this.cancelRecord(topicId, row.previous, time)
+        this.cancellations.cancelRecord(topicId, row.previous, time)
         this.markCancelled(topicId, id, row, time)
         return !isLocked
       }
@@ -325,6 +337,7 @@ export class Lifecycle {
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false
+    this.cancellations.cancelKept(topicId, row, time)
     this.store.set(topicId, idText(id), finished(row, 'cancelled', time))
     return true
   }
@@ -354,16 +367,20 @@ export class Lifecycle {
   /** A worker may have lost its lock, and the next one may have acknowledged the record and its cancellation. */
   private start(action: Of<'start'>): boolean {
     const { topicId, id, position } = action
-    if (this.view.isCancelled(topicId, position)) return false
+    if (this.view.isCancelled(topicId, position) || this.view.isSkipped(topicId, position))
+      return false
     const isGone = this.view.recordState(topicId, position) === 'gone'
-    if (isGone && !belongsTo(this.view.row(topicId, id), position)) return false
+    if (isGone && !isAt(this.view.row(topicId, id)?.position, position)) return false
     return this.update(action, row => ({ ...row, isStarted: true }))
   }
 
   private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
     const { topicId, position, error } = action
     const letter = action.type === 'fail' ? publish.offsets[action.deadLetter] : undefined
-    if (this.takeCancellation(topicId, position)) {
+    if (
+      this.cancellations.takeCancellation(topicId, position) ||
+      this.cancellations.takeKept(topicId, action.id, position)
+    ) {
       // It was replaced, or has failed before its start. A retry would run it.
       if (letter?.partition === 0) resolve(this.store, letter.topicId, letter.offset)
       this.unblock(topicId, action.id, time)
@@ -371,7 +388,12 @@ export class Lifecycle {
     return this.update(action, row => {
       if (action.type === 'fail') {
         const { offset } = letter as PartitionOffset
-        return { ...finished(row, 'failed', time), error: action.error, failedOffset: offset }
+        return {
+          ...finished(row, 'failed', time),
+          error: action.error,
+          failedOffset: offset,
+          ...(this.host.level() >= skippedRangesLevel && { failedRecord: position }),
+        }
       }
       const { result } = action
       // Most jobs have no result, and skip the cost of the spreads.
@@ -390,7 +412,7 @@ export class Lifecycle {
     change: (row: JobRow) => JobRow,
   ): true {
     const row = this.view.row(topicId, id)
-    if (row !== undefined && belongsTo(row, position))
+    if (row !== undefined && isAt(row.position, position))
       this.store.set(topicId, idText(id), change(row))
     return true
   }
@@ -420,22 +442,23 @@ export class Lifecycle {
     keepMs: number,
     position: Position,
     time: number,
+    burstStartedAt?: number,
   ): void {
     const expiresAt = time + Math.max(keepMs, recheckMs)
     const row: JobRow =
       this.host.level() >= jobControlsLevel
         ? { state: 'queued', keepMs, position, keptUntil: expiresAt }
         : { state: 'queued', keepMs, position, expiresAt }
-    this.store.set(topicId, idText(id), row)
+    this.store.set(
+      topicId,
+      idText(id),
+      burstStartedAt === undefined ? row : { ...row, burstStartedAt },
+    )
   }
 }
 
 const timesOf = (repeat: JobRepeat | undefined): string =>
   JSON.stringify({ ...repeat, overlap: undefined })
-
-function belongsTo(row: JobRow | undefined, { partition, offset }: Position): boolean {
-  return row?.position?.partition === partition && row.position.offset === offset
-}
 
 function finished({ keepMs, progress }: JobRow, state: JobRow['state'], time: number): JobRow {
   const row = { state, keepMs, finishedAt: time, expiresAt: time + keepMs }
