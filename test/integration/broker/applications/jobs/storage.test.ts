@@ -325,12 +325,11 @@ describe('a snapshot', () => {
 
   it('lists the newest failure first across an offset jump', async () => {
     const { client } = await restored((await withFailedJob()).running, { offsetJump: 2 ** 32 })
-    const [{ topic } = { topic: '' }] = await client.admin().listJobQueues()
-    const jobs = client.jobs(topic)
+    const jobs = client.jobs('mail')
     await jobs.add({})
     void jobs.work(job => job.reject(new Error('no')), quiet)
-    await expect.poll(() => jobs.counts(), { timeout: 50_000 }).toMatchObject({ failed: 2 })
-    const page = await client.admin().listJobs(topic, { state: 'failed', reverse: true })
+    await expectCounts(jobs, { failed: 2 })
+    const page = await client.admin().listJobs('mail', { state: 'failed', reverse: true })
     expect(page.jobs.map(({ offset }) => offset)).toEqual([2 ** 32 + 1, 0])
     expect(page.cursor).toBeUndefined()
   })
