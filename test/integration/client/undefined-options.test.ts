@@ -24,23 +24,21 @@ const allUndefined = <K extends string>(names: Readonly<Record<K, unknown>>) =>
   Object.fromEntries(Object.keys(names).map(name => [name, undefined])) as Record<K, undefined>
 
 it('options accept undefined, except for selectors and conditions', () => {
-  expectTypeOf<
-    | Exact<sdk.ClientOptions>
-    | Exact<sdk.AdminOptions>
-    | Exact<sdk.TopicSettings>
-    | Exact<sdk.NewToken>
-    | Exact<sdk.ProducerOptions>
-    | Exact<sdk.RunOptions>
-    | Exact<sdk.QueueRunOptions>
-    | Exact<sdk.AddJobOptions>
-    | Exact<sdk.WorkOptions>
-    | Exact<sdk.TransactionOptions>
-    | Exact<sdk.LeaseOptions>
-    | Exact<sdk.CreateStreamOptions>
-    | Exact<sdk.CloudEventOptions>
-    | Exact<sdk.SqlOptions>
-    | Extract<Exact<StartBrokerOptions>, keyof typeof settingsTable>
-  >().toBeNever()
+  expectTypeOf<Exact<sdk.ClientOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.AdminOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.TopicSettings>>().toBeNever()
+  expectTypeOf<Exact<sdk.NewToken>>().toBeNever()
+  expectTypeOf<Exact<sdk.ProducerOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.RunOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.QueueRunOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.AddJobOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.WorkOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.TransactionOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.LeaseOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.CreateStreamOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.CloudEventOptions>>().toBeNever()
+  expectTypeOf<Exact<sdk.SqlOptions>>().toBeNever()
+  expectTypeOf<Extract<Exact<StartBrokerOptions>, keyof typeof settingsTable>>().toBeNever()
   expectTypeOf<Exact<sdk.ReadFilter>>().toEqualTypeOf<'key' | 'keyPrefix' | 'headers'>()
   expectTypeOf<Exact<sdk.NewScopedToken>>().toEqualTypeOf<'subject'>()
   expectTypeOf<Exact<sdk.SendOptions>>().toEqualTypeOf<'expect'>()

@@ -1,8 +1,9 @@
 // The syntax of logloom.json: JSON with comments and trailing commas.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { parseSettings } from '../../../../broker/host/settings-file.ts'
+import { testSeed } from '../../../support/seed.ts'
 
 const parse = (text: string): unknown => parseSettings(Buffer.from(text))
 
@@ -24,7 +25,7 @@ it('leaves all strings intact', () => {
       const file = `{ ${JSON.stringify(key)}: [${JSON.stringify(value)}, /* " */ ], // "\n}`
       expect(parse(file)).toEqual({ [key]: [value] })
     }),
-    { seed: Number(process.env['LOGLOOM_TEST_SEED'] ?? 1) },
+    { seed: testSeed },
   )
 })
 

@@ -1,6 +1,6 @@
 // The number of workers in `describeJobs`, and the order and the filter of `listJobs`.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../../../../broker/index.ts'
 import {
@@ -17,6 +17,7 @@ import {
 } from '../../../../support/broker/applications/jobs/helpers.ts'
 import { nodeNames, ThreeNodes } from '../../../../support/broker/cluster/three-nodes.ts'
 import { RawClient } from '../../../../support/broker/gateway/raw-client.ts'
+import { testSeed } from '../../../../support/seed.ts'
 
 async function open(url: string): Promise<Client> {
   const client = await connect(url)
@@ -78,7 +79,7 @@ it('lists the newest failure first, whichever are resolved', async () => {
       expect(found.flat().map(({ offset }) => offset)).toEqual(expected)
       expect(found).toHaveLength(Math.ceil(expected.length / limit))
     }),
-    { numRuns: 15, seed: Number(process.env['LOGLOOM_TEST_SEED'] ?? 1) },
+    { numRuns: 15, seed: testSeed },
   )
 })
 
