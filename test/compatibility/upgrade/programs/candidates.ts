@@ -19,7 +19,7 @@ export function isCandidate(file: string): boolean {
   return (apiTests.test(file) || cliTests.test(file)) && !exclusions.some(each => each.test(file))
 }
 
-/** The titles of tests that race with real time, and fail on a loaded machine. A released test cannot be fixed. */
+/** The titles of tests that race with real time, or that wait for their timeout. A released test cannot be fixed. */
 export const flakyTests: ReadonlySet<unknown> = new Set([
   // It removes a group member every 150 ms, so slow workers make no progress.
   'makes consume, transform, produce exactly once, whatever happens to the workers',
@@ -40,4 +40,6 @@ export const flakyTests: ReadonlySet<unknown> = new Set([
   'bounds the send buffer of a %s that stops reading, and serves the others',
   // The broker must start both of its requests in one time slice.
   'counts each batch toward requestsInFlightMax',
+  // It waits for the broker to exit because of a comment or a trailing comma in logloom.json, which is now valid.
+  'reports the position and the fix: case %#',
 ])
