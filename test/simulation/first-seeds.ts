@@ -380,7 +380,12 @@ export const commandSeeds: SeedTable = {
   },
   'job-controls': {
     seeds: 3,
-    states: ['replaced while running', 'jobs were cleared', 'removeFinishedJobs ok'],
+    states: [
+      'replaced while running',
+      'jobs were cleared',
+      'removeFinishedJobs ok',
+      'rewound past removed jobs',
+    ],
   },
   streams: {
     seeds: 6,

@@ -23,7 +23,6 @@ import { countSkipped, describeQueue, releasedCancellations, workersPartition } 
 import { requireJobTopic } from './open.ts'
 import { optDuration, parseId } from './requests.ts'
 import { type JobCommand, jobControlsLevel, type RemovalFilter } from './state/commands.ts'
-import { recheckMs } from './state/lifecycle.ts'
 import { jobState } from './state/machine.ts'
 import {
   type RemovalResult,
@@ -31,7 +30,7 @@ import {
   type SkipResult,
   skippedRecordsMax,
 } from './state/removal.ts'
-import { idKey, sectionKey, sections } from './state/rows.ts'
+import { idKey, recheckMs, sectionKey, sections } from './state/rows.ts'
 import { skippedAfter } from './state/skipped-records.ts'
 
 type Cursor = {

@@ -116,6 +116,46 @@ export class JobControlsGate {
   }
 }
 
+const debounce = { ...replace, delayMs: 3_600_000, maxDelayMs: 1 }
+
+/** `runNow`, `maxDelayMs` and the ranges that a rewind skips need feature level 31. */
+export const jobSchedules = {
+  async expectClosed([upgraded = '', , old = '']: readonly string[]): Promise<void> {
+    for (const [url, code] of [
+      [upgraded, 'UNSUPPORTED_VERSION'],
+      [old, 'UNKNOWN_OP'],
+    ] as const) {
+      await withClient({ url }, async client => {
+        const jobs = client.jobs('schedules')
+        await jobs.add('cancelled', { id: 'b' })
+        expect(await jobs.cancel('b')).toBe(true)
+        await expect(jobs.runNow('a')).rejects.toMatchObject({ code })
+        await expect(jobs.add(1, debounce)).rejects.toMatchObject({ code })
+        await expect(client.transaction(tx => tx.add(jobs, 1, debounce))).rejects.toMatchObject({
+          code,
+        })
+      })
+    }
+  },
+
+  expectOpen: ([url = '']: readonly string[]): Promise<void> =>
+    withClient({ url }, async client => {
+      const jobs = client.jobs('schedules')
+      await expect.poll(() => jobs.add('debounced', debounce), { timeout: 60_000 }).toBe(true)
+      await jobs.add('delayed', { id: 'c', delayMs: 3_600_000 })
+      expect(await jobs.runNow('c')).toBe(true)
+      for (let pass = 0; pass < 2; pass++) {
+        const seen = new Set<unknown>()
+        const working = jobs.work(({ value }) => void seen.add(value))
+        await expectCounts(jobs)
+        await jobs.close()
+        await working
+        expect(seen).toEqual(new Set(['debounced', 'delayed']))
+        await client.admin().resetOffsets('schedules.workers', { to: 'beginning' })
+      }
+    }),
+}
+
 /** @returns the error of `retryLater`, if any */
 async function deferOnce(jobs: Jobs): Promise<unknown> {
   let [calls, error]: [number, unknown] = [0, undefined]

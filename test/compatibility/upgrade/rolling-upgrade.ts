@@ -20,7 +20,7 @@ import { Clients } from './clients.ts'
 import { filteredReads, keyIndex } from './filter-gates.ts'
 import { groupGate } from './group-gates.ts'
 import { imports } from './import-gates.ts'
-import { JobControlsGate } from './job-control-gates.ts'
+import { JobControlsGate, jobSchedules } from './job-control-gates.ts'
 import { jobs } from './job-gates.ts'
 import { mirrors } from './mirror-gates.ts'
 import { draining, kafkaNodeIds } from './operations-gates.ts'
@@ -93,7 +93,7 @@ export async function checkRollingUpgrade(
           '0.17.0': working,
           '0.18.0': working,
           '0.19.0': working,
-          [lastRelease]: [...working, keyIndex],
+          [lastRelease]: [...working, keyIndex, jobSchedules],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)

@@ -25,7 +25,7 @@ export class ControlledQueue {
   readonly topic: string
   readonly attempts: Attempt[] = []
   /** The values that were completed, failed or accepted. */
-  private readonly finished = new Set<string>()
+  readonly finished = new Set<string>()
   private readonly cluster: ServiceCluster
   private readonly endings: readonly Ending[]
   private readonly group: string
@@ -150,4 +150,15 @@ export class ControlledQueue {
       ({ receivedAt, lockedUntil = 0 }) => receivedAt <= time && time < lockedUntil,
     )
   }
+}
+
+/** Follows the cursor of a removal. @returns its count */
+export async function remove(
+  client: ServiceClient,
+  op: 'clearJobs' | 'removeFinishedJobs',
+  fields: Frame,
+): Promise<number> {
+  let response = await client.write(op, fields)
+  while (response.cursor) response = await client.write(op, { ...fields, cursor: response.cursor })
+  return response.count
 }

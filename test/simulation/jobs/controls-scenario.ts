@@ -1,15 +1,17 @@
-// Replaced jobs, repeats without overlap, limits, deferred jobs and clearing, with the faults of the jobs scenario.
+// Replaced jobs, repeats without overlap, limits, deferred jobs, clearing, rewinds and runs on request, with the faults
+// of the jobs scenario.
 
-import type { Frame } from '../../../wire/frames/frame.ts'
 import { limitConfigKeys } from '../../../wire/jobs.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { check, checkEqual, checkFields } from '../service/checks.ts'
 import { repeat, ServiceClient } from '../service/service-client.ts'
 import type { ServiceCluster, Workload } from '../service/service-cluster.ts'
-import { ControlledQueue } from './controlled-queue.ts'
+import { ControlledQueue, remove } from './controlled-queue.ts'
 import { tick } from './job-model.ts'
 import { injectFaults, simulateJobs } from './jobs-scenario.ts'
+import { RewoundQueue } from './rewound-queue.ts'
 
+const yearMs = 365 * 86_400_000
 const concurrency = 2
 const [rate, perMs] = [3, 2000]
 /** How far the synchronized brokers' times may differ. */
@@ -28,6 +30,8 @@ class JobControls implements Workload {
     (client: ServiceClient) => this.replaced.poll(client),
     (client: ServiceClient) => this.replaced.poll(client),
     (client: ServiceClient) => this.cleared.poll(client),
+    (client: ServiceClient) => this.rewound.step(client),
+    (client: ServiceClient) => this.runNow(client),
   ].map(step => () => {
     const client = new ServiceClient(this.cluster)
     return repeat(this.cluster, 50, () => step(client))
@@ -35,6 +39,10 @@ class JobControls implements Workload {
   private readonly cluster: ServiceCluster
   private readonly replaced: ControlledQueue
   private readonly cleared: ControlledQueue
+  private readonly rewound: RewoundQueue
+  /** It has no worker, so its waiting jobs are the runs that `runNow` has added. */
+  private readonly manual: ControlledQueue
+  private manualRuns = 0
   /** By value: when a client was told that the job is replaced, cancelled or cleared. */
   private readonly removedAt = new Map<string, number>()
 
@@ -48,11 +56,17 @@ class JobControls implements Workload {
       { isolation: 'takeSuspect' },
     )
     this.cleared = new ControlledQueue(cluster, 'cleared', ['complete', 'complete', 'release'])
+    this.rewound = new RewoundQueue(cluster)
+    this.manual = new ControlledQueue(cluster, 'manual', [])
   }
 
   async setUp(): Promise<void> {
     await this.cleared.create({ [limitConfigKeys.concurrency]: concurrency })
     await this.replaced.create()
+    await this.rewound.create()
+    await this.manual.create()
+    const fields = { id: tick, everyMs: yearMs }
+    await this.manual.commit(new ServiceClient(this.cluster), 'repeat', fields, tick)
   }
 
   faults(): Promise<void> {
@@ -79,6 +93,9 @@ class JobControls implements Workload {
       )
     }
     const client = new ServiceClient(cluster)
+    const { queues } = await client.read('describeJobs', { topic: this.manual.topic })
+    checkFields('the runs on request', queues, [{ scheduled: 1, waiting: this.manualRuns }])
+    await this.rewound.verify(client)
     await this.verifyRateAndDefer(client)
     await replaced.commit(client, 'cancel', { id: tick })
     const { jobs } = await client.read('listJobs', { topic: replaced.topic, state: 'waiting' })
@@ -89,17 +106,28 @@ class JobControls implements Workload {
   private async replace(client: ServiceClient, id: string): Promise<void> {
     const { replaced } = this
     const { clock, rng } = this.cluster
+    // A replacement with `maxDelayMs` may keep an earlier job.
+    const values: string[] = []
+    const removeAll = (): void => {
+      for (const each of values.splice(0)) this.removedAt.set(each, clock.now())
+    }
+    const maxDelayRatio = rng.pick([0, 0.8])
     let value = ''
     for (let left = 2 + rng.int(4); left > 0; left--) {
-      const next = rng.hex(8)
-      const fields = { id, delayMs: rng.pick([0, 0, 5, 100]) }
-      check(await replaced.commit(client, 'replace', fields, next), `${id} was not replaced`)
-      this.removedAt.set(value, clock.now())
-      value = next
+      value = rng.hex(8)
+      const hasMaxDelay = rng.chance(maxDelayRatio)
+      const type = hasMaxDelay ? 'replaceWithMaxDelay' : 'replace'
+      const fields = hasMaxDelay
+        ? { id, delayMs: rng.pick([0, yearMs]), maxDelayMs: rng.pick([0, 50, 200]) }
+        : { id, delayMs: rng.pick([0, 0, 5, 100]) }
+      check(await replaced.commit(client, type, fields, value), `${id} was not replaced`)
+      if (!hasMaxDelay) removeAll()
+      values.push(value)
+      if (rng.chance(0.1)) await replaced.commit(client, 'runNow', { id })
       await clock.sleep(rng.int(100))
     }
     if (rng.chance(0.3) && (await replaced.commit(client, 'cancel', { id }))) {
-      this.removedAt.set(value, clock.now())
+      removeAll()
       return
     }
     await replaced.workUntilFinished(client, value)
@@ -115,7 +143,14 @@ class JobControls implements Workload {
       await this.replaced.commit(client, 'repeatExclusive', fields, tick),
       'the repeat was rejected',
     )
+    if (rng.chance(0.5)) await this.replaced.commit(client, 'runNow', { id: tick })
     await clock.sleep(rng.int(600))
+  }
+
+  private async runNow(client: ServiceClient): Promise<void> {
+    check(await this.manual.commit(client, 'runNow', { id: tick }), 'no run was added')
+    this.manualRuns++
+    await this.cluster.clock.sleep(this.cluster.rng.int(300))
   }
 
   /** Clears some jobs. A job that is added afterwards must run, whichever requests are still in flight. */
@@ -129,7 +164,7 @@ class JobControls implements Workload {
       topic,
       value: Buffer.from(value),
       id: rng.chance(0.5) ? value : undefined,
-      delayMs: rng.pick([0, 0, 365 * 86_400_000]),
+      delayMs: rng.pick([0, 0, yearMs]),
     }))
     await client.command('commitJobs', { jobs })
     await clock.sleep(rng.int(100))
@@ -139,8 +174,13 @@ class JobControls implements Workload {
       { scheduled: 0 },
     ])
     const kept = rng.hex(8)
-    const fields = { id: 'kept', delayMs: rng.pick([0, 200]) }
+    const fields = { id: 'kept', delayMs: rng.pick([0, 200, yearMs]) }
     check(await cleared.commit(client, 'add', fields, kept), 'a removed id was not free')
+    if (fields.delayMs === yearMs)
+      check(
+        await cleared.commit(client, 'runNow', { id: 'kept' }),
+        'a delayed job was not made due',
+      )
     await cleared.workUntilFinished(client, kept)
     await remove(client, 'removeFinishedJobs', { topic, all: true })
   }
@@ -168,14 +208,4 @@ class JobControls implements Workload {
       check(ms >= perMs - toleranceMs, `${rate + 1} jobs were delivered within ${ms} ms`)
     })
   }
-}
-
-async function remove(
-  client: ServiceClient,
-  op: 'clearJobs' | 'removeFinishedJobs',
-  fields: Frame,
-): Promise<number> {
-  let response = await client.write(op, fields)
-  while (response.cursor) response = await client.write(op, { ...fields, cursor: response.cursor })
-  return response.count
 }

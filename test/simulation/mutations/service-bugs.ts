@@ -124,6 +124,13 @@ export const serviceBugs: readonly PlantedBug[] = [
     scenario: 'job-controls',
   },
   {
+    name: 'jobs: a rewind runs the cancelled jobs',
+    file: 'broker/applications/jobs/state/cancellations.ts',
+    find: `if (this.host.level() < skippedRangesLevel) return`,
+    replace: `if (this.host.level() >= skippedRangesLevel) return`,
+    scenario: 'job-controls',
+  },
+  {
     name: 'jobs: the concurrency limit ignores locked records',
     file: 'broker/state/share/delivery-limit.ts',
     find: `byLocks -= partition.held`,

@@ -5,9 +5,6 @@
 //                    ▼           ▼ └── retry
 //                 cancelled ◄────┴───► failed ──► discarded
 //
-// A record cannot be taken out of its topic, so a cancellation stays until the workers' group has passed that record.
-// It then becomes a skipped range, in case the group is reset.
-//
 // Replacing a running job cancels its further attempts. The row then describes the successor, which is a schedule, and
 // names the running record as `previous`. The scheduler checks that record until it is unlocked, however that happens.
 
@@ -15,13 +12,13 @@ import type { JobRepeat } from '../../../../wire/jobs.ts'
 import type { ActionPublish, ApplicationHost, PartitionOffset } from '../../../application-api.ts'
 import { type ClockWait, clockJumpsLevel } from '../../../application-api.ts'
 import { planReplacement } from './burst.ts'
+import { Cancellations } from './cancellations.ts'
 import {
   type DueJob,
   hasBatch,
   type JobAction,
   type JobResult,
   jobControlsLevel,
-  maxDelayLevel,
   type ResolvedJob,
   skippedRangesLevel,
 } from './commands.ts'
@@ -35,23 +32,22 @@ import {
   expiringRowKey,
   expiryKey,
   idText,
+  isAt,
   type JobRow,
   nextCheckAt,
   type Position,
+  recheckMs,
   type Schedule,
-  type SkippedRange,
   type Slot,
   sections,
 } from './rows.ts'
-import { addSkipped, findTrimmed } from './skipped-records.ts'
+import { findTrimmed } from './skipped-records.ts'
 
 type Of<T extends JobAction['type']> = Extract<JobAction, { readonly type: T }>
 
-/** The row of an unfinished job is checked this often, in case the job has left the queue without a worker. */
-export const recheckMs = 3_600_000
-
 export class Lifecycle {
   readonly view: JobView
+  readonly cancellations: Cancellations
   private readonly host: ApplicationHost
   private readonly store: JobStore
 
@@ -59,25 +55,7 @@ export class Lifecycle {
     this.host = host
     this.store = store
     this.view = new JobView(host, store)
-  }
-
-  /** Call this when a record leaves the queue. @returns whether it was cancelled */
-  takeCancellation(topicId: number, position: Position): boolean {
-    if (!this.view.isCancelled(topicId, position)) return false
-    this.store.set(topicId, cancellationKey(position), undefined)
-    this.skipRecord(topicId, position)
-    return true
-  }
-
-  /** Keeps a record that has left the queue from running after a reset of the workers' group. */
-  skipRecord(topicId: number, { partition, offset }: Position): void {
-    this.skipRange(topicId, { partition, from: offset, to: offset + 1 })
-  }
-
-  skipRange(topicId: number, range: SkippedRange): void {
-    if (this.host.level() < skippedRangesLevel) return
-    const start = this.host.topics.byId.get(topicId)?.partitions[range.partition]?.start ?? Infinity
-    if (range.to > Math.max(start, range.from)) addSkipped(this.store, topicId, range)
+    this.cancellations = new Cancellations(host, store, this.view)
   }
 
   /** Applies the actions in order. @returns their results */
@@ -130,7 +108,7 @@ export class Lifecycle {
     for (const job of jobs) {
       const schedule = this.store.get<Schedule>(topicId, dueKey(job)) as Schedule
       if (job.isBlocked) {
-        this.limitAttempts(topicId, schedule.id as string, time)
+        this.cancellations.limitAttempts(topicId, schedule.id as string, time)
         if (this.view.wouldOverlap(topicId, schedule))
           this.moveBlocked(topicId, job, schedule, job.nextAt ?? time)
         continue
@@ -179,7 +157,7 @@ export class Lifecycle {
         })
       else {
         // The job may yet be cancelled, which would only cover its new record.
-        if (row.failedRecord !== undefined) this.skipRecord(topicId, row.failedRecord)
+        if (row.failedRecord !== undefined) this.cancellations.skipRecord(topicId, row.failedRecord)
         this.enqueue(topicId, id, row.keepMs, position, time)
       }
     })
@@ -202,7 +180,8 @@ export class Lifecycle {
             this.view.isHeld(topicId, row as JobRow)
           : this.view.recordState(topicId, row as Cancellation) !== 'gone'
       this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
-      if (!isNeeded && key[0] === sections.cancelled) this.skipRecord(topicId, row as Cancellation)
+      if (!isNeeded && key[0] === sections.cancelled)
+        this.cancellations.skipRecord(topicId, row as Cancellation)
     }
     const topic = this.host.topics.byId.get(topicId)
     const trimmed = topic ? findTrimmed(this.store, topic, limit - expired.length) : []
@@ -266,25 +245,13 @@ export class Lifecycle {
   }
 
   private cancelReplaced(topicId: number, row: JobRow, time: number): void {
-    if (row.position !== undefined) this.cancelRecord(topicId, row.position, time)
-    this.cancelKept(topicId, row, time)
+    if (row.position !== undefined) this.cancellations.cancelRecord(topicId, row.position, time)
+    this.cancellations.cancelKept(topicId, row, time)
     this.discardFailure(topicId, row)
     // A job that has failed or was dropped gets no cancellation.
     const record = row.position ?? row.failedRecord
-    if (record && !this.view.isCancelled(topicId, record)) this.skipRecord(topicId, record)
-  }
-
-  /** Cancels the previous record of a successor, if `maxDelayMs` has kept that in the queue. */
-  private cancelKept(topicId: number, { previous, repeats }: JobRow, time: number): void {
-    if (previous === undefined || repeats || this.host.level() < maxDelayLevel) return
-    if (!this.view.isCancelled(topicId, previous)) this.cancelRecord(topicId, previous, time)
-  }
-
-  /** Once its successor is due, a kept record gets no attempt after its first. */
-  private limitAttempts(topicId: number, id: string, time: number): void {
-    const row = this.view.row(topicId, id)
-    if (row?.previous && !this.view.awaitsFirstAttempt(topicId, row.previous))
-      this.cancelKept(topicId, row, time)
+    if (record && !this.view.isCancelled(topicId, record))
+      this.cancellations.skipRecord(topicId, record)
   }
 
   /** A retry of a replaced job's failure would run the old value. */
@@ -297,17 +264,6 @@ export class Lifecycle {
     const wasClockAhead = createdAt > this.host.time().now && this.host.level() >= clockJumpsLevel
     if (createdAt > timeCorrections.latest(row.finishedAt ?? 0) && !wasClockAhead) return
     resolve(this.store, letter.topicId, letter.offset)
-  }
-
-  /** Prevents further attempts of a record. */
-  private cancelRecord(topicId: number, position: Position, time: number): void {
-    const state = this.view.recordState(topicId, position)
-    if (state === 'gone') return
-    this.store.set(topicId, cancellationKey(position), {
-      ...position,
-      expiresAt: time + recheckMs,
-      ...(state === 'locked' && { wasRunning: true }),
-    } satisfies Cancellation)
   }
 
   /** Keeps the sequence, by which `removeJobs` knows when the job was added. */
@@ -330,7 +286,7 @@ export class Lifecycle {
   /** The row is kept while the previous record runs, so that the id's next job does not overlap with that. */
   markCancelled(topicId: number, id: string, row: JobRow, time: number): void {
     const previous = row.previous && this.view.runningRecord(topicId, row)
-    this.cancelKept(topicId, row, time)
+    this.cancellations.cancelKept(topicId, row, time)
     this.store.set(topicId, idText(id), {
       ...finished(row, 'cancelled', time),
       ...(previous && { previous }),
@@ -368,7 +324,7 @@ export class Lifecycle {
       // The schedule ends in any case, or one whose runs follow each other closely could never be cancelled.
       if (this.view.isExclusive(topicId, id)) {
         this.store.set(topicId, dueKey(row.slot), undefined)
-        this.cancelRecord(topicId, row.previous, time)
+        this.cancellations.cancelRecord(topicId, row.previous, time)
         this.markCancelled(topicId, id, row, time)
         return !isLocked
       }
@@ -381,7 +337,7 @@ export class Lifecycle {
       const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
       this.store.set(topicId, cancellationKey(row.position), cancellation)
     } else return false
-    this.cancelKept(topicId, row, time)
+    this.cancellations.cancelKept(topicId, row, time)
     this.store.set(topicId, idText(id), finished(row, 'cancelled', time))
     return true
   }
@@ -421,7 +377,10 @@ export class Lifecycle {
   private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
     const { topicId, position, error } = action
     const letter = action.type === 'fail' ? publish.offsets[action.deadLetter] : undefined
-    if (this.takeCancellation(topicId, position) || this.takeKept(action)) {
+    if (
+      this.cancellations.takeCancellation(topicId, position) ||
+      this.cancellations.takeKept(topicId, action.id, position)
+    ) {
       // It was replaced, or has failed before its start. A retry would run it.
       if (letter?.partition === 0) resolve(this.store, letter.topicId, letter.offset)
       this.unblock(topicId, action.id, time)
@@ -445,15 +404,6 @@ export class Lifecycle {
         ...(error !== undefined && { error }),
       }
     })
-  }
-
-  /** Like {@link takeCancellation}, for a replaced record that `maxDelayMs` has kept in the queue. */
-  private takeKept({ topicId, id, position }: Of<'complete' | 'fail'>): boolean {
-    if (this.host.level() < maxDelayLevel) return false
-    const row = this.view.row(topicId, id)
-    if (row?.repeats || !isAt(row?.previous, position)) return false
-    this.skipRecord(topicId, position)
-    return true
   }
 
   /** Changes the row if it belongs to the record. A record without one, such as a replayed one, still runs. */
@@ -509,10 +459,6 @@ export class Lifecycle {
 
 const timesOf = (repeat: JobRepeat | undefined): string =>
   JSON.stringify({ ...repeat, overlap: undefined })
-
-function isAt(record: Position | undefined, { partition, offset }: Position): boolean {
-  return record?.partition === partition && record.offset === offset
-}
 
 function finished({ keepMs, progress }: JobRow, state: JobRow['state'], time: number): JobRow {
   const row = { state, keepMs, finishedAt: time, expiresAt: time + keepMs }

@@ -96,7 +96,7 @@ export class JobMachine implements ApplicationMachine {
       const isSkipped = skippedCursor(this.store, id, partition, start)
       if (cancelled === 0) return isSkipped
       return offset => {
-        const isCancelled = this.lifecycle.takeCancellation(id, { partition, offset })
+        const isCancelled = this.lifecycle.cancellations.takeCancellation(id, { partition, offset })
         this.store.flush()
         return isCancelled || isSkipped?.(offset) === true
       }

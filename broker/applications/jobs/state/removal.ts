@@ -68,10 +68,10 @@ export class Removal {
     const overlapped = skippedAfter(this.store, topicId, partition, end, removedRowsMax)
     const stop = Math.min(before, overlapped[removedRowsMax - 1]?.to ?? Infinity)
     const result = this.host.skipRecords(group, state, stop, removedRowsMax, time, offset =>
-      this.lifecycle.skipRecord(topicId, { partition, offset }),
+      this.lifecycle.cancellations.skipRecord(topicId, { partition, offset }),
     )
     const { delivered, from, to } = result
-    this.lifecycle.skipRange(topicId, { partition, from, to })
+    this.lifecycle.cancellations.skipRange(topicId, { partition, from, to })
     return { ...result, more: delivered === removedRowsMax || (stop < before && to > from) }
   }
 
@@ -99,7 +99,8 @@ export class Removal {
     for (const [key, row] of rows) {
       this.store.set(topicId, key, undefined)
       if (key[0] === sections.due) this.freeId(topicId, row as Schedule, time)
-      if (key[0] === sections.cancelled) this.lifecycle.skipRecord(topicId, row as Cancellation)
+      if (key[0] === sections.cancelled)
+        this.lifecycle.cancellations.skipRecord(topicId, row as Cancellation)
       if (key[0] === sections.due || 'finishedBy' in filter) count++
       else if (key[0] === sections.cancelled && !(row as Cancellation).wasRunning) count--
     }

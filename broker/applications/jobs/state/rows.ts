@@ -185,3 +185,10 @@ export function recordBytes({ value, headers }: Pick<Schedule, 'value' | 'header
 
 /** When a blocked schedule is checked again. All use the same times, so that they share a command. */
 export const nextCheckAt = (now: number): number => (Math.floor(now / 1000) + 1) * 1000
+
+export function isAt(record: Position | undefined, { partition, offset }: Position): boolean {
+  return record?.partition === partition && record.offset === offset
+}
+
+/** The row of an unfinished job is checked this often, in case the job has left the queue without a worker. */
+export const recheckMs = 3_600_000

@@ -70,9 +70,10 @@ export const jobs: Activity = async ({ client, name }) => {
     await queue.add('never', { id: `${name}.cancelled` })
     await queue.cancel(`${name}.cancelled`)
     await queue.repeat(`${name}.repeating`, 'again', { everyMs: dayMs, overlap: false })
+    await queue.runNow(`${name}.repeating`)
     await queue.add('fail', { id: `${name}.failing` })
     await queue.add('replaced', { id: name })
-    await queue.add('now', { id: name, ifExists: 'replace' })
+    await queue.add('now', { id: name, ifExists: 'replace', maxDelayMs: dayMs })
     let isDeferred = false
     const handle = ({ value, retryLater }: Job<string>): unknown => {
       if (value === 'fail') throw new Error(name)

@@ -64,8 +64,9 @@ export class Application {
 
   async add(job: ModelJob, options: AddJobOptions = {}, expected = this.rowErrors) {
     const { simulation } = this.model
-    const { delayMs = 0 } = options
-    job.notBefore = simulation.now + delayMs
+    const delayMs = Math.min(options.delayMs ?? 0, options.maxDelayMs ?? Infinity)
+    // A burst may have started with an earlier job.
+    job.notBefore = simulation.now + (options.maxDelayMs === undefined ? delayMs : 0)
     const result = await this.settle('add', this.#send(job, options), expected)
     job.dueAt = Math.max(job.dueAt, simulation.now + delayMs)
     if (result === true) job.presence = 'required'

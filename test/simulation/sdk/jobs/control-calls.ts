@@ -1,10 +1,12 @@
-// The calls that replace, limit and remove jobs; see calls.ts.
+// The calls that replace, run, limit and remove jobs; see calls.ts.
 
 import type { Application } from './application.ts'
 import { add, makeOptional, pickWithId } from './calls.ts'
 import type { ModelJob, ModelQueue } from './model.ts'
 
-export const controlCalls = { replace, limit, repeatWithoutOverlap, clear, removeFinished }
+const hourMs = 3_600_000
+
+export const controlCalls = { replace, runNow, limit, repeatWithoutOverlap, clear, removeFinished }
 
 async function replace(application: Application, queue: ModelQueue): Promise<void> {
   const { model } = application
@@ -14,10 +16,32 @@ async function replace(application: Application, queue: ModelQueue): Promise<voi
   job.id = original.id
   job.predecessors = [...original.predecessors, original]
   original.presence = 'optional'
-  const delayMs = model.simulation.rng.pick([0, 2000])
-  const result = await application.add(job, { ifExists: 'replace', delayMs })
+  const { rng } = model.simulation
+  const delayMs = rng.pick([0, 2000])
+  const hasMaxDelay = rng.chance(0.3)
+  const delays = hasMaxDelay ? { delayMs: hourMs, maxDelayMs: delayMs } : { delayMs }
+  const result = await application.add(job, { ifExists: 'replace', ...delays })
   model.check('a job can be replaced in any state', result !== false, () => original)
-  if (result === true) removeUndelivered([original])
+  // With `maxDelayMs`, a job that is overdue is kept.
+  if (result === true && !hasMaxDelay) removeUndelivered([original])
+}
+
+/** Adds a job that only `runNow` makes due within the run. */
+async function runNow(application: Application, queue: ModelQueue): Promise<void> {
+  const { model } = application
+  const job = model.newJob(queue)
+  const id = `id${job.value.job}`
+  const jobs = application.jobs(queue)
+  job.id = id
+  job.notBefore = Infinity
+  const adding = jobs.add(job.value, { id, delayMs: hourMs })
+  if ((await application.settle('add', adding, application.rowErrors)) !== true) return
+  await model.simulation.sleep(model.simulation.rng.int(1000))
+  job.notBefore = model.simulation.now
+  const result = await application.settle('runNow', jobs.runNow(id))
+  model.check('a delayed job can be run now', result !== false, () => job)
+  job.dueAt = Math.max(job.dueAt, model.simulation.now)
+  if (result === true) job.presence = 'required'
 }
 
 /** Limits the queue for a while. */
