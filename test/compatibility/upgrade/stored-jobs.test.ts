@@ -49,10 +49,17 @@ async function expectControls(url: string): Promise<void> {
   expect(await drain(url, 'cleared', {})).toEqual([])
 }
 
+async function expectRewind(url: string): Promise<void> {
+  const client = await scene.clientOf(url)
+  await client.admin().resetOffsets('rewound.workers', { to: 'beginning' })
+  expect(await drain(url, 'rewound', {})).toEqual(['completed', 'kept', 'successor'])
+}
+
 describe.each(formats)('jobs of %s', format => {
   const pathOf = (suffix: string): string => join(fixtures, format, `jobs.${suffix}`)
   const expected = JSON.parse(readFileSync(pathOf('json'), 'utf8')) as JobFixture
-  const hasControls = Number(format.slice('format-'.length)) >= 14
+  const number = Number(format.slice('format-'.length))
+  const [hasControls, hasSkippedRanges] = [number >= 14, number >= 20]
 
   it.each(['with', 'without'])('open %s the state store, and run', async store => {
     const data = join(scene.directory, 'data')
@@ -63,6 +70,7 @@ describe.each(formats)('jobs of %s', format => {
     expect(await readJobState(url)).toEqual(expected.killed)
     await expectRuns(url, ['failed', 'late', 'plain', 'retried', 'waiting'])
     if (hasControls) await expectControls(url)
+    if (hasSkippedRanges) await expectRewind(url)
   })
 
   it('are restored from their snapshot, and run', async () => {
@@ -71,5 +79,6 @@ describe.each(formats)('jobs of %s', format => {
     expect(await readJobState(url)).toEqual(expected.snapshot)
     await expectRuns(url, ['failed', 'plain', 'retried', 'waiting'])
     if (hasControls) await expectControls(url)
+    if (hasSkippedRanges) await expectRewind(url)
   })
 })

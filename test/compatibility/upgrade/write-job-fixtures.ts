@@ -81,6 +81,21 @@ async function fillControls(sdk: Client, url: string): Promise<void> {
   await until(async () => (await jobs.counts()).waiting === 2)
 }
 
+/** What feature level 31 added: skipped ranges, a job that `maxDelayMs` has kept, and the start of a burst. */
+async function fillRewound(sdk: Client): Promise<void> {
+  const jobs = sdk.jobs<string>('rewound')
+  await jobs.add('cleared')
+  await jobs.clear()
+  await jobs.add('cancelled', { id: 'cancelled' })
+  await jobs.cancel('cancelled')
+  await jobs.add('completed', { id: 'completed' })
+  await new Promise(started => void jobs.work(() => started(undefined)))
+  await jobs.close()
+  await sdk.admin().alterTopic('rewound', { 'retention.ms': '-1' })
+  for (const value of ['kept', 'successor'])
+    await jobs.add(value, { id: 'a', ifExists: 'replace', maxDelayMs: 0 })
+}
+
 await withDirectory(async directory => {
   const data = join(directory, 'data')
   const start = async (...args: string[]) => {
@@ -93,6 +108,7 @@ await withDirectory(async directory => {
   await fill(first.sdk)
   await startJob(url)
   await fillControls(first.sdk, url)
+  await fillRewound(first.sdk)
   const snapshot = await readJobState(url)
   execFileSync(process.execPath, [cli, 'snapshot', 'create', pathOf('snapshot'), '--url', url])
   await first.sdk.close()

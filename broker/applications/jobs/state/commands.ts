@@ -128,7 +128,7 @@ export type JobPublishCommand =
     }
 
 export type JobCommand =
-  /** Deletes the first rows that have expired in log time or were trimmed. Its result says whether there may be more. */
+  /** Deletes the first rows that have expired or were trimmed. Its result says whether there may be more. */
   | { readonly type: 'expireJobs'; readonly topicId: number }
   /** Moves the workers past unlocked records below `before`. Its result is a `SkipResult`. */
   | {

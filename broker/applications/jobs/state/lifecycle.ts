@@ -163,7 +163,7 @@ export class Lifecycle {
     })
   }
 
-  /** Deletes up to `limit` expired or trimmed rows, or postpones them if their jobs are unfinished. @returns how many */
+  /** Deletes up to `limit` expired or trimmed rows, but postpones those of unfinished jobs. @returns how many */
   expire(topicId: number, time: number, limit: number): number {
     const expired = this.findExpired(topicId, time, this.host.time().wait, limit)
     for (const [indexKey] of expired) {

@@ -25,8 +25,8 @@ export function skippedAfter(
 }
 
 /**
- * Returns a test for the offsets from `start` on, or undefined if none is skipped. For ascending offsets, it reads a row
- * only at the end of a range.
+ * Returns a test for the offsets from `start` on, or undefined if none is skipped. For ascending offsets, it reads a
+ * row only at the end of a range.
  */
 export function skippedCursor(
   store: JobStore,

@@ -2,7 +2,7 @@
 
 import { expect, it, vi } from 'vitest'
 import { jobControlsLevel } from '../../../../broker/applications/jobs/state/commands.ts'
-import { topic } from '../../../../client/index.ts'
+import { type Job, topic } from '../../../../client/index.ts'
 import { simulate } from '../simulation.ts'
 
 it.each([true, false])('a stall after the delivery costs no attempt; with level 25: %s', hasLevel =>
@@ -43,6 +43,27 @@ it.each([{}, { id: 'a' }])(
       await simulation.until('the new job is retried', 15_000, () => seen.length === 3)
       expect(seen).toEqual(['old', 'new', 'new'])
     }),
+)
+
+it.each([1, 3_600_000])('extend(%i) changes neither the lock nor a later deadline', ms =>
+  simulate(1, {}, async simulation => {
+    const processes = [simulation.spawn(), simulation.spawn()]
+    const running: (typeof processes)[number][] = []
+    for (const process of processes) {
+      const jobs = (await process.connect()).jobs('videos')
+      await jobs.add('video', { id: 'a' })
+      const handler = async ({ extend }: Job<unknown>): Promise<void> => {
+        await extend(ms)
+        running.push(process)
+        await process.sleep(200_000)
+      }
+      void jobs.work(handler, { recordLockDurationMs: 5000 })
+    }
+    await simulation.sleep(20_000)
+    expect(running).toHaveLength(1)
+    running[0]?.kill()
+    await simulation.until('the job is retried', 10_000, () => running.length === 2)
+  }),
 )
 
 it('a worker outlasts an outage beyond the delivery timeout', () =>
