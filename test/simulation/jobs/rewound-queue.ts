@@ -79,7 +79,7 @@ export class RewoundQueue {
   /** @returns false if records are locked */
   private async tryRewind(client: ServiceClient): Promise<boolean> {
     const fields = { group, to: 'beginning', topics: [topic] }
-    return (await client.tryCommand('resetOffsets', fields, ['GROUP_NOT_EMPTY'])) !== undefined
+    return (await client.tryWrite('resetOffsets', fields, ['GROUP_NOT_EMPTY'])) !== undefined
   }
 
   private async poll(client: ServiceClient, ending: 'complete' | 'release'): Promise<void> {
