@@ -58,8 +58,10 @@ export class ShareWorkers {
     if (workers.size > workersPerConnectionMax) workers.delete(workers.keys().next().value ?? '')
   }
 
-  onLeave(caller: Caller, group: string, memberId: string): void {
-    this.byCaller.get(caller)?.delete(memberKey(group, memberId))
+  /** A member may have used several connections. */
+  onLeave(group: string, memberId: string): void {
+    const key = memberKey(group, memberId)
+    for (const workers of this.byCaller.values()) workers.delete(key)
   }
 
   /**

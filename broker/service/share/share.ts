@@ -132,7 +132,7 @@ export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, req
     if (topicId !== undefined) except.push([topicId, run.partition, run.offset, runLength(run)])
   }
   checkAckCount(except)
-  if (except.length === 0) context.shareWorkers.onLeave(caller, group, memberId)
+  if (except.length === 0) context.shareWorkers.onLeave(group, memberId)
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const command = { type: 'releaseRecords', group, memberId, except, ...producer } as const
     return resultOf<{ released: number }>(await proposeOrThrow(context, command), {

@@ -135,6 +135,10 @@ it('does not count a crashed worker that still has locks, and counts one that ha
   const records = [{ topic, partition: 0, offset: 0, type: 'renew' }]
   await reconnected.call('shareAcknowledge', { group, memberId: 'a', records })
   await workers(client).toBe(1)
+  const other = await RawClient.connect(url)
+  onTestFinished(() => other.ws.terminate())
+  await other.call('leaveShareGroup', { group, memberId: 'a' })
+  expect(await client.admin().listJobQueues({ workers: true })).toMatchObject([{ workers: 0 }])
 })
 
 it('counts the idle workers of all brokers', async () => {
