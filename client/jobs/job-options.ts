@@ -18,48 +18,57 @@ import type { QueueErrorInfo } from '../queue/queue-options.ts'
 
 export interface AddJobOptions {
   /** Adds the job only if no job has this id, and gives it a state, progress and a result. At most 256 bytes. */
-  readonly id?: string
+  readonly id?: string | undefined
   /**
    * What happens if a job has this id. `replace` with `delayMs` debounces. A running job finishes its attempt before
    * the new one starts. Default: `ignore`.
    */
-  readonly ifExists?: 'ignore' | 'replace'
+  readonly ifExists?: 'ignore' | 'replace' | undefined
   /** Runs the job no earlier than this many ms from now, by the broker's clock. */
-  readonly delayMs?: number
+  readonly delayMs?: number | undefined
+  /**
+   * With `ifExists: 'replace'`: a job that is replaced again and again is due at most this many ms after the first of
+   * those calls, whatever its delay. Default: no limit.
+   */
+  readonly maxDelayMs?: number | undefined
   /** Runs the job no earlier than this date or Unix time in ms. */
-  readonly at?: Date | number
+  readonly at?: Date | number | undefined
   /** How long the id and the result are kept after the job has finished, in ms. Default: one day. */
-  readonly keepMs?: number
+  readonly keepMs?: number | undefined
 }
 
 export interface WorkOptions {
   /** The maximum number of handlers running in parallel. Default: 1. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /** How often a job is tried before it fails, at most 100. Default: 5. */
-  readonly attempts?: number
+  readonly attempts?: number | undefined
   /** The delay before the second attempt, in ms. It doubles up to `maxBackoffMs`. Default: 1000. */
-  readonly backoffMs?: number
+  readonly backoffMs?: number | undefined
   /** Default: 60000. */
-  readonly maxBackoffMs?: number
+  readonly maxBackoffMs?: number | undefined
   /** How long an attempt may take, in ms. Then its signal aborts, and it fails. Default: 300000. */
-  readonly maxProcessingMs?: number
+  readonly maxProcessingMs?: number | undefined
   /** How long the jobs of a crashed worker stay locked, in ms. Default: 30000. */
-  readonly recordLockDurationMs?: number
+  readonly recordLockDurationMs?: number | undefined
   /** Called for each failed attempt. Default: a rate-limited warning. */
-  readonly onError?: (error: unknown, info: QueueErrorInfo) => unknown
+  readonly onError?: ((error: unknown, info: QueueErrorInfo) => unknown) | undefined
   /** Stops this worker gracefully. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface ListJobsOptions {
   readonly state: ListedState
   /** From the previous page. */
   readonly cursor?: string | undefined
-  readonly limit?: number
+  readonly limit?: number | undefined
   /** Starts the page at the job with this id, instead of the cursor. */
   readonly id?: string
   /** Starts the page at the failed job with this offset, instead of the cursor. */
   readonly offset?: number
+  /** Lists the newest failed job first. Brokers before 0.21.0 ignore it. */
+  readonly reverse?: boolean | undefined
+  /** Lists only the scheduled jobs that repeat, or only the others. Brokers before 0.21.0 ignore it. */
+  readonly repeats?: boolean | undefined
 }
 
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */
@@ -73,8 +82,8 @@ const lacking = 'see "Coming from BullMQ" in docs/guides/jobs.md for what is not
 // An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {
   call: 'jobs.add',
-  names: { id: true, ifExists: true, delayMs: true, at: true, keepMs: true },
-  aliases: { jobid: 'id', delay: 'delayMs', runat: 'at' },
+  names: { id: true, ifExists: true, delayMs: true, maxDelayMs: true, at: true, keepMs: true },
+  aliases: { jobid: 'id', delay: 'delayMs', maxwait: 'maxDelayMs', runat: 'at' },
   unsupported: [
     [
       /^(attempts|retries|backoff(ms)?|timeout(ms)?)$/i,
@@ -141,7 +150,7 @@ type ActionFields = Frame & { readonly type: string }
 /** @throws INVALID_REQUEST */
 export function addFields(options: AddJobOptions): ActionFields {
   checkOptions(addOptions, options)
-  const { id, at, ifExists = 'ignore' } = options
+  const { id, at, maxDelayMs, ifExists = 'ignore' } = options
   if (ifExists !== 'ignore' && (ifExists !== 'replace' || id === undefined)) {
     throw invalidField(
       'ifExists',
@@ -150,7 +159,9 @@ export function addFields(options: AddJobOptions): ActionFields {
         : `use 'ignore' or 'replace', not ${String(ifExists)}`,
     )
   }
-  const duration = (name: 'delayMs' | 'keepMs'): number | undefined => {
+  if (maxDelayMs !== undefined && ifExists !== 'replace')
+    throw invalidField('maxDelayMs', "it works only with an id and ifExists: 'replace'")
+  const duration = (name: 'delayMs' | 'maxDelayMs' | 'keepMs'): number | undefined => {
     const ms = options[name]
     // Rounding down could make a job early.
     const given = typeof ms === 'number' ? Math.ceil(ms) : ms
@@ -159,9 +170,11 @@ export function addFields(options: AddJobOptions): ActionFields {
   const fields = withoutUndefined({
     id: id === undefined ? id : checkJobId(id),
     delayMs: duration('delayMs'),
+    maxDelayMs: duration('maxDelayMs'),
     at: at === undefined ? at : timeOf(at),
     keepMs: duration('keepMs'),
   })
+  if (maxDelayMs !== undefined) return { type: 'replaceWithMaxDelay', ...fields }
   return { type: ifExists === 'replace' ? ifExists : 'add', ...fields }
 }
 

@@ -28,13 +28,16 @@ import { checkJobLimit, parseAction, type RequestedAction } from './requests.ts'
 import { checkByteLimit, estimateGrowth } from './state/byte-limit.ts'
 import {
   compactActions,
+  hasBatch,
   type JobAction,
   type JobResult,
   jobControlsLevel,
   jobsLevel,
+  maxDelayLevel,
+  runNowLevel,
 } from './state/commands.ts'
 import { jobState } from './state/machine.ts'
-import type { Schedule } from './state/rows.ts'
+import { recordBytes, type Schedule } from './state/rows.ts'
 import type { TimeZoneCheck } from './time-zone-data.ts'
 
 interface JobCommitRequest extends TransactionRequest {
@@ -68,6 +71,9 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
     levels.require('jobs', jobsLevel)
     for (const job of jobs) {
       if (job.type === 'replace') levels.require("ifExists: 'replace'", jobControlsLevel)
+      if (job.type === 'replace' && job.maxDelayMs !== undefined)
+        levels.require('maxDelayMs', maxDelayLevel)
+      if (job.type === 'runNow') levels.require('runNow', runNowLevel)
       if (job.type === 'repeat' && job.repeat.overlap === false)
         levels.require('overlap: false', jobControlsLevel)
     }
@@ -86,7 +92,7 @@ export const jobsPart = (timeZones: TimeZoneCheck): TransactionPart<JobCommitReq
   }),
 })
 
-/** Adding and cancelling are writes. A worker needs what it needs to consume the job. */
+/** Adding, running and cancelling are writes. A worker needs what it needs to consume the job. */
 function requirePermission(access: Access, action: RequestedAction): void {
   // It would run without the user's quota, and after the user's revocation.
   if (action.type === 'repeat' && access.principal.subject !== undefined)
@@ -110,6 +116,8 @@ async function prepare(
   caller: Caller,
   sharesBatches = request.jobs.length > 1 && context.broker.levels.has(jobControlsLevel),
 ): Promise<WriteAction> {
+  // The batch of a run is built from the stored schedule.
+  if (request.jobs.some(({ type }) => type === 'runNow')) await context.broker.fresh()
   const topics = new Map<string, TopicState>()
   for (const { topic } of request.jobs)
     if (!topics.has(topic)) topics.set(topic, await existingTopic(context, topic))
@@ -130,7 +138,7 @@ async function prepare(
   if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false }, byteLimitHint)
   // An application that repeats a job at each start must be able to start, and to drain a full log.
   const isBulk =
-    request.jobs.some(({ type }) => type === 'add' || type === 'replace') ||
+    request.jobs.some(({ type }) => type === 'add' || type === 'replace' || type === 'runNow') ||
     (request.jobs.some(({ type }) => type === 'repeat') && estimateGrowth(machine, actions) > 0)
   const options = { rows: rowsPerJob * actions.length, isBulk }
   const command = commandOf(
@@ -149,10 +157,6 @@ async function prepare(
   return { command, batches, appended, hintFor, fallback }
 }
 
-const hasBatch = (action: JobAction): boolean =>
-  (action.type === 'append' && action.shared !== 'next') ||
-  (action.type === 'replace' && action.isDue)
-
 const hintFor = ({ details }: Rejection): string | undefined =>
   details['setting'] === 'jobsBytesMax' ? byteLimitHint : undefined
 
@@ -161,6 +165,8 @@ class ActionBuilder {
   readonly batches: RequestBatches
   private readonly sharesBatches: boolean
   private readonly earlierIds = new Set<string | undefined>()
+  /** The repeating jobs of the earlier actions, by topic id and job id. */
+  private readonly repeated = new Map<string, Schedule>()
   private readonly context: ApplicationContext
   private readonly request: JobCommitRequest
   private readonly caller: Caller
@@ -169,6 +175,8 @@ class ActionBuilder {
   private freeBytes: number
   /** The index of the batch that the last `fail` has used. */
   private deadLetter = -1
+  /** The size of the runs that `runNow` has copied from schedules. The request's size does not bound it. */
+  private runBytes = 0
 
   constructor(
     context: ApplicationContext,
@@ -197,6 +205,7 @@ class ActionBuilder {
     if (job.type === 'add' || job.type === 'replace') return this.add(job, topic)
     if (job.type === 'repeat') return this.repeat(job, topic)
     if (job.type === 'cancel') return { type: 'cancel', topicId, id: job.id }
+    if (job.type === 'runNow') return this.runNow(job, topic)
     const held = { topicId, id: job.id, position: job.position }
     if (job.type === 'start') return { type: 'start', ...held }
     if (job.type === 'progress') return { type: 'progress', progress: job.progress, ...held }
@@ -214,7 +223,7 @@ class ActionBuilder {
   }
 
   private add(
-    { type, id, value, headers, delayMs = 0, at, keepMs }: Of<'add' | 'replace'>,
+    { type, id, value, headers, delayMs = 0, at, maxDelayMs, keepMs }: Of<'add' | 'replace'>,
     topic: TopicState,
   ): JobAction {
     const schedule = id === undefined ? { value, headers } : { value, headers, id }
@@ -226,7 +235,8 @@ class ActionBuilder {
     const isDue = dueAt <= this.now
     const stored = isDue || at !== undefined ? schedule : withDelay(broker, schedule, delayMs)
     if (type === 'add' && isDue) return this.append(schedule, topic, keepMs)
-    if (isDue) this.batches.append(schedule, topic, false)
+    // Only apply knows whether maxDelayMs has passed.
+    if (isDue || maxDelayMs !== undefined) this.batches.append(schedule, topic, false)
     else this.batches.check(schedule, topic)
     if (type === 'replace' && id !== undefined) {
       return {
@@ -234,6 +244,7 @@ class ActionBuilder {
         topicId,
         dueAt: Math.max(dueAt, this.now),
         isDue,
+        ...(maxDelayMs !== undefined && { burst: { now: this.now, maxDelayMs } }),
         keepMs,
         schedule: { ...stored, id },
       }
@@ -265,7 +276,21 @@ class ActionBuilder {
     const schedule = { value, headers, id, repeat, owner: { name, mechanism, superUser, address } }
     const dueAt = firstRun(repeat, this.now)
     this.batches.check(schedule, topic)
+    this.repeated.set(`${topic.id}/${id}`, schedule)
     return { type: 'repeat', topicId: topic.id, dueAt, keepMs, schedule }
+  }
+
+  private runNow({ id }: Of<'runNow'>, topic: TopicState): JobAction {
+    const { view } = this.context.broker.machineOf(jobState)
+    const schedule =
+      this.repeated.get(`${topic.id}/${id}`) ?? view.scheduleOf(topic.id, view.row(topic.id, id))
+    const hasRun = schedule?.repeat !== undefined
+    if (hasRun) {
+      this.runBytes += recordBytes(schedule)
+      checkJobLimit(this.runBytes, 'bytes in the runs that one request adds', 'jobBytesMax')
+      this.batches.append(schedule, topic, false)
+    }
+    return { type: 'runNow', topicId: topic.id, id, dueAt: this.now, hasRun }
   }
 
   /** Whether apply will append the job, unless a concurrent request adds its id. */

@@ -265,6 +265,7 @@ const jobAction = either(
     delayMs: mostlyNil(duration),
     at: mostlyNil(duration),
   }),
+  mapOf({ type: text('replaceWithMaxDelay'), ...newJob, delayMs: duration, maxDelayMs: duration }),
   mapOf({ type: text('repeat', 'repeatExclusive'), ...newJob, everyMs: duration }),
   mapOf({
     type: text('repeat'),
@@ -282,7 +283,7 @@ const jobAction = either(
     timeZone: mostlyNil(text('UTC', 'Europe/Berlin', '+01:00', '__proto__', '')),
   }),
   mapOf({
-    type: text('cancel', 'cancel', 'start', 'progress', 'complete', 'fail', 'other'),
+    type: text('cancel', 'cancel', 'runNow', 'start', 'progress', 'complete', 'fail', 'other'),
     topic: queue,
     id: jobId,
     partition,

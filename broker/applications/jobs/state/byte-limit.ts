@@ -38,7 +38,7 @@ export function estimateGrowth(rows: JobRows, actions: readonly JobAction[]): nu
   const ids = new Map<string, ReturnType<typeof storedJob>>()
   let growth = 0
   for (const action of actions) {
-    if ('position' in action) continue
+    if ('position' in action || action.type === 'runNow') continue
     const { type, topicId } = action
     const id = idOf(action)
     if (id === undefined) {
@@ -49,7 +49,7 @@ export function estimateGrowth(rows: JobRows, actions: readonly JobAction[]): nu
     const old = ids.get(key) ?? storedJob(rows, topicId, id)
     if (type === 'cancel') ids.set(key, { ...old, exists: false, repeats: false })
     else if (type === 'repeat' || (type === 'replace' ? !old.repeats : !old.exists)) {
-      const isAppended = type === 'replace' && action.isDue && !old.isRunning
+      const isAppended = type === 'replace' && action.isDue && !action.burst && !old.isRunning
       const bytes = isAppended ? rowBytes(id) : addedBytes(action)
       // A repeat may be refused, and then frees nothing.
       growth += Math.max(bytes - old.bytes, type === 'repeat' ? 0 : -Infinity)

@@ -7,6 +7,12 @@ import type { Position, Schedule, Slot } from './rows.ts'
 export const jobsLevel = 22
 /** Jobs can be replaced, limited and cleared, and workers need not report their start. */
 export const jobControlsLevel = 25
+/** A schedule can be run now. */
+export const runNowLevel = 31
+/** A replacement can have a longest delay. */
+export const maxDelayLevel = 31
+/** The records of cancelled, replaced and cleared jobs are skipped after a reset of the workers' group too. */
+export const skippedRangesLevel = 31
 
 type ById = { readonly topicId: number; readonly id: string }
 /** A worker names the record that it holds, because the id may have been cancelled and added again. */
@@ -35,14 +41,16 @@ export type JobAction =
       readonly schedule: Schedule
     }
   /**
-   * Adds a job in place of the one with its id. With `isDue` it has the action's next batch, which is appended unless
-   * that job is running. @returns false if the id repeats
+   * Adds a job in place of the one with its id. With `isDue` or `burst` it has the action's next batch, which is
+   * appended if the new job is due and need not wait for the old one. @returns false if the id repeats
    */
   | {
       readonly type: 'replace'
       readonly topicId: number
       readonly dueAt: number
       readonly isDue: boolean
+      /** From `maxDelayLevel` on: see burst.ts. `now` is the proposer's time. */
+      readonly burst?: { readonly now: number; readonly maxDelayMs: number }
       readonly keepMs: number
       readonly schedule: Schedule & { readonly id: string }
     }
@@ -56,6 +64,11 @@ export type JobAction =
     }
   /** @returns true if the job was scheduled or waiting, and will not run. A repeating job ends even if it is false. */
   | (ById & { readonly type: 'cancel' })
+  /**
+   * Makes a delayed job due at `dueAt`. With `hasRun` it has the action's next batch, which is appended if the id
+   * repeats. @returns false if the id has no schedule, or if the run would overlap another
+   */
+  | (ById & { readonly type: 'runNow'; readonly dueAt: number; readonly hasRun: boolean })
   /** @returns false if the job is cancelled, or another worker has finished it */
   | (ByRecord & { readonly type: 'start' })
   | (ByRecord & { readonly type: 'progress'; readonly progress: string })
@@ -115,7 +128,7 @@ export type JobPublishCommand =
     }
 
 export type JobCommand =
-  /** Deletes the first rows that have expired in log time. Its result says whether there may be more. */
+  /** Deletes the first rows that have expired or were trimmed. Its result says whether there may be more. */
   | { readonly type: 'expireJobs'; readonly topicId: number }
   /** Moves the workers past unlocked records below `before`. Its result is a `SkipResult`. */
   | {
@@ -140,6 +153,12 @@ export type JobCommand =
 
 /** A string is the id of an `append` with `shared: 'next'`, and the other fields of the action before it. */
 export type StoredAction = JobAction | string
+
+/** Whether the action has a batch of its own in the publish. */
+export const hasBatch = (action: JobAction): boolean =>
+  (action.type === 'append' && action.shared !== 'next') ||
+  (action.type === 'replace' && (action.isDue || action.burst !== undefined)) ||
+  (action.type === 'runNow' && action.hasRun)
 
 export function compactActions(actions: readonly JobAction[]): readonly StoredAction[] {
   return actions.map((action, i) => {

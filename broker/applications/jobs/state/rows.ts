@@ -5,6 +5,7 @@
 //   1, topic id, 'd', due time, sequence     → Schedule
 //   1, topic id, 'i', job id                 → JobRow
 //   1, topic id, 'r', first offset           → ResolvedRange, in a topic of failed jobs
+//   1, topic id, 's', partition, end offset  → SkippedRange
 //   1, topic id, 'x', time, key of a c or i  → nothing: the expiry index
 //
 // A key below is the part after the topic id.
@@ -36,6 +37,8 @@ export type Schedule = {
   readonly delay?: { readonly ms: number; readonly lsn: number; readonly time: number }
   /** It was due while the job that it replaces was running, so its slot is only the time of the next check. */
   readonly isBlocked?: true
+  /** With `maxDelayMs`: when the first of the jobs that it has replaced was added. */
+  readonly burstStartedAt?: number
 }
 
 /** Identifies a schedule. The sequence orders schedules with the same due time, and changes with the schedule. */
@@ -58,13 +61,17 @@ export type JobRow = {
   /** While it is scheduled. */
   readonly slot?: Slot
   readonly repeats?: true
-  /** A record that the id's next one must not overlap: a job that was replaced while running, or the last run. */
+  /** A record that the id's next one must not overlap: a replaced job that runs or is kept, or the last run. */
   readonly previous?: Position
   /** While it is queued. */
   readonly position?: Position
+  /** While it is queued: that of its schedule. */
+  readonly burstStartedAt?: number
   readonly isStarted?: true
   /** While it is failed: the offset of its dead letter. */
   readonly failedOffset?: number
+  /** While it is failed, from `skippedRangesLevel` on: its record in the queue. */
+  readonly failedRecord?: Position
   readonly finishedAt?: number
   /** When the row is deleted, unless the job is still unfinished. Absent while it is scheduled. */
   readonly expiresAt?: number
@@ -84,7 +91,15 @@ export type Cancellation = Position & {
 /** Failed jobs that were retried or discarded, up to the exclusive offset `to`. */
 export type ResolvedRange = { readonly from: number; readonly to: number }
 
+/** Records that no worker may get, up to the exclusive offset `to`. */
+export type SkippedRange = {
+  readonly partition: number
+  readonly from: number
+  readonly to: number
+}
+
 export type Counters = {
+  /** Without the skipped ranges, which retention bounds. */
   bytes: number
   scheduled: number
   cancelled: number
@@ -97,6 +112,8 @@ export type Counters = {
   sequenceAtJump?: number
   /** The rows with `keptUntil`. */
   unindexed?: number
+  /** The number of skipped ranges. */
+  skipped?: number
 }
 
 export const sections = {
@@ -104,6 +121,7 @@ export const sections = {
   due: 0x64,
   ids: 0x69,
   resolved: 0x72,
+  skipped: 0x73,
   expiry: 0x78,
 } as const
 
@@ -129,8 +147,14 @@ export function parseDueKey(key: Buffer): Slot {
   return { dueAt: timeOfKey(key), sequence: key.readUIntBE(1 + numberBytes, numberBytes) }
 }
 
-export function cancellationKey({ partition, offset }: Position): Buffer {
-  const key = Buffer.alloc(13, sections.cancelled)
+export const cancellationKey = ({ partition, offset }: Position): Buffer =>
+  offsetKey(sections.cancelled, partition, offset)
+
+export const skippedKey = (partition: number, to: number): Buffer =>
+  offsetKey(sections.skipped, partition, to)
+
+function offsetKey(section: number, partition: number, offset: number): Buffer {
+  const key = Buffer.alloc(13, section)
   key.writeUInt32BE(partition, 1)
   key.writeBigUInt64BE(BigInt(offset), 5)
   return key
@@ -161,3 +185,10 @@ export function recordBytes({ value, headers }: Pick<Schedule, 'value' | 'header
 
 /** When a blocked schedule is checked again. All use the same times, so that they share a command. */
 export const nextCheckAt = (now: number): number => (Math.floor(now / 1000) + 1) * 1000
+
+export function isAt(record: Position | undefined, { partition, offset }: Position): boolean {
+  return record?.partition === partition && record.offset === offset
+}
+
+/** The row of an unfinished job is checked this often, in case the job has left the queue without a worker. */
+export const recheckMs = 3_600_000

@@ -1,4 +1,4 @@
-// Replacing jobs, repeats without overlap, clearing a queue, and calls at the byte limit.
+// Replacing jobs, repeats without overlap, running a job now, clearing and rewinding a queue, and calls at the byte limit.
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -7,7 +7,7 @@ import { jobState } from '../../../../../broker/applications/jobs/state/machine.
 import { createSnapshot } from '../../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../../broker/cli/snapshot/snapshot-restore.ts'
 import type { StartBrokerOptions } from '../../../../../broker/index.ts'
-import type { Job, Jobs, WorkOptions } from '../../../../../client/index.ts'
+import type { Client, Job, Jobs, WorkOptions } from '../../../../../client/index.ts'
 import { repeatHeader } from '../../../../../wire/jobs.ts'
 import {
   expectCounts,
@@ -176,6 +176,95 @@ describe("ifExists: 'replace'", () => {
   })
 })
 
+describe('maxDelayMs', () => {
+  const debounce = (maxDelayMs: number) => ({ ...replace, delayMs: 2 * hourMs, maxDelayMs })
+
+  /** Leaves `old` waiting after its deadline, and `new` as its successor. */
+  async function keepOld(jobs: Jobs<string>): Promise<void> {
+    await jobs.add('old', debounce(1))
+    await expectCounts(jobs, { waiting: 1 })
+    await jobs.add('other')
+    for (const value of ['skipped', 'new']) await jobs.add(value, debounce(1))
+    await expectCounts(jobs, { waiting: 2, scheduled: 1 })
+  }
+
+  it('counts from the first call of a burst, also in a transaction and after a restore', async () => {
+    const source = await start()
+    await source.jobs.add('1', debounce(hourMs))
+    const first = await source.jobs.get('a')
+    expect(first?.dueAt).toBeLessThanOrEqual(Date.now() + hourMs)
+    await source.client.transaction(tx => tx.add(source.jobs, '2', debounce(hourMs)))
+    await connected(source.running.url, to => createSnapshot(to, fixture.snapshot))
+    const { jobs, running } = await start()
+    await connected(running.url, to => restoreSnapshot(to, fixture.snapshot))
+    await jobs.add('3', debounce(hourMs))
+    expect(await jobs.get('a')).toEqual(first)
+    await jobs.cancel('a')
+    await jobs.add('4', debounce(hourMs))
+    expect((await jobs.get('a'))?.dueAt).toBeGreaterThan(first?.dueAt as number)
+    await jobs.add('5', { ...debounce(hourMs), delayMs: 1 })
+    record(jobs)
+    expect(await jobs.result('a')).toBe('5')
+  })
+
+  it('runs a job that concurrent callers replace without a pause, once per burst', async () => {
+    const { client, jobs, running } = await start()
+    const [seen, startedAt] = [record(jobs), Date.now()]
+    const others = await Promise.all(range(3).map(() => fixture.clientOf(running.url)))
+    await Promise.all(
+      [client, ...others].map(async each => {
+        while (seen.length < 3) await each.jobs('work').add('x', debounce(200))
+      }),
+    )
+    expect(seen.length).toBeLessThanOrEqual((Date.now() - startedAt) / 200)
+  })
+
+  it('replaces a waiting job before the deadline', async () => {
+    const { jobs } = await start()
+    for (const value of ['old', 'new']) await jobs.add(value, { ...replace, maxDelayMs: hourMs })
+    const seen = record(jobs)
+    expect([await jobs.result('a'), seen]).toEqual(['new', ['new']])
+  })
+
+  it.each([
+    ['completes', undefined, {}],
+    ['fails', fail, { attempts: 1 }],
+    ['would be retried later', fail, { backoffMs: 600_000, maxBackoffMs: 600_000 }],
+  ])(
+    'keeps the place of an overdue job, which %s before its successor runs',
+    async (_, end, options) => {
+      const { jobs } = await start()
+      await keepOld(jobs)
+      const { seen, finish } = await holdFirst(jobs, options)
+      finish(end)
+      expect([await jobs.result('a'), seen]).toEqual(['new', ['old', 'other', 'new']])
+      await expectCounts(jobs)
+    },
+  )
+
+  it.each([
+    ['cancel', (jobs: Jobs<string>) => jobs.cancel('a'), ['other']],
+    [
+      'a replacement without it',
+      (jobs: Jobs<string>) => jobs.add('last', replace),
+      ['other', 'last'],
+    ],
+  ])('lets %s remove an overdue job and its successor', async (_, remove, expected) => {
+    const { jobs } = await start()
+    await keepOld(jobs)
+    expect(await remove(jobs)).toBe(true)
+    const seen = record(jobs)
+    await expectCounts(jobs)
+    expect(seen).toEqual(expected)
+  })
+
+  it('is rejected without a replacement, or out of range', async () => {
+    const { jobs } = await start()
+    await expect(jobs.add('x', { id: 'a', maxDelayMs: 1 })).rejects.toThrow(/maxDelayMs.*ifExists/)
+    await expect(jobs.add('x', debounce(-5))).rejects.toThrow(/maxDelayMs.*3155760000000.*-5/)
+  })
+})
+
 describe('overlap: false', () => {
   it('keeps one waiting run across calls and a restart, which cancel removes', async () => {
     const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
@@ -249,6 +338,68 @@ describe('overlap: false', () => {
     expect(await listed(jobs, 'waiting')).toMatchObject([{ value: 'failed' }])
     expect([await jobs.discard('all'), await jobs.cancel('r')]).toEqual([runs - 2, true])
     await expectCounts(jobs)
+  })
+})
+
+describe('runNow', () => {
+  const hourly = { everyMs: hourMs }
+
+  it('makes a delayed job due, and returns false for any other id', async () => {
+    const { jobs } = await start()
+    expect(await jobs.runNow('a')).toBe(false)
+    await jobs.add('later', { id: 'a', delayMs: hourMs })
+    await jobs.add('waiting', { id: 'b' })
+    expect(await Promise.all(['a', 'b', 'c'].map(id => jobs.runNow(id)))).toEqual([
+      true,
+      false,
+      false,
+    ])
+    record(jobs)
+    expect([await jobs.result('a'), await jobs.runNow('a')]).toEqual(['later', false])
+    await expectCounts(jobs)
+  })
+
+  it('adds a run for each call, with the latest value, and keeps the schedule', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'old', hourly)
+    const before = await jobs.get('r')
+    await Promise.all([jobs.runNow('r'), jobs.repeat('r', 'new', hourly), jobs.runNow('r')])
+    expect(await jobs.get('r')).toEqual(before)
+    const seen: unknown[] = []
+    void jobs.work(({ repeat, value }) => void seen.push(`${repeat} ${value}`))
+    await expectCounts(jobs, { scheduled: 1 })
+    expect(seen).toEqual(['r old', 'r new'])
+  })
+
+  it('adds no run with overlap: false while one is unfinished, and cancel removes its run', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'tick', { ...hourly, overlap: false })
+    expect(await Promise.all([jobs.runNow('r'), jobs.runNow('r')])).toEqual([true, false])
+    const { finish } = await holdFirst(jobs)
+    expect(await jobs.runNow('r')).toBe(false)
+    finish()
+    await jobs.close()
+    expect([await jobs.runNow('r'), await jobs.cancel('r')]).toEqual([true, true])
+    await expectCounts(jobs)
+  })
+
+  it('lets a successor wait for the running job', async () => {
+    const { jobs } = await start()
+    await jobs.add('old', replace)
+    const { seen, finish } = await holdFirst(jobs)
+    await jobs.add('new', { ...replace, delayMs: hourMs })
+    expect(await jobs.runNow('a')).toBe(true)
+    await jobs.add('other', { id: 'b', delayMs: 20 })
+    await jobs.result('b')
+    finish()
+    expect([await jobs.result('a'), seen]).toEqual(['new', ['old', 'other', 'new']])
+  })
+
+  it('adds concurrent runs of the largest jobs', async () => {
+    const { jobs } = await start()
+    await jobs.repeat('r', 'x'.repeat(260_000), hourly)
+    expect(await Promise.all(range(20).map(() => jobs.runNow('r')))).not.toContain(false)
+    await expectCounts(jobs, { scheduled: 1, waiting: 20 })
   })
 })
 
@@ -375,6 +526,101 @@ describe('clear', () => {
     await repeat()
     expect(await jobs.clear()).toBe(count)
     await until(async () => (await add()) === true)
+  })
+})
+
+describe('a rewind', () => {
+  const group = 'work.workers'
+  const rewinds: Record<string, (client: Client) => Promise<unknown>> = {
+    reset: client => client.admin().resetOffsets(group, { to: 'beginning' }),
+    deletion: client => client.admin().deleteGroup(group),
+  }
+  const rewind = rewinds['reset'] as (client: Client) => Promise<unknown>
+
+  /** @returns the values that have run */
+  async function drain(jobs: Jobs<string>): Promise<string[]> {
+    await jobs.add('end')
+    const seen = record(jobs)
+    await until(() => seen.includes('end'))
+    await expectCounts(jobs)
+    await jobs.close()
+    return seen.filter(value => value !== 'end')
+  }
+
+  /** Completes `first` and `last`, and removes jobs in each way between them. */
+  async function fill(jobs: Jobs<string>): Promise<void> {
+    await jobs.add('first')
+    await drain(jobs)
+    await jobs.add('cleared in backoff')
+    ;(await holdFirst(jobs, { backoffMs: 600_000, maxBackoffMs: 600_000 })).finish(fail)
+    await jobs.close()
+    await Promise.all(range(600).map(() => jobs.add('cleared')))
+    await jobs.clear()
+    for (const id of ['a', 'b']) {
+      await jobs.add('failed', { id })
+      ;(await holdFirst(jobs, { attempts: 1 })).finish(fail)
+      await jobs.close()
+    }
+    expect([await jobs.retry({ id: 'b' }), await jobs.cancel('b')]).toEqual([1, true])
+    await jobs.add('replaced while running', replace)
+    const { finish } = await holdFirst(jobs)
+    await jobs.add('never due', { ...replace, delayMs: hourMs })
+    finish()
+    await jobs.close()
+    await jobs.add('replaced', replace)
+    await jobs.add('last', replace)
+    await jobs.repeat('r', 'cancelled run', { everyMs: hourMs, overlap: false })
+    expect([await jobs.runNow('r'), await jobs.cancel('r')]).toEqual([true, true])
+    expect(await drain(jobs)).toEqual(['last'])
+    await jobs.removeFinished()
+  }
+
+  it.each(Object.entries(rewinds))(
+    'by a %s runs only completed jobs, also after a restart',
+    async (_, rewindBy) => {
+      const options = { data: join(fixture.directory, 'data'), loglet: 'file' }
+      const first = await start(options)
+      await fill(first.jobs)
+      await first.client.close()
+      await first.running.close()
+      const { client, jobs } = await start(options)
+      await rewindBy(client)
+      await expectCounts(jobs, { waiting: 4 })
+      const waiting = await listed(jobs, 'waiting')
+      expect(waiting.map(({ value }) => value)).toEqual(['first', 'end', 'last', 'end'])
+      expect(await drain(jobs)).toEqual(['first', 'last'])
+    },
+  )
+
+  it('runs only completed jobs after a restore', async () => {
+    const source = await start()
+    await fill(source.jobs)
+    await connected(source.running.url, to => createSnapshot(to, fixture.snapshot))
+    const { client, jobs, running } = await start()
+    await connected(running.url, to => restoreSnapshot(to, fixture.snapshot))
+    await rewind(client)
+    expect(await drain(jobs)).toEqual(['first', 'last'])
+  })
+
+  it('can be cleared, which counts no cancelled job and leaves one range', async () => {
+    const { client, jobs, store } = await start()
+    await Promise.all(range(1200).map(i => jobs.add('x', { id: `${i}` })))
+    await Promise.all(range(600).map(i => jobs.cancel(`${2 * i}`)))
+    await drain(jobs)
+    expect(store.counters(1).skipped).toBe(600)
+    await rewind(client)
+    expect([await jobs.clear(), store.counters(1).skipped]).toEqual([601, 1])
+    await rewind(client)
+    expect(await drain(jobs)).toEqual([])
+  })
+
+  it('needs no row for the records that were deleted', async () => {
+    const { client, jobs, store } = await start({ retentionCheckIntervalMs: 100 })
+    await fill(jobs)
+    expect(store.counters(1).skipped).toBeGreaterThan(0)
+    await client.admin().alterTopic('work', { 'retention.ms': '1' })
+    await until(() => store.counters(1).skipped === 0)
+    expect(store.scan(1, { from: Buffer.alloc(0) }, 1)).toEqual([])
   })
 })
 

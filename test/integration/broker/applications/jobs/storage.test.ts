@@ -323,6 +323,17 @@ describe('a snapshot', () => {
     expect(seen.sort()).toEqual(['bad', 'soon', 'waiting'])
   })
 
+  it('lists the newest failure first across an offset jump', async () => {
+    const { client } = await restored((await withFailedJob()).running, { offsetJump: 2 ** 32 })
+    const jobs = client.jobs('mail')
+    await jobs.add({})
+    void jobs.work(job => job.reject(new Error('no')), quiet)
+    await expectCounts(jobs, { failed: 2 })
+    const page = await client.admin().listJobs('mail', { state: 'failed', reverse: true })
+    expect(page.jobs.map(({ offset }) => offset)).toEqual([2 ** 32 + 1, 0])
+    expect(page.cursor).toBeUndefined()
+  })
+
   it('restores the schedules of a selected topic under its new name', async () => {
     const { client, running } = await start()
     for (const name of ['a', 'b']) await client.jobs(name).add(name, { delayMs: hourMs })
