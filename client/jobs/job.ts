@@ -82,8 +82,14 @@ export class Job<V, Result = unknown> {
     return Promise.resolve()
   }
 
-  /** Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. */
-  readonly extend = (ms: number): Promise<void> => this.#record.extend(ms)
+  /**
+   * Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. After a crash,
+   * the job is still retried after `recordLockDurationMs`.
+   */
+  readonly extend = (ms: number): Promise<void> => {
+    const { member, held } = originOf(this.#record)
+    return ignorable(member.settler.extend(held, ms, 'attempt'))
+  }
 
   /** The queue record of a job; undefined for other values. */
   static recordOf(job: object): QueueRecord<unknown, unknown> | undefined {

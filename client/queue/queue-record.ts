@@ -32,8 +32,7 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
    */
   reject(error?: unknown): Promise<void>
   /**
-   * Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. The lock still
-   * expires `recordLockDurationMs` after a crash.
+   * Extends the record's lock to at least `ms` from now (at most one hour), even beyond `maxProcessingMs`.
    * @throws INVALID_RECORD_STATE, INVALID_REQUEST
    */
   extend(ms: number): Promise<void>

@@ -63,7 +63,7 @@ export class Queue<V = string, K = string> {
     ack: held => this.#settler.ack(held),
     nack: (held, delayMs) => this.#settler.nack(held, delayMs),
     reject: (held, error) => this.#settler.reject(held, error ?? 'rejected'),
-    extend: (held, ms) => this.#settler.extend(held, ms),
+    extend: (held, ms) => this.#settler.extend(held, ms, 'lock'),
   }
 
   /** Use {@link Client.queue} instead. */

@@ -163,14 +163,21 @@ export class Settler {
     )
   }
 
-  /** Moves the attempt's deadline. The lock keeps its duration, and is renewed to confirm that it is still held. */
-  async extend(held: HeldRecord, requested: number): Promise<void> {
+  /**
+   * Moves the attempt's deadline, and with `'lock'` the end of the lock too. It shortens neither. The lock is always
+   * renewed, to confirm that it is still held.
+   */
+  async extend(held: HeldRecord, requested: number, target: 'attempt' | 'lock'): Promise<void> {
     const ms = durationOf('ms', requested, 1, recordLockDurationMsMax)
     const { acks, clock, settings } = this.#options
     if (held.isSettled) throw notHeld(held.raw, settings.group)
     const sentMs = clock.nowMs()
     held.deadlineMs = Math.max(held.deadlineMs, sentMs + ms)
-    const lockMs = settings.recordLockDurationMs
+    const extendedMs = target === 'lock' ? Math.max(ms, Math.floor(held.lockedUntilMs - sentMs)) : 0
+    const lockMs = Math.min(
+      Math.max(settings.recordLockDurationMs, extendedMs),
+      recordLockDurationMsMax,
+    )
     await acks.add(ackOf(held, 'renew', lockMs))
     held.lockedUntilMs = Math.max(held.lockedUntilMs, sentMs + lockMs)
   }

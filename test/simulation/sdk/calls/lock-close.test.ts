@@ -35,7 +35,9 @@ it.each<[string, number, Work]>([
       .lock('k', lock => work(client, process, lock).then(() => times.push(elapsed())))
     await Promise.all([
       // Consumers close first, so that function returns before its signal aborts.
-      name === 'runs a consumer' ? held : expect(held).rejects.toMatchObject({ code: 'LEASE_EXPIRED' }),
+      name === 'runs a consumer'
+        ? held
+        : expect(held).rejects.toMatchObject({ code: 'LEASE_EXPIRED' }),
       simulation.sleep(500).then(() => rival.table('t').lock('k', () => times.push(elapsed()))),
       process
         .sleep(1000)

@@ -116,7 +116,8 @@ async function behave(
   const attempt = job.attempts.at(-1) as Attempt
   if (behavior === 'progress') await reportProgress(model, job, delivery)
   // Neither a short nor a long extension may change how long the job is locked.
-  if (behavior === 'extend') await delivery.extend(job.value.job % 2 === 0 ? 1 : 3_600_000)
+  const longMs = job.queue.plan.api === 'jobs' ? 3_600_000 : job.queue.plan.lockMs
+  if (behavior === 'extend') await delivery.extend(job.value.job % 2 === 0 ? 1 : longMs)
   if (job.queue.plan.speed === 'synchronous') process.block(durationMs)
   else if (durationMs > 0) await process.sleep(durationMs)
   if (behavior === 'throw' || (behavior === 'throwOnce' && job.attempts.length === 1)) {
