@@ -45,11 +45,12 @@ export const keyIndex = scenario<Params, Result>({
   seconds: p => 30 + (p.records * (300 + 30 * p.factor)) / 1e6,
   run: async (p, context) => {
     const result: Result = { reads: [], writes: [] }
+    // First, so that a server that is missing or too old fails the scenario early.
+    const nats = p.nats ? await measureNats(context, p) : undefined
     for (const writing of ['live', 'bulk'] as const)
       await measureLogloom(context, p, writing, result)
-    if (!p.nats) return result
-    const { rows, version } = await measureNats(context, p)
-    return { ...result, reads: [...result.reads, ...rows], natsVersion: version }
+    if (nats === undefined) return result
+    return { ...result, reads: [...result.reads, ...nats.rows], natsVersion: nats.version }
   },
   section,
   printout: (result, p) => section(result, p).body,
