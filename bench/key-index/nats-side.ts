@@ -41,7 +41,8 @@ export async function measureNats(context: BenchContext, p: Params) {
         else await jetstream(connection).publish(subject, value, { timeout })
       }
     })
-    for (const isStartKnown of [false, true]) {
+    // In the large stream, a whole subject takes longer than the fixed timeout of the client's batched get.
+    for (const isStartKnown of records === p.records ? [false, true] : [true]) {
       await withServer(async (connection, pid) => {
         const { direct } = await jetstreamManager(connection, { timeout })
         await sleep(settleMs)

@@ -112,7 +112,8 @@ function section({ natsVersion, reads, writes }: Result, p: Params): Section {
       natsVersion === undefined
         ? 'JetStream was not run.'
         : `JetStream (${natsVersion}) has a subject for each user, and is read with a batched direct get. That reads ` +
-            `only forward, so a client either reads the whole subject, or must know where its last ${last} messages start.`,
+            `only forward, so a client either reads the whole subject, or must know where its last ${last} messages start. ` +
+            "In the large stream, a whole subject exceeded the client's timeout.",
       "The next table shows the broker's CPU time in µs for each written record, and its peak memory meanwhile.",
       table(
         ['written', 'up to records', 'no index', 'index', 'ratio', 'MB, no index', 'MB, index'],
