@@ -86,7 +86,8 @@ function section({ natsVersion, reads, writes }: Result, p: Params): Section {
         `${liveProducers} producers await each record, so each batch has one. In bulk, one producer fills its batches. ` +
         `After a restart, with a warm page cache, the SDK reads the last ${last} records of one user after another, ` +
         `from all partitions. The later reads are the mean of ${number(p.reads)}, or of a twentieth as many without ` +
-        'the index or for a whole subject. The figures are those of the server, and memory is anonymous resident memory.',
+        'the index or for a whole subject. The figures are those of the server, and memory is anonymous resident memory. ' +
+        "Logloom's first read also compiles the code, and starts the thread that all later scattered reads use.",
       table(
         [
           '',
