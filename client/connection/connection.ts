@@ -219,10 +219,7 @@ export class Connection {
         await sleep(this.clock, Math.min(this.throttledMs, leftMs()), this.#stop.signal, o.signal)
       const link = await this.waitForLink({ signal: o.signal, timeoutMs: leftMs() })
       try {
-        const response = await (o.route?.(link) ?? link).request(op, fields, {
-          signal: o.signal,
-          timeoutMs: leftMs(),
-        })
+        const response = await link.request(op, fields, { ...o, timeoutMs: leftMs() })
         this.retries.succeeded()
         return response
       } catch (error) {

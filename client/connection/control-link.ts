@@ -55,7 +55,7 @@ class ControlLink {
     })
   }
 
-  request(op: string, fields: Frame, options: RequestOptions): Promise<Frame> {
+  request(op: string, fields: Frame, options?: RequestOptions): Promise<Frame> {
     if (this.#second?.options.token !== this.#token) this.#close('the token has changed')
     const { channel } = this.#second?.channel.isClosed === false ? this.#second : this.#main
     return new Promise((resolve, reject) => {

@@ -35,8 +35,8 @@ export interface BrokerLimits {
 /** Receives one subscription's pushes. Throwing BAD_FRAME closes the link. */
 export type PushSink = (frame: Frame, messageBytes: number) => void
 
-/** Chooses what carries a request, instead of the link itself. A throttle of the link does not delay the request. */
-export type Route = (link: Link) => Pick<Link, 'request'>
+/** Chooses what carries a request, instead of the link's channel. A throttle of the link does not delay the request. */
+export type Route = (link: Link) => Pick<RequestChannel, 'request'>
 
 export interface LinkOptions {
   readonly clientId: string
@@ -141,12 +141,17 @@ export class Link {
   }
 
   /** Sends a request. After a denial, it refreshes the token, and sends the request again if the token has changed. */
-  request(op: string, fields: Frame, o: RequestOptions): Promise<Frame> {
+  request(
+    op: string,
+    fields: Frame,
+    o: RequestOptions & { readonly route?: Route | undefined },
+  ): Promise<Frame> {
     const onDenial = this.tokenRefresh?.denialHandler()
-    const response = this.channel.request(op, fields, o)
+    const send = (): Promise<Frame> => (o.route?.(this) ?? this.channel).request(op, fields, o)
+    const response = send()
     if (onDenial === undefined) return response
     return response.catch(async (error: unknown) => {
-      if (isDenial(error) && (await onDenial(o))) return this.channel.request(op, fields, o)
+      if (isDenial(error) && (await onDenial(o))) return send()
       throw error
     })
   }

@@ -6,7 +6,7 @@
 import { type Frame, type LogloomError, onAbort } from '../../wire/index.ts'
 import type { Connection } from '../connection/connection.ts'
 import { findOutdatedError } from '../connection/divergence.ts'
-import type { Link, Route } from '../connection/link.ts'
+import type { Route } from '../connection/link.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import { Lane, type LaneItem, type Stamp } from './lane.ts'
 import type { ProducerIdSource } from './producer-id.ts'
@@ -95,7 +95,7 @@ export class CommandLane {
 }
 
 function send(
-  channel: Pick<Link, 'request'>,
+  channel: ReturnType<Route>,
   op: string,
   fields: Frame,
   stamp: Stamp | undefined,
