@@ -185,6 +185,7 @@ export interface ShareFetchRequest extends MemberRef, Poll {
   readonly recordLockDurationMs?: number | undefined
   readonly isolation?: string | undefined
   readonly suspectLocksMin?: number | undefined
+  readonly notify?: boolean | undefined
 }
 
 /** A contiguous range of records in a partition. */
@@ -272,7 +273,10 @@ export interface Requests {
   readonly shareFetch: ShareFetchRequest
   readonly shareAcknowledge: AcknowledgeRequest & { readonly backpressure?: boolean | undefined }
   readonly leaveShareGroup: MemberRef &
-    Pick<AcknowledgeRequest, 'producer'> & { readonly except?: readonly RecordRun[] | undefined }
+    Pick<AcknowledgeRequest, 'producer'> & {
+      readonly expire?: boolean | undefined
+      readonly except?: readonly RecordRun[] | undefined
+    }
   readonly listGroups: { readonly topic?: string | undefined }
   readonly describeGroup: GroupRef
   readonly resetOffsets: ResetOffsetsRequest

@@ -84,7 +84,7 @@ export class Job<V, Result = unknown> {
 
   /**
    * Lets the attempt run for at least `ms` from now (at most one hour), even beyond `maxProcessingMs`. After a crash,
-   * the job is still retried after `recordLockDurationMs`.
+   * the job is still retried within `recordLockDurationMs`.
    */
   readonly extend = (ms: number): Promise<void> => {
     const { member, held } = originOf(this.#record)

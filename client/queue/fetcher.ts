@@ -4,11 +4,12 @@
 // for one every second, without waiting, in case no member is idle.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
-import { type Frame, supportedCodecs } from '../../wire/index.ts'
+import { type Frame, hasProcessExited, supportedCodecs, warn } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
 import type { Connection } from '../connection/connection.ts'
+import type { Link } from '../connection/link.ts'
 import { deliveredOf } from '../connection/validate-response.ts'
 import type { AckBatcher } from './ack-batcher.ts'
 import { ackOf, rangesOf } from './ack-requests.ts'
@@ -190,12 +191,14 @@ export class Fetcher {
       recordLockDurationMs,
       ...polling,
       suspectLocksMin,
+      notify: true,
       codecs: [...supportedCodecs],
       ...(receiver.needsConversion ? { stored: false } : {}),
     }
     const response = await link.request('shareFetch', fields, { timeoutMs })
     // The close releases these records.
     if (signal.aborted) return
+    this.#takeOver(link, response)
     this.#hasLevel25 = response['level'] !== undefined
     this.#topics.unread(response['unread'])
     const rows = deliveredOf(response, maxRecords)
@@ -227,6 +230,16 @@ export class Fetcher {
     const mayBeSettled = count > 0 && acks.hasLateOutcome(sentMs, nowMs)
     records.needsRelease ||= mayBeSettled
     await receiver.receive(response, mayBeSettled ? [] : rows, lockedMs + recordLockDurationMs)
+  }
+
+  /** Ends the locks of disconnected members whose processes have exited. The others may still be running handlers. */
+  #takeOver({ channel }: Link, { disconnected, warning }: Frame): void {
+    const { group } = this.#options.settings
+    // Nothing waits for the response. If this fails, the next fetch names the member again.
+    for (const memberId of Array.isArray(disconnected) ? disconnected.map(String) : [])
+      if (hasProcessExited(memberId))
+        channel.send({ op: 'leaveShareGroup', id: 0, group, memberId, expire: true })
+    if (typeof warning === 'string') warn(warning, 'LOGLOOM_TAKEOVER')
   }
 
   #pollingFields(nowMs: number) {

@@ -102,13 +102,16 @@ export class HeldRecords {
     }
   }
 
-  /** Also those of records whose dead letter or transaction is still being written. */
-  renewLocks(): void {
+  /**
+   * Renews the locks that have at most this share of their duration left, also those of records whose dead letter or
+   * transaction is still being written.
+   */
+  renewLocks(leftRatioMax = 3 / 4): void {
     const { acks, clock, settings } = this.#options
     const lockMs = settings.recordLockDurationMs
     const nowMs = clock.nowMs()
     for (const held of this.#records) {
-      if (held.lockedUntilMs - nowMs > (lockMs * 3) / 4) continue
+      if (held.lockedUntilMs - nowMs > lockMs * leftRatioMax) continue
       held.renewingSinceMs ??= nowMs
       acks.enqueue(ackOf(held, 'renew', lockMs), true, error => {
         if (error !== undefined) return this.#loseIfNotHeld(held, error)

@@ -3,7 +3,7 @@
 //   Fetcher ──► Receiver ──► Dispatcher ──► handler ──► Settler ──► AckBatcher
 //                   └─────── HeldRecords: locks are renewed ───────┘
 
-import { type Frame, LogloomError } from '../../wire/index.ts'
+import { type Frame, LogloomError, processTag } from '../../wire/index.ts'
 import type { CloseDeadline } from '../base/close-deadline.ts'
 import { asLogloomError, closedError, isTransient } from '../base/failures.ts'
 import { randomId } from '../base/random-id.ts'
@@ -44,7 +44,7 @@ export class QueueMember {
   readonly settler: Settler
   readonly reporter: FailureReporter
   readonly #options: QueueMemberOptions
-  #memberId: string = randomId()
+  #memberId: string = randomId() + processTag()
   readonly #stop = new AbortController()
   readonly #isolation: Isolation
   readonly #fetcher: Fetcher
@@ -120,12 +120,14 @@ export class QueueMember {
     const { connection, settings } = this.#options
     limitPause(connection, settings.recordLockDurationMs, this.#left.signal)
     this.#stopListening = connection.onLink(link => {
-      if (link?.divergence === undefined) return
+      if (link === undefined) return
+      // Otherwise a busy member would count as disconnected until its next renewal.
+      if (link.divergence === undefined) return this.records.renewLocks(1)
       // The offsets that it holds may belong to other records now, so their acknowledgments must be refused.
       // Nothing waits for the response. If this fails, the locks expire.
       const { group } = settings
       link.channel.send({ op: 'leaveShareGroup', id: 0, group, memberId: this.#memberId })
-      this.#memberId = randomId()
+      this.#memberId = randomId() + processTag()
       for (const held of this.records) this.records.lose(held)
       this.#fetcher.onDivergence()
     })

@@ -36,10 +36,12 @@ export const shareGroupParsers = {
     maxWaitMs: optUint(frame, 'maxWaitMs'),
     isolation: optStr(frame, 'isolation'),
     suspectLocksMin: optUint(frame, 'suspectLocksMin'),
+    notify: optBool(frame, 'notify'),
     ...formatOf(frame),
   }),
   leaveShareGroup: frame => ({
     ...memberOf(frame),
+    expire: optBool(frame, 'expire'),
     except: optRows(frame, 'except', runOf),
     producer: producerOf(frame),
   }),

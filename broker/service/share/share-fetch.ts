@@ -59,6 +59,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
     const polled = await pollShareGroup(context, caller, call, {
       lease,
       waitMs,
+      isPersistent: request.notify === true,
       signal: abort.signal,
       topicIds: group => readableTopics(caller, subscribedTopics(context, group, topics)),
     })
@@ -69,6 +70,8 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       ...(isolation && polled && isolationFields(context, name, polled)),
       ...(hasLevel && { level: shareLimitsLevel }),
       ...(acquired.some(([topicId]) => broker.shareLimit(topicId)) && { limited: true }),
+      ...(request.notify === true &&
+        context.shareWorkers.disconnected.notify(lease, caller.address, acquired.length === 0)),
       records: await deliver(context, { group: name, memberId }, acquired, format, call),
     }
     // The wire field `unread` lists the requested topics that the group does not subscribe to.

@@ -50,6 +50,8 @@ export interface PollOptions {
   readonly includes?: (state: PartitionState) => boolean
   /** Leaves the records of further partitions to other members. */
   readonly partitionsMax?: number
+  /** Whether the member stays connected while it has locks, so that the others are notified of a disconnect. */
+  readonly isPersistent?: boolean
 }
 
 export interface Polled extends Omit<AcquireRecordsResult, 'taken'> {
@@ -68,7 +70,15 @@ export async function pollShareGroup(
   context: ServiceContext,
   caller: Caller,
   call: Call,
-  { includes, lease, partitionsMax, signal, topicIds: topicIdsOf, waitMs }: PollOptions,
+  {
+    includes,
+    isPersistent,
+    lease,
+    partitionsMax,
+    signal,
+    topicIds: topicIdsOf,
+    waitMs,
+  }: PollOptions,
 ): Promise<Polled | undefined> {
   const { broker } = context
   const { group: name, memberId, maxBytes } = lease
@@ -76,7 +86,7 @@ export async function pollShareGroup(
   const startMs = context.broker.clock.now()
   const deadline = startMs + waitMs
   const resumeAt = throttleAcquisitions(broker.clock, caller, call, lease.lockMs)
-  context.shareWorkers.onRequest(caller, name, memberId, waitMs)
+  context.shareWorkers.onRequest(caller, lease, waitMs, isPersistent)
   if (broker.shareGroup(name) === undefined) await broker.fresh()
   for (;;) {
     caller.access?.require('group', name, 'read')

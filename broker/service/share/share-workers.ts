@@ -1,19 +1,20 @@
 // Counts the workers of share groups. The log records only who has locked records, so it lacks idle workers, and lists
 // crashed ones until their locks are taken over. Each broker therefore tracks the members on its own connections.
 //
-// The counts are for display only, and decide nothing.
+// The counts are for display only. Disconnects go to disconnected-workers.ts on all brokers.
 
-import type { Net } from '../../../loglets/ports/net.ts'
+import type { Message, Net } from '../../../loglets/ports/net.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { ClusterNodeStatus } from '../../../wire/responses/log.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn } from '../../state/share/share-group.ts'
 import type { Caller } from '../caller.ts'
 import { memberKey } from '../groups/memberships.ts'
+import { DisconnectedWorkers, type WorkerOrigin, type WorkerRef } from './disconnected-workers.ts'
 
-interface Worker {
-  readonly group: string
-  readonly memberId: string
+interface Worker extends WorkerRef {
+  /** Whether it keeps a connection while it has locks, unlike a client of HTTP. */
+  readonly isPersistent: boolean
   /** The monotonic time after which it counts only while it has locked records. */
   readonly idleAt: number
 }
@@ -21,13 +22,15 @@ interface Worker {
 type MembersByGroup = readonly (readonly [group: string, memberIds: readonly string[]])[]
 
 interface Dependencies {
-  readonly broker: Pick<BrokerCore, 'clock' | 'shareGroup'>
+  readonly broker: Pick<BrokerCore, 'clock' | 'now' | 'shareGroup'>
   /** Undefined for a standalone broker. */
   readonly cluster: { readonly net: Net } | undefined
   readonly nodes: () => readonly ClusterNodeStatus[]
 }
 
 const verb = 'share.workers'
+/** Has an `origin` for a disconnect, and none for a reconnect. */
+const connectionVerb = 'share.workerConnection'
 const timeoutMs = 1000
 /** Covers the pause between two fetches of a worker. */
 const graceMs = 10_000
@@ -35,30 +38,84 @@ const graceMs = 10_000
 const workersPerConnectionMax = 1000
 
 export class ShareWorkers {
+  readonly disconnected: DisconnectedWorkers
   private readonly dependencies: Dependencies
   private readonly byCaller = new Map<Caller, Map<string, Worker>>()
-  private readonly stopServing: (() => void) | undefined
+  private readonly stopServing: readonly ((() => void) | undefined)[]
 
   constructor(dependencies: Dependencies) {
     this.dependencies = dependencies
-    this.stopServing = dependencies.cluster?.net.handle(verb, async () => ({
-      groups: this.localMembers(),
-    }))
+    this.disconnected = new DisconnectedWorkers(dependencies.broker)
+    const { net } = dependencies.cluster ?? {}
+    this.stopServing = [
+      net?.handle(verb, async () => ({ groups: this.localMembers() })),
+      net?.handle(connectionVerb, async (_, message) => {
+        const { origin, ...worker } = message as WorkerRef & { readonly origin?: WorkerOrigin }
+        if (origin === undefined) this.disconnected.remove(worker)
+        else if (this.isConnected(worker)) this.broadcast(worker)
+        else this.disconnected.add(worker, origin)
+        return {}
+      }),
+    ]
   }
 
   /** Notes a member's fetch, which may wait for `waitMs`, or its renewal of a lock. */
-  onRequest(caller: Caller, group: string, memberId: string, waitMs = 0): void {
+  onRequest(caller: Caller, worker: WorkerRef, waitMs = 0, isPersistent = false): void {
     if (caller.isClosing) return
     const workers = getOrInsert(this.byCaller, caller, () => {
-      caller.onClosing(() => this.byCaller.delete(caller))
+      caller.onClosing(() => this.onClose(caller))
       return new Map<string, Worker>()
     })
-    const idleAt = this.dependencies.broker.clock.now() + waitMs + graceMs
-    workers.set(memberKey(group, memberId), { group, memberId, idleAt })
+    const { group, memberId } = worker
+    const key = memberKey(group, memberId)
+    const hasReconnected = this.disconnected.remove(worker)
+    if (hasReconnected) this.broadcast({ group, memberId })
+    workers.set(key, {
+      group,
+      memberId,
+      idleAt: this.dependencies.broker.clock.now() + waitMs + graceMs,
+      isPersistent: isPersistent || hasReconnected || workers.get(key)?.isPersistent === true,
+    })
     if (workers.size > workersPerConnectionMax) workers.delete(workers.keys().next().value ?? '')
   }
 
-  /** A member may have used several connections. */
+  private onClose(caller: Caller): void {
+    const workers = this.byCaller.get(caller)?.values() ?? []
+    this.byCaller.delete(caller)
+    const origin = { client: caller.name, address: caller.address }
+    for (const { group, memberId, isPersistent } of workers) {
+      const worker = { group, memberId }
+      const share = isPersistent ? this.dependencies.broker.shareGroup(group) : undefined
+      if (share === undefined || !holdersIn(share).has(memberId)) continue
+      const key = memberKey(group, memberId)
+      const others = [...this.byCaller.values()].filter(each => each.has(key))
+      // The worker's last connection reports it.
+      for (const other of others) other.set(key, { ...(other.get(key) as Worker), isPersistent })
+      if (others.length > 0) continue
+      this.disconnected.add(worker, origin)
+      this.broadcast({ ...worker, origin })
+    }
+  }
+
+  private isConnected({ group, memberId }: WorkerRef): boolean {
+    const key = memberKey(group, memberId)
+    return [...this.byCaller.values()].some(workers => workers.has(key))
+  }
+
+  /** A broker that is down or runs an earlier release has no workers to notify, so failures do not matter. */
+  private broadcast(message: WorkerRef & { readonly origin?: WorkerOrigin }): void {
+    void this.callOthers(connectionVerb, message)
+  }
+
+  private callOthers(name: string, message: Message) {
+    const { cluster, nodes } = this.dependencies
+    return Promise.allSettled(
+      nodes()
+        .filter(({ self, url }) => !self && url !== undefined)
+        .map(async ({ node }) => cluster?.net.call(node, name, message, { timeoutMs })),
+    )
+  }
+
   onLeave(group: string, memberId: string): void {
     const key = memberKey(group, memberId)
     for (const workers of this.byCaller.values()) workers.delete(key)
@@ -70,12 +127,7 @@ export class ShareWorkers {
    * release does not
    */
   async count(): Promise<(group: string) => number | undefined> {
-    const { cluster, nodes } = this.dependencies
-    const responses = await Promise.allSettled(
-      nodes()
-        .filter(({ self, url }) => !self && url !== undefined)
-        .map(async ({ node }) => cluster?.net.call(node, verb, {}, { timeoutMs })),
-    )
+    const responses = await this.callOthers(verb, {})
     const remote = responses.flatMap(response =>
       response.status === 'fulfilled' ? (response.value?.['groups'] as MembersByGroup) : [],
     )
@@ -89,7 +141,7 @@ export class ShareWorkers {
   }
 
   close(): void {
-    this.stopServing?.()
+    for (const stop of this.stopServing) stop?.()
   }
 
   private localMembers(): MembersByGroup {

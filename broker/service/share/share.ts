@@ -81,7 +81,7 @@ export const shareAcknowledge: OpHandler<'shareAcknowledge'> = async (context, r
   return runOnLane(context, request, caller, prepare, async (producer, ack) => {
     // A busy worker that has reconnected does not fetch.
     if (request.records.some(({ type }) => type === 'renew'))
-      context.shareWorkers.onRequest(caller, ack.group, ack.memberId)
+      context.shareWorkers.onRequest(caller, ack)
     const { accepted, tooMany } = request.backpressure
       ? { accepted: ack.acks, tooMany: [] }
       : applyDelayLimit(context, ack)
@@ -125,6 +125,7 @@ const rejectedRow = (
 export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, request, caller) => {
   const group = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
+  if (request.expire === true) return expireLocks(context, group, memberId)
   abortFetch(caller, memberKey(group, memberId))
   const except: OffsetRun[] = []
   for (const run of boundedRows(request.except ?? [], 'except')) {
@@ -139,6 +140,25 @@ export const leaveShareGroup: OpHandler<'leaveShareGroup'> = async (context, req
       required: ['released'],
     })
   })
+}
+
+/** Unlike a release, an expiry counts as a crash, so a record that crashes its workers is still isolated. */
+async function expireLocks(context: ServiceContext, group: string, memberId: string) {
+  const partitions = [...(context.broker.shareGroup(group)?.partitions.values() ?? [])]
+  const acks = partitions.flatMap(share =>
+    [...share.heldBy(memberId)].map(
+      (offset): AckRun => [share.topicId, share.partition, offset, 1, ackTypes.renew, 1],
+    ),
+  )
+  for (let at = 0; at < acks.length; at += acksPerRequestMax)
+    await proposeOrThrow(context, {
+      type: 'acknowledgeRecords',
+      group,
+      memberId,
+      acks: acks.slice(at, at + acksPerRequestMax),
+      ...proposerTimeField(context),
+    })
+  return { released: acks.length }
 }
 
 /**

@@ -15,6 +15,13 @@ async function start(simulation: Simulation): Promise<{ process: ClientProcess; 
   return { process, client }
 }
 
+function pretendExited(): void {
+  const kill = vi.spyOn(process, 'kill').mockImplementation(() => {
+    throw Object.assign(new Error('no such process'), { code: 'ESRCH' })
+  })
+  onTestFinished(() => kill.mockRestore())
+}
+
 describe('a consumer', () => {
   async function join(
     simulation: Simulation,
@@ -24,13 +31,6 @@ describe('a consumer', () => {
     const consumer = client.consumer({ groupId: 'g', topics: 't', ...options })
     await consumer.join()
     return { process, consumer }
-  }
-
-  function pretendExited(): void {
-    const kill = vi.spyOn(process, 'kill').mockImplementation(() => {
-      throw Object.assign(new Error('no such process'), { code: 'ESRCH' })
-    })
-    onTestFinished(() => kill.mockRestore())
   }
 
   it.each(['before', 'after'])(
@@ -93,6 +93,77 @@ describe('a consumer', () => {
       await first.consumer.close()
       await simulation.sleep(10_000)
       expect(warningsOf(simulation)).toEqual([])
+    }))
+})
+
+describe('a worker', () => {
+  /** The queue runs one job at a time, and none ends. */
+  async function work(simulation: Simulation, attempts: number[]): Promise<ClientProcess> {
+    const { process, client } = await start(simulation)
+    const jobs = client.jobs('mail')
+    await jobs.limit({ concurrency: 1 })
+    await jobs.add(1, { id: 'a' })
+    void jobs.work(({ attempt }) => new Promise(() => attempts.push(attempt)))
+    await simulation.sleep(500)
+    return process
+  }
+
+  it.each(['before', 'after'])(
+    'that starts %s a disconnect waits for the lock, and warns once',
+    when =>
+      simulate(1, {}, async simulation => {
+        const attempts: number[] = []
+        const first = await work(simulation, attempts)
+        if (when === 'before') await work(simulation, attempts)
+        first.kill()
+        if (when === 'after') await work(simulation, attempts)
+        await simulation.sleep(27_000)
+        expect(attempts).toEqual([1])
+        await simulation.until('the retry', 5000, () => attempts.length === 2)
+        expect(warningsOf(simulation)).toEqual([
+          expect.stringMatching(
+            /mail.workers: .*"p0.invalid".* about 2[5-7] s for its 1 record.*client.close/,
+          ),
+        ])
+      }),
+  )
+
+  it.runIf(process.platform === 'linux')(
+    'takes over from one that has exited, which counts as a crash',
+    () =>
+      simulate(1, {}, async simulation => {
+        pretendExited()
+        const attempts: number[] = []
+        const [first] = [await work(simulation, attempts), await work(simulation, attempts)]
+        await simulation.sleep(10_000)
+        expect(attempts).toEqual([1])
+        first.kill()
+        await simulation.until('the retry', 2500, () => attempts.length === 2)
+        await simulation.sleep(10_000)
+        expect([attempts, warningsOf(simulation)]).toEqual([[1, 2], []])
+      }),
+  )
+
+  it('does not warn of a busy one that reconnects', () =>
+    simulate(1, {}, async simulation => {
+      const attempts: number[] = []
+      const { process, client } = await start(simulation)
+      await client.producer().send('mail', { value: '' })
+      // With its only record, it sends no fetch.
+      const options = {
+        topics: 'mail',
+        group: 'q',
+        autoOffsetReset: 'earliest',
+        maxRecords: 1,
+      } as const
+      void client.queue(options).run(() => new Promise(() => attempts.push(1)))
+      await simulation.sleep(500)
+      void (await start(simulation)).client.queue(options).run(() => void attempts.push(2))
+      for (let i = 0; i < 3; i++) {
+        process.resetConnections()
+        await simulation.sleep(10_500)
+      }
+      expect([attempts, warningsOf(simulation)]).toEqual([[1], []])
     }))
 })
 

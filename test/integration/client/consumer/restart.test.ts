@@ -1,14 +1,17 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
+import { connect } from '../../../../client/index.ts'
 import { hasProcessExited } from '../../../../wire/index.ts'
+import { nodeNames, ThreeNodes } from '../../../support/broker/cluster/three-nodes.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()
 const options = { groupId: 'g', topics: 't', sessionTimeoutMs: 1_800_000 }
+const sdk = new URL('../../../../dist/broker/bundle/client.js', import.meta.url).href
 const source = `
-  import { connect } from '${new URL('../../../../dist/broker/bundle/client.js', import.meta.url).href}'
+  import { connect } from '${sdk}'
   await (await connect(process.argv[1])).consumer(${JSON.stringify(options)}).join()
   console.log('joined')`
 
@@ -29,5 +32,29 @@ it.runIf(process.platform === 'linux')(
     const consumer = one.consumer(options)
     await consumer.join()
     await until(() => consumer.assignment.length > 0)
+  },
+)
+
+it.runIf(process.platform === 'linux')(
+  'a worker on another broker takes over the job of a killed process',
+  async () => {
+    const nodes = await ThreeNodes.prepare()
+    onTestFinished(() => nodes.close())
+    await nodes.startAll(() => ({ drainMs: 100 }))
+    const [first = '', second = ''] = nodeNames.map(node => nodes.running.get(node)?.url)
+    const successor = await connect(second)
+    onTestFinished(() => successor.close({ timeoutMs: 0 }))
+    const jobs = successor.jobs('mail')
+    await jobs.add(1, { id: 'a' })
+    const worker = `
+      import { connect } from '${sdk}'
+      const handler = () => new Promise(() => console.log('running'))
+      await (await connect(process.argv[1])).jobs('mail').work(handler, { recordLockDurationMs: 3_600_000 })`
+    const child = spawn(process.execPath, ['--input-type=module', '-e', worker, first])
+    onTestFinished(() => void child.kill('SIGKILL'))
+    await once(child.stdout, 'data')
+    child.kill('SIGKILL')
+    void jobs.work(() => 'done')
+    expect(await jobs.result('a')).toBe('done')
   },
 )
