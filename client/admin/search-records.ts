@@ -62,7 +62,12 @@ export async function* searchRecords(
     const fields = withoutUndefined({ ...common, ...(cursor === undefined ? start : { cursor }) })
     const page = await calls.query('searchRecords', fields, callOptions)
     if (key !== undefined && page.keyIndex === undefined)
-      throw new LogloomError('UNSUPPORTED_VERSION', 'upgrade the broker to search by key')
+      throw new LogloomError(
+        'UNSUPPORTED_VERSION',
+        'searchRecords: this broker cannot search by key',
+        {},
+        { hint: 'upgrade the broker' },
+      )
     cursor = page.cursor
     yield page
   } while (cursor !== undefined)
