@@ -19,10 +19,9 @@ export const rateOf = {
   request: 'requestRate',
 } as const satisfies Record<ThrottleKind, QuotaKind>
 
-/** The requests per second that control connections may send while their principal is throttled. */
+/** The requests and the bytes of job results that control connections may send per second beyond a quota. */
 export const controlRateMax = 200
-/** A request also counts once for each of these. */
-const controlBytesPerRequest = 1024
+export const controlByteRateMax = 256 << 10
 
 export class Account {
   readonly name: string
@@ -40,7 +39,7 @@ export class Account {
   version = -1
   private limits: Quota = {}
   private buckets: Partial<Record<ThrottleKind, TokenBucket>> = {}
-  private controlBucket: TokenBucket | undefined
+  private readonly controlBuckets: Partial<Record<'request' | 'produce', TokenBucket>> = {}
   /** Resume callbacks of the connections that are paused on the `inFlightBytes` quota. */
   private waiters: Set<() => void> | undefined
 
@@ -86,21 +85,26 @@ export class Account {
   }
 
   /**
-   * Charges for a renewal or an ack that was served. It uses up the quotas as usual, but they do not throttle it.
-   * While they are exceeded, it counts toward {@link controlRateMax} instead, so that it does not add to their debt.
-   * @returns how long to delay the next one, in ms
+   * Like {@link charge}, for a renewal or an ack. It uses up the quota as usual. While that is exceeded, it counts
+   * toward a fixed rate instead, so that it neither waits for the debt nor adds to it.
    */
-  chargeControl(bytes: number, writtenBytes: number, now: number): number {
-    const { request, produce } = this.buckets
-    const parentMs = this.parent?.chargeControl(bytes, writtenBytes, now) ?? 0
-    const debtMs = (request?.debtMs(now) ?? 0) + (writtenBytes && (produce?.debtMs(now) ?? 0))
-    if (debtMs === 0) {
-      request?.take(1, now)
-      produce?.take(writtenBytes, now)
-      return parentMs
+  chargeControl(kind: 'request' | 'produce', amount: number, now: number): void {
+    this.parent?.chargeControl(kind, amount, now)
+    const bucket = this.buckets[kind]
+    if (bucket === undefined || bucket.debtMs(now) === 0) {
+      bucket?.take(amount, now)
+      return
     }
-    this.controlBucket ??= new TokenBucket(controlRateMax, now)
-    return Math.max(parentMs, this.controlBucket.take(1 + bytes / controlBytesPerRequest, now))
+    const rate = kind === 'request' ? controlRateMax : controlByteRateMax
+    this.controlBuckets[kind] ??= new TokenBucket(rate, now)
+    this.controlBuckets[kind].take(amount, now)
+  }
+
+  /** The time until either the quota or the fixed rate allows the next renewal or ack. */
+  controlDebtMs(kind: 'request' | 'produce', now: number): number {
+    const [quota, control] = [this.buckets[kind], this.controlBuckets[kind]]
+    const ownMs = Math.min(quota?.debtMs(now) ?? 0, control?.debtMs(now) ?? 0)
+    return Math.max(ownMs, this.parent?.controlDebtMs(kind, now) ?? 0)
   }
 
   debtMs(kind: ThrottleKind, now: number): number {
@@ -111,7 +115,7 @@ export class Account {
   isIdle(now: number): boolean {
     return (
       this.connections + this.controlConnections === 0 &&
-      this.controlBucket?.isFull(now) !== false &&
+      Object.values(this.controlBuckets).every(bucket => bucket.isFull(now)) &&
       throttleKinds.every(kind => this.buckets[kind]?.isFull(now) !== false)
     )
   }

@@ -7,7 +7,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import { isOutOfFiles, tooManyFiles } from '../host/file-limit.ts'
-import type { Account } from '../load/account.ts'
+import { type Account, controlByteRateMax } from '../load/account.ts'
 import { beginWrite, endWrite } from '../load/client-writes.ts'
 import { requestOverheadBytes } from '../load/memory-budget.ts'
 import { type LaneBatch, ShedLanes } from '../load/shed-lanes.ts'
@@ -200,7 +200,7 @@ export class RequestPipeline<C extends Caller> {
     account.release(bytes)
     context.load.budget.add('requests', -(bytes + requestOverheadBytes))
     const throttleMs =
-      account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(bytes, isAdmitted, call)
+      account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(isAdmitted ? bytes : 0, call)
     const error = cause === undefined ? undefined : toClientError(context, cause, op)
     if (error?.code === 'AUTHORIZATION_FAILED' && call.reportsDenials !== true)
       this.caller.reportDenied(op, error)
@@ -223,7 +223,8 @@ export class RequestPipeline<C extends Caller> {
             { expected: missing },
           ),
       )
-    const rejection = beginWrite(this.context, this.account, bytes, now)
+    const rejection =
+      this.checkControlBytes(now) ?? beginWrite(this.context, this.account, bytes, now)
     if (rejection === undefined) return
     this.shedLanes ??= new ShedLanes()
     this.shedLanes.add(request)
@@ -232,19 +233,33 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Charges the principal's quotas. @returns the longest resulting throttle time in ms */
-  private chargeQuotas(bytes: number, isWrite: boolean, { readBytes, onThrottle }: Call): number {
-    const writtenBytes = isWrite ? bytes : 0
-    if (this.caller.isControl === true) {
-      const ms = this.account.chargeControl(bytes, writtenBytes, this.context.broker.clock.now())
-      if (ms > 0) this.context.stats.throttled('request', ms / 1000)
-      return ms
-    }
+  private chargeQuotas(writtenBytes: number, { readBytes, onThrottle }: Call): number {
+    if (this.caller.isControl === true) return this.chargeControl(writtenBytes)
     const requestMs = chargeQuota(this.context, this.account, 'request', 1)
     const produceMs =
       writtenBytes === 0 ? 0 : chargeQuota(this.context, this.account, 'produce', writtenBytes)
     const consumeMs =
       readBytes === 0 ? 0 : chargeQuota(this.context, this.account, 'consume', readBytes)
     return Math.max(requestMs, produceMs, onThrottle?.(consumeMs) ?? consumeMs)
+  }
+
+  private chargeControl(writtenBytes: number): number {
+    const { account, context } = this
+    const now = context.broker.clock.now()
+    account.chargeControl('request', 1, now)
+    account.chargeControl('produce', writtenBytes, now)
+    const ms = account.controlDebtMs('request', now)
+    if (ms > 0) context.stats.throttled('request', ms / 1000)
+    return ms
+  }
+
+  /** Job results above their rate are rejected, because muting a control connection would delay its renewals too. */
+  private checkControlBytes(now: number): LogloomError | undefined {
+    const retryAfterMs =
+      this.caller.isControl === true ? this.account.controlDebtMs('produce', now) : 0
+    if (retryAfterMs === 0) return undefined
+    const message = `job results exceed the produce quota, and ${controlByteRateMax} more bytes/s (controlByteRateMax)`
+    return new LogloomError('THROTTLED', message, { retryAfterMs })
   }
 
   /** Returns the audit callback. It is a separate method so that unaudited requests are not retained by a closure. */

@@ -4,6 +4,7 @@
 // for one every second, without waiting, in case no member is idle.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { hasCode } from '../../wire/errors.ts'
 import { type Frame, hasProcessExited, supportedCodecs, warn } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
@@ -57,6 +58,8 @@ export class Fetcher {
   /** Set after a slow response. A lock must outlast the download, or its record would be fetched forever. */
   #slowLockMs: number | undefined
   #hasLevel25 = false
+  /** The link of a fetch that has timed out, which the broker may yet serve. */
+  #timedOutOn: Link | undefined
 
   constructor(options: FetcherOptions) {
     this.#options = options
@@ -161,6 +164,12 @@ export class Fetcher {
   /** Runs between fetches, so that it cannot release the records of a response that is in flight. */
   async #release(): Promise<void> {
     const { acks, connection, records, signal } = this.#options
+    if (this.#timedOutOn !== undefined && this.#timedOutOn === connection.link) {
+      // On the control connection, the release would overtake that fetch. A pong shows that its long poll has begun.
+      await connection.call('ping', {}, { signal })
+      await sleep(connection.clock, pollMs, signal)
+    }
+    this.#timedOutOn = undefined
     records.needsRelease = false
     const request = await this.releaseRequest()
     // On the lane, an attempt that arrives after its retry cannot release the records of a later fetch.
@@ -195,7 +204,12 @@ export class Fetcher {
       codecs: [...supportedCodecs],
       ...(receiver.needsConversion ? { stored: false } : {}),
     }
-    const response = await link.request('shareFetch', fields, { timeoutMs })
+    const response = await link
+      .request('shareFetch', fields, { timeoutMs })
+      .catch((error: unknown) => {
+        if (hasCode(error, ['TIMEOUT'])) this.#timedOutOn = link
+        throw error
+      })
     // The close releases these records.
     if (signal.aborted) return
     this.#takeOver(link, response)

@@ -13,7 +13,8 @@ import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
 import type { DisconnectNotice } from '../groups/disconnected-members.ts'
 
 export type WorkerRef = { readonly group: string; readonly memberId: string }
-export type WorkerOrigin = { readonly client: string; readonly address: string }
+/** Empty if no running broker has seen the worker's connection. */
+export type WorkerOrigin = { readonly client?: string; readonly address?: string }
 
 interface Disconnect extends WorkerOrigin {
   /** Monotonic. */
@@ -42,15 +43,19 @@ export class DisconnectedWorkers {
     this.broker = broker
   }
 
-  add({ group, memberId }: WorkerRef, { address, client }: WorkerOrigin): void {
+  add({ group, memberId }: WorkerRef, origin: WorkerOrigin): void {
     const at = this.broker.clock.now()
     const { disconnects } = getOrInsert(this.groups, group, () => ({
       disconnects: new Map(),
       prunedAt: at,
     }))
-    disconnects.set(memberId, { address, client, at, notified: new Map() })
+    disconnects.set(memberId, { ...origin, at, notified: new Map() })
     dropOldest(disconnects, workersPerGroupMax)
     dropOldest(this.groups, groupsMax)
+  }
+
+  has({ group, memberId }: WorkerRef): boolean {
+    return this.groups.get(group)?.disconnects.has(memberId) === true
   }
 
   /** @returns whether the worker was known as disconnected */
@@ -95,11 +100,13 @@ export class DisconnectedWorkers {
     )
     const leftMs = untils.reduce((last, until) => Math.max(last, until), 0) - this.broker.now
     if (leftMs <= 0) return undefined
+    const { address, client } = origin
+    const from = client === undefined ? '' : ` (client ${JSON.stringify(client)} at ${address})`
     return (
-      `share group ${group.name}: worker ${id} (client ${JSON.stringify(origin.client)} at ${origin.address}) has ` +
-      `disconnected but may still be running. Waiting about ${Math.ceil(leftMs / 1000)} s for its ` +
-      `${pluralize(untils.length, 'record')}. To avoid this wait, call client.close() on SIGTERM and SIGINT, or lower ` +
-      'recordLockDurationMs'
+      `share group ${group.name}: worker ${id}${from} has disconnected but may still be running. ` +
+      `Waiting about ${Math.ceil(leftMs / 1000)} s for its ` +
+      `${pluralize(untils.length, 'record')}. To avoid this wait, call client.close() on SIGTERM and SIGINT, ` +
+      'or lower recordLockDurationMs'
     )
   }
 }

@@ -64,6 +64,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       topicIds: group => readableTopics(caller, subscribedTopics(context, group, topics)),
     })
     const { acquired = [], skipped = [], waitedMs = 0 } = polled ?? {}
+    if (request.notify === true) context.shareWorkers.adoptHolders(name)
     const reply = {
       waitedMs,
       ...(skipped.length > 0 && { skipped }),

@@ -6,8 +6,9 @@
 import type { Message, Net } from '../../../loglets/ports/net.ts'
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import type { ClusterNodeStatus } from '../../../wire/responses/log.ts'
+import { parseProcessTag } from '../../../wire/transport/process-tag.ts'
 import type { BrokerCore } from '../../core/api.ts'
-import { holdersIn } from '../../state/share/share-group.ts'
+import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
 import type { Caller } from '../caller.ts'
 import { memberKey } from '../groups/memberships.ts'
 import { DisconnectedWorkers, type WorkerOrigin, type WorkerRef } from './disconnected-workers.ts'
@@ -41,6 +42,7 @@ export class ShareWorkers {
   readonly disconnected: DisconnectedWorkers
   private readonly dependencies: Dependencies
   private readonly byCaller = new Map<Caller, Map<string, Worker>>()
+  private readonly adopted = new WeakSet<ShareGroup>()
   private readonly stopServing: readonly ((() => void) | undefined)[]
 
   constructor(dependencies: Dependencies) {
@@ -53,7 +55,7 @@ export class ShareWorkers {
         const { origin, ...worker } = message as WorkerRef & { readonly origin?: WorkerOrigin }
         if (origin === undefined) this.disconnected.remove(worker)
         else if (this.isConnected(worker)) this.broadcast(worker)
-        else this.disconnected.add(worker, origin)
+        else if (!this.disconnected.has(worker)) this.disconnected.add(worker, origin)
         return {}
       }),
     ]
@@ -77,6 +79,21 @@ export class ShareWorkers {
       isPersistent: isPersistent || hasReconnected || workers.get(key)?.isPersistent === true,
     })
     if (workers.size > workersPerConnectionMax) workers.delete(workers.keys().next().value ?? '')
+  }
+
+  /** Call before a group's workers are notified. Its holders may have disconnected before this broker started. */
+  adoptHolders(name: string): void {
+    const group = this.dependencies.broker.shareGroup(name)
+    if (group === undefined || this.adopted.has(group)) return
+    this.adopted.add(group)
+    for (const memberId of holdersIn(group).keys()) {
+      const worker = { group: name, memberId }
+      // Only the tag shows that it is a worker of the SDK, and stays connected.
+      const isPersistent = parseProcessTag(memberId).scope !== undefined
+      if (!isPersistent || this.isConnected(worker) || this.disconnected.has(worker)) continue
+      this.disconnected.add(worker, {})
+      this.broadcast({ ...worker, origin: {} })
+    }
   }
 
   private onClose(caller: Caller): void {

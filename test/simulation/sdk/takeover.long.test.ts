@@ -144,6 +144,20 @@ describe('a worker', () => {
       }),
   )
 
+  it.runIf(process.platform === 'linux')('warns of one that died before the broker restarted', () =>
+    simulate(1, {}, async simulation => {
+      const attempts: number[] = []
+      const first = await work(simulation, attempts)
+      first.kill()
+      await simulation.outage(1000)
+      await work(simulation, attempts)
+      await simulation.sleep(6000)
+      expect(warningsOf(simulation)).toEqual([
+        expect.stringMatching(/mail.workers: .* its 1 record/),
+      ])
+    }),
+  )
+
   it('does not warn of a busy one that reconnects', () =>
     simulate(1, {}, async simulation => {
       const attempts: number[] = []
@@ -163,6 +177,8 @@ describe('a worker', () => {
         process.resetConnections()
         await simulation.sleep(10_500)
       }
+      await simulation.outage(5000)
+      await simulation.sleep(10_000)
       expect([attempts, warningsOf(simulation)]).toEqual([[1], []])
     }))
 })

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { resolveSettings } from '../../../../broker/applications/settings.ts'
-import { controlRateMax } from '../../../../broker/load/account.ts'
+import { controlByteRateMax, controlRateMax } from '../../../../broker/load/account.ts'
 import {
   Accounts,
   type QuotaSource,
@@ -196,26 +196,23 @@ describe("a subject's account", () => {
   })
 })
 
-describe('renewals and acks on a control connection', () => {
-  /** How many of them a client that waits out each throttle gets through in ten seconds. */
-  function countServed(quota: Quota, bytes: number, writtenBytes: number) {
+it.each([
+  ['request', { requestRate: 10 }, 1, 10 + controlRateMax],
+  ['produce', { producerByteRate: 10_000 }, 1000, 10_000 + controlByteRateMax],
+] as const)(
+  'renewals and acks exceed a %s quota by a bounded rate, and do not add to its debt',
+  (kind, quota, amount, rateMax) => {
     const quotas = new Quotas()
     quotas.set('alice', quota)
     const account = accountsWith(quotas).connect(principal('alice'), true)
     const start = nodeClock.now()
     let [now, served] = [start, 0]
-    for (; now < start + 10_000; served++) now += account.chargeControl(bytes, writtenBytes, now)
-    return { served, debtMs: account.debtMs(writtenBytes ? 'produce' : 'request', now) }
-  }
-
-  it('exceed the quota by a bounded rate, and do not add to its debt', () => {
-    const { served, debtMs } = countServed({ requestRate: 10 }, 0, 0)
-    expect(served / 11).toBeCloseTo(controlRateMax + 10, -1)
-    expect(debtMs).toBeLessThanOrEqual(100)
-  })
-
-  it('count by their size, so that job results cannot evade a produce quota', () => {
-    const { served } = countServed({ producerByteRate: 10_240 }, 10_240, 10_240)
-    expect(served / 11).toBeCloseTo(controlRateMax / 11 + 1, 0)
-  })
-})
+    for (; now < start + 100_000; served += amount) {
+      account.chargeControl(kind, amount, now)
+      now += account.controlDebtMs(kind, now)
+    }
+    // The buckets start with one second's worth.
+    expect(served / 101 / rateMax).toBeCloseTo(1, 2)
+    expect(account.debtMs(kind, now)).toBeLessThanOrEqual(100)
+  },
+)
