@@ -19,7 +19,7 @@ export const rateOf = {
   request: 'requestRate',
 } as const satisfies Record<ThrottleKind, QuotaKind>
 
-/** The requests and the bytes of job results that control connections may send per second beyond a quota. */
+/** The requests and the written bytes that control connections may send per second beyond a quota. */
 export const controlRateMax = 200
 export const controlByteRateMax = 256 << 10
 

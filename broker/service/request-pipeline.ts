@@ -253,12 +253,12 @@ export class RequestPipeline<C extends Caller> {
     return ms
   }
 
-  /** Job results above their rate are rejected, because muting a control connection would delay its renewals too. */
+  /** Writes above their rate are rejected, because muting a control connection would delay its renewals too. */
   private checkControlBytes(now: number): LogloomError | undefined {
     const retryAfterMs =
       this.caller.isControl === true ? this.account.controlDebtMs('produce', now) : 0
     if (retryAfterMs === 0) return undefined
-    const message = `job results exceed the produce quota, and ${controlByteRateMax} more bytes/s (controlByteRateMax)`
+    const message = `these acks exceed the produce quota, and ${controlByteRateMax} more bytes/s (controlByteRateMax)`
     return new LogloomError('THROTTLED', message, { retryAfterMs })
   }
 

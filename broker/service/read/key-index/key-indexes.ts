@@ -108,8 +108,13 @@ export class KeyIndexes {
     if (this.allPartitions().length > 0 || this.topics.size > 0) {
       const { clock } = this.broker
       const closed = Promise.allSettled([this.updating])
-        .then(() => this.update())
-        .finally(() => this.context.files.close())
+        .then(async () => {
+          try {
+            await this.update()
+          } finally {
+            await this.context.files.close()
+          }
+        })
         .catch((error: unknown) =>
           this.logger.warn({ err: error }, 'could not store the key index'),
         )

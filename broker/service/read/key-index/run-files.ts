@@ -57,7 +57,13 @@ export function diskFiles(disk: Disk, root: string): RunFiles {
         await file.close()
       }
     },
-    remove: path => disk.remove(resolve(path)).finally(() => closeBelow(path)),
+    remove: async path => {
+      try {
+        await disk.remove(resolve(path))
+      } finally {
+        await closeBelow(path)
+      }
+    },
     close: () => closeBelow(''),
   }
 }

@@ -33,9 +33,21 @@ interface Footer extends RunSummary, HistoryStamp {
 /** A file of another format is rebuilt, so a change needs no migration. */
 const runFormat = 1
 const footerFields = [
-  ...['format', 'fencesCrc'],
-  ...['from', 'to', 'base', 'postings', 'records', 'unreadable', 'partitions'],
-  ...['logId', 'timeline', 'timelineStart', 'position', 'recoveredAt', 'skipped'],
+  'format',
+  'fencesCrc',
+  'from',
+  'to',
+  'base',
+  'postings',
+  'records',
+  'unreadable',
+  'partitions',
+  'logId',
+  'timeline',
+  'timelineStart',
+  'position',
+  'recoveredAt',
+  'skipped',
 ] as readonly (keyof Footer)[]
 const footerBytes = (footerFields.length + 1) * Float64Array.BYTES_PER_ELEMENT
 const pagePostings = 204

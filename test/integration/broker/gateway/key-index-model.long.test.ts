@@ -80,7 +80,8 @@ class History {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.client.close(), this.raw.close(), this.side.close()])
+    this.side.close()
+    await Promise.all([this.client.close(), this.raw.close()])
     await this.running.close()
   }
 

@@ -40,10 +40,11 @@ export const writingCalls = {
     table.update('n', (n = 0) => pause().then(() => n + 1)),
   ),
   'tx.require': repeat(async context => {
-    for (let isDone = false; !isDone; ) {
+    const progress = { isDone: false }
+    while (!progress.isDone) {
       await withLock(context, 'lock', async lock => {
         await increment(context, tx => tx.require(lock))
-        isDone = true
+        progress.isDone = true
       })
     }
   }),

@@ -135,7 +135,7 @@ class LockModel {
       case 'quota':
       case 'slow link':
         return Infinity
-      default:
+      case 'stall':
         return this.#endedAt - this.#startedAt > leftMs ? this.#startedAt + leftMs : Infinity
     }
   }

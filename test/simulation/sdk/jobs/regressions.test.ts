@@ -73,9 +73,9 @@ it("a queue record's extend covers a blocked event loop, and a shorter one does 
       const client = await process.connect()
       if (simulation.processes[0] === process) await client.producer().send('t', { value: '' })
       const options = { topics: 't', group: 'q', recordLockDurationMs: 5000 }
-      void client.queue({ ...options, autoOffsetReset: 'earliest' }).run(async ({ extend }) => {
+      void client.queue({ ...options, autoOffsetReset: 'earliest' }).run(async record => {
         runs++
-        for (const ms of [60_000, 1]) await extend(ms)
+        for (const ms of [60_000, 1]) await record.extend(ms)
         process.block(30_000)
       })
     }
