@@ -125,18 +125,11 @@ class LockModel {
   #earliestExpiry(): number {
     // The last renewal can be a third of the TTL old.
     const leftMs = (2 * this.#ttlMs) / 3 - slackMs
-    switch (this.#condition) {
-      // Renewals continue until a close has finished, and a restart resets the broker's timer.
-      case 'close':
-      case 'close in an outage':
-      case 'outage':
-        return this.#endedAt + leftMs
-      // Renewals overtake the client's own data.
-      case 'quota':
-      case 'slow link':
-        return Infinity
-      case 'stall':
-        return this.#endedAt - this.#startedAt > leftMs ? this.#startedAt + leftMs : Infinity
-    }
+    // Renewals overtake the client's own data.
+    if (this.#condition === 'quota' || this.#condition === 'slow link') return Infinity
+    if (this.#condition === 'stall')
+      return this.#endedAt - this.#startedAt > leftMs ? this.#startedAt + leftMs : Infinity
+    // Renewals continue until a close has finished, and a restart resets the broker's timer.
+    return this.#endedAt + leftMs
   }
 }
