@@ -96,6 +96,7 @@ const fixedParts: TestList = {
   'guard-1aeeef36': { guard: '0.17.0' },
   'guard-969746d2': { guard: '0.18.0' },
   'guard-d1fe4261': { guard: '0.19.0' },
+  'guard-227ce4b6': { guard: '0.20.0' },
   applications: {
     files: longFiles({
       'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry

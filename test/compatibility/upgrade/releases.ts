@@ -33,11 +33,12 @@ const commits = {
   '0.18.0': '969746d2d8a5e97ba0deb85c9153a250ff4ff8a0',
   '0.19.0': 'd1fe4261f5cd3359b463cb74b30bfcaa9e30790b',
   '0.20.0': '227ce4b6a6d13a25609894aa67380eb26c5d0b6f',
+  '0.21.0': '60bbe43123957d1f40d1f72d31511381ea561524',
 } as const
 
 export type ReleaseName = keyof typeof commits
 
-export const lastRelease = '0.20.0'
+export const lastRelease = '0.21.0'
 
 export function releaseCommit(version: ReleaseName): string {
   return commits[version]

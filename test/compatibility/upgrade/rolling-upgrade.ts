@@ -55,6 +55,7 @@ export async function checkRollingUpgrade(
     | '0.17.0'
     | '0.18.0'
     | '0.19.0'
+    | '0.20.0'
     | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
@@ -93,6 +94,7 @@ export async function checkRollingUpgrade(
           '0.17.0': working,
           '0.18.0': working,
           '0.19.0': working,
+          '0.20.0': working,
           [lastRelease]: [...working, keyIndex, jobSchedules],
         }[version]
         await upgrade(before, cluster, client, clients, gates)

@@ -29,4 +29,5 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.18.0': [],
   '0.19.0': [mockedModule],
   '0.20.0': [mockedModule],
+  '0.21.0': [mockedModule],
 }
