@@ -19,12 +19,14 @@ interface Waiting {
 export class RawClient {
   private readonly socket: Socket
   private readonly silentAfterMs: number
+  private readonly clientId: string
   private readonly waiting = new Map<number, Waiting>()
   private received: Buffer = Buffer.alloc(0)
   private lastId = 0
   private isClosed = false
 
-  private constructor(socket: Socket, silentAfterMs: number) {
+  private constructor(socket: Socket, silentAfterMs: number, clientId: string) {
+    this.clientId = clientId
     this.silentAfterMs = silentAfterMs
     this.socket = socket
     socket.on('data', bytes => this.receive(bytes))
@@ -37,18 +39,22 @@ export class RawClient {
   }
 
   /** `address`: host:port. */
-  static async open(address: string, silentAfterMs = 8000): Promise<RawClient> {
+  static async open(
+    address: string,
+    silentAfterMs = 8000,
+    clientId = 'compare',
+  ): Promise<RawClient> {
     const colon = address.lastIndexOf(':')
     const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon))
     socket.setNoDelay(true)
     await new Promise((resolve, reject) => socket.once('connect', resolve).once('error', reject))
-    return new RawClient(socket, silentAfterMs)
+    return new RawClient(socket, silentAfterMs, clientId)
   }
 
   /** `version` is sent as is; `readAs` is the response's version, if that differs. */
   send(api: AnyApi, version: number, request: unknown, readAs = version): Promise<Outcome> {
     const correlationId = ++this.lastId
-    const header = { key: api.key, version, correlationId, clientId: 'compare' }
+    const header = { key: api.key, version, correlationId, clientId: this.clientId }
     const body = requestBytes(api, header, request)
     const size = Buffer.alloc(4)
     size.writeInt32BE(body.length)

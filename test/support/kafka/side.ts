@@ -162,7 +162,8 @@ export class Side {
   }
 }
 
-function isRetriable(answer: unknown): boolean {
+/** True if any error code of the response is retriable. */
+export function isRetriable(answer: unknown): boolean {
   if (typeof answer !== 'object' || answer === null || answer instanceof Uint8Array) return false
   if (Array.isArray(answer)) return answer.some(isRetriable)
   return Object.entries(answer).some(([name, value]) =>

@@ -22,8 +22,8 @@ export interface Responses {
 }
 
 /** Stands for a field that one response lacks. */
-const absent = 'nothing'
-const isCode = (path: string): boolean => /errorCode$|none$/i.test(path)
+export const absent = 'nothing'
+export const isCode = (path: string): boolean => /errorCode$|none$/i.test(path)
 
 /**
  * If one broker rejects what the other accepts, only that is reported, since the other differences follow from it.
@@ -39,22 +39,34 @@ export function compare(
   const [ofKafka, ofLogloom] = [kafka, logloom].map(each => flatten(each, own)) as [Flat[], Flat[]]
   for (let i = 0; i < Math.max(ofKafka.length, ofLogloom.length); i++) {
     const api = (kafka.steps[i] ?? logloom.steps[i])?.api ?? ''
-    const [left, right] = [ofKafka[i] ?? new Map(), ofLogloom[i] ?? new Map()]
-    const found: Difference[] = []
-    const missing: string[] = []
-    for (const path of new Set<string>([...left.keys(), ...right.keys()])) {
-      fields++
-      const kafka = left.has(path) ? left.get(path) : absent
-      const logloom = right.has(path) ? right.get(path) : absent
-      if (kafka === logloom || missing.some(prefix => path.startsWith(prefix))) continue
-      found.push({ ...tested, api, path, kafka, logloom })
-      if (kafka === absent || logloom === absent) missing.push(`${path}.`, `${path}[`)
-    }
+    const compared = compareFields(ofKafka[i] ?? new Map(), ofLogloom[i] ?? new Map())
+    const found = compared.differences.map(each => ({ ...tested, api, ...each }))
+    fields += compared.fields
     const rejections = found.filter(({ path }) => isCode(path))
     differences.push(...(rejections.length > 0 ? rejections : found))
     if (rejections.length > 0) break
   }
   return { fields, differences }
+}
+
+export type FieldDifference = Pick<Difference, 'path' | 'kafka' | 'logloom'>
+
+/** Compares two responses. An element that one of them lacks is a single difference. */
+export function compareFields(
+  left: Flat,
+  right: Flat,
+): { readonly fields: number; readonly differences: readonly FieldDifference[] } {
+  const differences: FieldDifference[] = []
+  const missing: string[] = []
+  const paths = new Set<string>([...left.keys(), ...right.keys()])
+  for (const path of paths) {
+    const kafka = left.has(path) ? left.get(path) : absent
+    const logloom = right.has(path) ? right.get(path) : absent
+    if (kafka === logloom || missing.some(prefix => path.startsWith(prefix))) continue
+    differences.push({ path, kafka, logloom })
+    if (kafka === absent || logloom === absent) missing.push(`${path}.`, `${path}[`)
+  }
+  return { fields: paths.size, differences }
 }
 
 function flatten({ found: { fresh, full }, steps }: Responses, own: string): Flat[] {

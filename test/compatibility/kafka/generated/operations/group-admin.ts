@@ -1,0 +1,68 @@
+// Steps that describe, list and delete groups.
+
+import { consumerGroupDescribe } from '../../../../../wire/kafka/messages/consumer-groups.ts'
+import {
+  deleteGroups,
+  describeGroups,
+  listGroups as listGroupsApi,
+} from '../../../../../wire/kafka/messages/groups.ts'
+import type { Clients } from '../clients.ts'
+
+export interface GroupStep {
+  readonly version: number
+  readonly group: number
+}
+
+/** Like Kafka's admin client, it tries ConsumerGroupDescribe first. */
+export async function describeGroup(clients: Clients, { group, version }: GroupStep) {
+  const consumer = await describeConsumerGroup(clients, group)
+  if (consumer?.errorCode === 0) {
+    const members = consumer.members.map(({ instanceId, memberId, subscribedTopicNames }) => {
+      return { memberId, instanceId, subscribedTopicNames }
+    })
+    return { errorCode: 0, type: 'consumer', isEmpty: consumer.state === 'Empty', members }
+  }
+  const classic = await describeClassicGroup(clients, group, version)
+  for (const { memberId } of classic?.members ?? []) clients.memberIdSeen(memberId)
+  return { ...classic, type: 'classic' }
+}
+
+export async function listGroups(
+  clients: Clients,
+  { types, version }: { readonly version: number; readonly types: readonly string[] },
+) {
+  const response = await clients.connections.request(listGroupsApi, version, { states: [], types })
+  const groups = response.groups
+    .filter(({ groupId }) => groupId.startsWith(clients.prefix))
+    // When a consumer group becomes stable depends on its assignment; `reconcile` compares that.
+    .map(each => ({ ...each, state: each.state.replace(/Assigning|Reconciling/, 'Stable') }))
+  return { ...response, groups }
+}
+
+export async function deleteGroup(clients: Clients, { group, version }: GroupStep) {
+  const request = { groupIds: [clients.groupId(group)] }
+  return (await clients.connections.request(deleteGroups, version, request)).groups[0]
+}
+
+/** Whether the group has members of this protocol, or a classic member is about to join. */
+export async function hasMembers(
+  clients: Clients,
+  group: number,
+  protocol: 'classic' | 'consumer',
+): Promise<boolean> {
+  const consumer = await describeConsumerGroup(clients, group)
+  if (consumer?.errorCode === 0) return protocol === 'consumer' && consumer.members.length > 0
+  if (protocol === 'consumer') return false
+  const { state = '' } = (await describeClassicGroup(clients, group, 5)) ?? {}
+  return state !== 'Empty' && state !== 'Dead'
+}
+
+async function describeConsumerGroup(clients: Clients, group: number) {
+  const request = { groupIds: [clients.groupId(group)], includeAuthorizedOperations: false }
+  return (await clients.connections.request(consumerGroupDescribe, 1, request)).groups[0]
+}
+
+async function describeClassicGroup(clients: Clients, group: number, version: number) {
+  const request = { groupIds: [clients.groupId(group)] }
+  return (await clients.connections.request(describeGroups, version, request)).groups[0]
+}

@@ -1,0 +1,177 @@
+// Steps of plain, idempotent and transactional producers: initialization and Produce.
+
+import { produce as produceApi } from '../../../../../wire/kafka/messages/records.ts'
+import { initProducerId } from '../../../../../wire/kafka/messages/transactions.ts'
+import { batchOf } from '../../../../support/kafka/batches.ts'
+import { codecs } from '../../../../support/kafka/codecs.ts'
+import { markerBarrier } from '../barriers.ts'
+import type { Clients, TopicPartition } from '../clients.ts'
+import { timeoutMs } from '../connections.ts'
+
+export interface Batch {
+  readonly at: TopicPartition
+  readonly count: number
+  /** Milliseconds after the first timestamp of the sequence. */
+  readonly time: number
+  readonly kind?: 'gzip' | 'keyless'
+}
+
+type SentBatch = Batch & { readonly baseSequence: number }
+
+export interface Identity {
+  readonly producerId: number
+  readonly producerEpoch: number
+  /** The batches that were acknowledged with this epoch. */
+  readonly sent: SentBatch[]
+}
+
+export interface Producer {
+  readonly transactionalId: string | null
+  readonly current: Identity
+  /** The identity before the last epoch bump, for late requests and retries. */
+  readonly former: Identity | undefined
+}
+
+export interface ProducerStep {
+  readonly version: number
+  readonly producer: number
+  /** The request has the producer's former identity. */
+  readonly isLate?: true
+}
+
+/** Longer than any sequence. */
+const transactionTimeoutMs = 600_000
+const transactionalBit = 16
+
+export interface InitProducer extends ProducerStep {
+  readonly transactionalId: number | null
+  /** The request has the producer's identity, to bump its epoch (KIP-360). */
+  readonly resumes: boolean
+}
+
+export async function initProducer(clients: Clients, step: InitProducer) {
+  const id = step.transactionalId
+  const transactionalId = id === null ? null : clients.transactionalId(id)
+  const identity = step.resumes ? identityOf(clients, step) : { producerId: -1, producerEpoch: -1 }
+  if (identity === undefined) return undefined
+  const request = { ...identity, transactionalId, transactionTimeoutMs }
+  const client = producerClient(step)
+  const response = await clients.connections.request(initProducerId, step.version, request, client)
+  if (transactionalId !== null) await markerBarrier(clients, transactionalId)
+  if (response.errorCode !== 0) return response
+  return { ...response, ...adoptIdentity(clients, step.producer, transactionalId, response) }
+}
+
+/** An idempotent producer bumps its epoch itself, without a request. */
+export async function bumpEpoch(clients: Clients, { producer }: { readonly producer: number }) {
+  const { current, transactionalId } = clients.producers.get(producer) ?? {}
+  if (current === undefined || transactionalId !== null) return undefined
+  const next = { ...current, producerEpoch: current.producerEpoch + 1 }
+  return adoptIdentity(clients, producer, null, next)
+}
+
+/** Continues with an identity from a response. @returns it in a comparable form */
+export function adoptIdentity(
+  clients: Clients,
+  producer: number,
+  transactionalId: string | null,
+  { producerEpoch, producerId }: Omit<Identity, 'sent'>,
+) {
+  const former = clients.producers.get(producer)?.current
+  if (former?.producerId !== producerId || former.producerEpoch !== producerEpoch) {
+    const current = { producerId, producerEpoch, sent: [] }
+    clients.producers.set(producer, { transactionalId, current, former })
+  }
+  clients.epochIssued(producerId, producerEpoch)
+  return { producerId, producerEpoch: clients.comparableEpoch(producerId, producerEpoch) }
+}
+
+export function identityOf(clients: Clients, step: ProducerStep): Identity | undefined {
+  const producer = clients.producers.get(step.producer)
+  return step.isLate === true ? producer?.former : producer?.current
+}
+
+export function producerClient({ producer }: ProducerStep): string {
+  return `producer${producer}`
+}
+
+export interface Produce extends ProducerStep {
+  readonly batches: readonly Batch[]
+  /** The producer has no id. */
+  readonly isPlain?: true
+  /** Added to the next sequence number. */
+  readonly gap?: number
+}
+
+export async function produce(clients: Clients, step: Produce) {
+  const identity = step.isPlain === true ? undefined : identityOf(clients, step)
+  if (identity === undefined && step.isPlain !== true) return undefined
+  const batches = step.batches.map(batch => {
+    const last = identity?.sent.findLast(({ at }) => at.join() === batch.at.join())
+    const next = last === undefined ? 0 : last.baseSequence + last.count
+    return { ...batch, baseSequence: Math.max(0, next + (step.gap ?? 0)) }
+  })
+  const { acknowledged, partitions } = await send(clients, step, identity, batches)
+  identity?.sent.push(...acknowledged)
+  return { partitions }
+}
+
+/** Sends an acknowledged batch again. `age` 0 is the producer's last one. */
+export async function retryProduce(
+  clients: Clients,
+  step: ProducerStep & { readonly age: number },
+) {
+  const identity = identityOf(clients, step)
+  const batch = identity?.sent.at(-1 - (step.age % identity.sent.length))
+  if (batch === undefined) return undefined
+  return { partitions: (await send(clients, step, identity, [batch])).partitions }
+}
+
+async function send(
+  clients: Clients,
+  step: ProducerStep,
+  identity: Identity | undefined,
+  batches: readonly SentBatch[],
+) {
+  const transactionalId =
+    identity === undefined ? null : (clients.producers.get(step.producer)?.transactionalId ?? null)
+  const topics = clients.byTopic(batches, ({ baseSequence, count, kind, time }, index) => {
+    const records = batchOf({
+      ...identity,
+      ...(kind === 'gzip' && { codec: codecs.gzip }),
+      attributes: transactionalId === null ? 0 : transactionalBit,
+      keyless: kind === 'keyless',
+      time: clients.time + time,
+      baseSequence,
+      count,
+    })
+    return { index, records }
+  })
+  const request = { transactionalId, acks: -1, timeoutMs, topics }
+  const client = producerClient(step)
+  const response = await clients.connections.request(produceApi, step.version, request, client)
+  const acknowledged: SentBatch[] = []
+  const partitions = batches.map(batch => {
+    const { at, count } = batch
+    const result = response.topics
+      .find(({ name }) => name === clients.topicName(at[0]))
+      ?.partitions.find(({ index }) => index === at[1])
+    const state = clients.partition(at)
+    if (transactionalId !== null) state.hasMarkers = true
+    if (result?.errorCode !== 0) return { name: at.join('/'), errorCode: result?.errorCode }
+    const { baseOffset, logAppendTimeMs, logStartOffset } = result
+    const sizeBefore = state.offsets.size
+    state.offsets.append(baseOffset, count)
+    const isDuplicate = state.offsets.size === sizeBefore
+    if (isDuplicate) clients.facts.add('duplicate')
+    else acknowledged.push(batch)
+    if (!isDuplicate && logAppendTimeMs >= 0) state.hasAppendTime = true
+    return {
+      ...result,
+      name: at.join('/'),
+      baseOffset: clients.comparableOffset(at, baseOffset),
+      logStartOffset: clients.comparableOffset(at, logStartOffset),
+    }
+  })
+  return { acknowledged, partitions }
+}
