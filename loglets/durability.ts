@@ -71,4 +71,4 @@ export function durabilityLosses(from: SpecProperties, to: SpecProperties): read
 }
 
 /** The usual factor, assumed for a storage backend that declares none. */
-const backendReplicas = 3
+export const backendReplicas = 3

@@ -54,6 +54,16 @@ export class BrokerDirectory {
     return shouldAvoid(this.roster, node)
   }
 
+  /** The nodes that run a broker, up or not, except those that have not joined yet. */
+  nodes(): readonly NodeId[] {
+    return this.roster.brokerNodes().filter(node => !this.peers.joining.has(node))
+  }
+
+  /** The node's `kafkaAdvertisedAddress`, if it has one. */
+  kafkaAddress(node: NodeId): string | undefined {
+    return this.roster.connected(node)?.kafkaAddress
+  }
+
   /** Whether this node has links to at most half of the cluster, itself included. */
   get isInMinority(): boolean {
     const { all, joining } = this.peers

@@ -397,8 +397,7 @@ export class ClusterNode {
 
   /** The other members that run a broker, up or not. */
   otherBrokers(): readonly NodeId[] {
-    const { joining } = this.membership.peers
-    return this.roster.brokerNodes().filter(node => node !== this.self && !joining.has(node))
+    return this.brokers.nodes().filter(node => node !== this.self)
   }
 
   /** The log position that each other broker has applied; undefined if it does not respond. */
@@ -489,12 +488,14 @@ export class ClusterNode {
 
   private describeBroker(): Pick<
     NodeDescription,
-    'url' | 'clients' | 'availability' | 'isBucketFull'
+    'url' | 'kafkaAddress' | 'clients' | 'availability' | 'isBucketFull'
   > {
-    const { url, broker } = this.announced ?? {}
+    const { url, broker, gateway } = this.announced ?? {}
+    const kafkaAddress = gateway?.context.settings.kafkaAdvertisedAddress
     const { state = 'serving' } = this.availability ?? {}
     return {
       ...(url === undefined || state === 'withdrawn' ? {} : { url, clients: this.balancer.count }),
+      ...(kafkaAddress && { kafkaAddress }),
       ...(state === 'serving' ? {} : { availability: state }),
       ...(broker?.isBucketFull === true ? { isBucketFull: true } : {}),
     }

@@ -12,6 +12,7 @@ import {
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import { nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { parseKafkaAddress } from '../config/kafka-address.ts'
 import { flagName, type SettingName, type Settings } from '../config/settings.ts'
 import { coreSettings } from '../config/settings-table.ts'
 import { routableAddress } from '../config/storage-defaults.ts'
@@ -93,6 +94,7 @@ export function readFormerClusterSecret(settings: Settings): string | undefined 
 export function clusterConfigOf(settings: Settings): ClusterConfig | undefined {
   const { node, peers: list } = settings
   checkAdvertised(settings.advertisedUrl)
+  checkKafkaAddress(settings)
   if (settings.storage !== '') return storageConfigOf(settings)
   if (settings.peerUrl !== '')
     throw invalid('peerUrl', 'peerUrl has no effect without storage', 'use --peers instead')
@@ -260,6 +262,23 @@ function checkAdvertised(url: string): void {
     `advertisedUrl=${url} is not an address that clients can connect to`,
     'use the ws://HOST:PORT or wss://HOST:PORT at which clients reach this broker',
   )
+}
+
+function checkKafkaAddress({ kafkaAdvertisedAddress: address, kafkaPort }: Settings): void {
+  const name = 'kafkaAdvertisedAddress'
+  if (address === '') return
+  if (parseKafkaAddress(address) === undefined)
+    throw invalid(
+      name,
+      `${name}=${address.slice(0, 300)} is not an address that clients can connect to`,
+      'use the HOST:PORT at which clients reach the Kafka port, such as localhost:9092',
+    )
+  if (kafkaPort === 0)
+    throw invalid(
+      name,
+      `${name} has no effect without kafkaPort`,
+      'add --kafka-port, or set --advertised-url for the main port',
+    )
 }
 
 function parsePeer(text: string): readonly [NodeId, string] {

@@ -31,6 +31,8 @@ export interface NodeDescription extends NodeTopology {
   readonly broker?: boolean
   /** Where clients reach its broker; absent when it runs none, not yet, or has withdrawn. */
   readonly url?: string
+  /** The `HOST:PORT` for the clients of its Kafka port, if it has its own. */
+  readonly kafkaAddress?: string
   /** Absent while its broker serves; see availability.ts. */
   readonly availability?: 'stalled' | 'withdrawn'
   /** Its balanced clients; absent up to release 0.18.0. Changes do not count as changes of the membership. */
@@ -80,6 +82,7 @@ export function parseDescription(message: Message): NodeDescription | undefined 
     ...(brings === true ? { brings } : {}),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),
+    ...(typeof message.kafkaAddress === 'string' ? { kafkaAddress: message.kafkaAddress } : {}),
     ...(message.availability === 'stalled' || message.availability === 'withdrawn'
       ? { availability: message.availability }
       : {}),

@@ -152,33 +152,48 @@ export interface ReplicaCount {
   readonly inSync: number
 }
 
+export type IsLagging = (segment: Segment, leaf: number, node: NodeId) => boolean
+
+/** For each leaf of each segment, its servers and those that count as {@link ReplicaCount.inSync}. */
+export function inSyncReplicas(
+  view: MembershipView,
+  segments: readonly Segment[],
+  isLagging: IsLagging,
+): readonly {
+  readonly segment: Segment
+  readonly leaves: readonly Readonly<Record<'servers' | 'inSync', readonly NodeId[]>>[]
+}[] {
+  const [members, nodes] = [view.members(), view.nodes()]
+  const snapshot: MembershipView = { members: () => members, nodes: () => nodes }
+  const full = new Set(members.flatMap(member => (member.full === true ? member.node : [])))
+  return segments.map(segment => {
+    const leaves = leafReplicas(snapshot, segment).map(({ servers, up }, leaf) => {
+      const isInSync = (node: NodeId): boolean =>
+        (segment.end !== undefined || !full.has(node)) && !isLagging(segment, leaf, node)
+      return {
+        servers: servers.map(({ node }) => node),
+        inSync: up.map(({ node }) => node).filter(isInSync),
+      }
+    })
+    return { segment, leaves }
+  })
+}
+
 export function replicaCounts(
   view: MembershipView,
   segments: readonly Segment[],
-  isLagging: (segment: Segment, leaf: number, node: NodeId) => boolean = () => false,
+  isLagging: IsLagging = () => false,
 ): readonly ReplicaCount[] {
   const counts = new Map<string, ReplicaCount>()
-  const full = new Set(
-    view
-      .members()
-      .filter(member => member.full === true)
-      .map(({ node }) => node),
-  )
-  for (const segment of segments) {
+  for (const { segment, leaves } of inSyncReplicas(view, segments, isLagging)) {
     const { spec } = segment
     const state = segment.end === undefined ? 'open' : 'sealed'
-    const leaves = leafReplicas(view, segment)
-    const isInSync = (leaf: number, node: NodeId): boolean =>
-      (state === 'sealed' || !full.has(node)) && !isLagging(segment, leaf, node)
     const { replicas = 0, inSync = 0 } = counts.get(`${spec} ${state}`) ?? {}
     counts.set(`${spec} ${state}`, {
       spec,
       state,
-      replicas: leaves.reduce((sum, { servers }) => sum + servers.length, replicas),
-      inSync: leaves.reduce(
-        (sum, { up }, leaf) => sum + up.filter(({ node }) => isInSync(leaf, node)).length,
-        inSync,
-      ),
+      replicas: replicas + sum(leaves.map(leaf => leaf.servers.length)),
+      inSync: inSync + sum(leaves.map(leaf => leaf.inSync.length)),
     })
   }
   return [...counts.values()]

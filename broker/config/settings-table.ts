@@ -36,6 +36,10 @@ const listening = {
     '',
     '`ws://` or `wss://` address advertised to clients and nodes, if it is not the bound one',
   ),
+  kafkaAdvertisedAddress: text(
+    '',
+    '`HOST:PORT` advertised to the clients of `kafkaPort`, if they cannot reach `advertisedUrl`',
+  ),
   allowedHosts: list(
     'allowed host names besides loopback and the bound address; `*` needs authentication',
   ),

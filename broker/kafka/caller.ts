@@ -14,6 +14,7 @@ import { type LaneSlot, noLane } from '../service/write/lanes.ts'
 import { FetchReader } from './fetch/fetch-reader.ts'
 import { FirstBatches } from './first-batches.ts'
 import type { MemberCounter } from './groups/member-connection.ts'
+import { ReadReplicas } from './read-replicas.ts'
 
 export class KafkaCaller implements Caller {
   readonly principal: Principal
@@ -32,6 +33,7 @@ export class KafkaCaller implements Caller {
   lastProduce: Promise<void> | undefined
   readonly firstBatches = new FirstBatches()
   readonly fetchReader: FetchReader
+  readonly readReplicas: ReadReplicas
   private readonly context: ServiceContext
   private readonly clock: Clock
   /** The client quota that last throttled this connection. */
@@ -46,8 +48,14 @@ export class KafkaCaller implements Caller {
     this.address = address
     this.output = output
     this.fetchReader = new FetchReader(context)
+    this.readReplicas = new ReadReplicas(context)
     this.access = context.authorizer.accessOf(principal, address)
     this.account = context.load.accounts.connect(principal)
+  }
+
+  /** Whether the client is Apache Kafka's own. */
+  get isJava(): boolean {
+    return this.software === 'apache-kafka-java'
   }
 
   onClosing(fn: () => void): () => void {

@@ -1,14 +1,19 @@
-// The cluster as Kafka clients see it: node ids, partition leaders, coordinators and topic ids. Any broker can serve
-// any partition, so leaders exist only to spread the clients and to move them when a broker goes down.
+// The cluster as Kafka clients see it: node ids, addresses, leaders, replicas, coordinators and topic ids. Any broker
+// can serve any partition, so leaders exist only to spread the clients and to move them when a broker goes down.
 //
-// Guarantees: as long as the same nodes are up, all brokers report the same leaders. This matters because clients
-// resend their requests when a leader changes.
+// Guarantees: as long as the same nodes are up and in sync, all brokers report the same leaders. This matters because
+// clients resend their requests when a leader changes.
 
 import { createHash } from 'node:crypto'
+import { backendReplicas } from '../../loglets/durability.ts'
+import { majority } from '../../loglets/majority.ts'
+import { pickTopology } from '../../loglets/native/topology.ts'
 import { mapSliced } from '../../wire/async/time-slice.ts'
+import { parseKafkaAddress } from '../config/kafka-address.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import { assignNodeIds, hashNodeId } from './node-ids.ts'
+import { firstSlot, PartitionPlacement } from './partition-placement.ts'
 
 export interface Endpoint {
   readonly host: string
@@ -20,12 +25,33 @@ export interface BrokerNode extends Endpoint {
   readonly rack: string | null
 }
 
+export interface ReplicationDefaults {
+  readonly replicationFactor: number
+  readonly minInSyncReplicas: number
+}
+
 /** The node id of a standalone broker. */
 const standaloneNodeId = 1
+
+const standalonePlacement = new PartitionPlacement(
+  [
+    {
+      node: '',
+      nodeId: standaloneNodeId,
+      isBroker: true,
+      isUp: true,
+      isLive: true,
+      isImpaired: false,
+      isOutOfSync: false,
+    },
+  ],
+  { factor: 1, fewestInSync: undefined },
+)
 
 export class ClusterMetadata {
   private readonly context: ServiceContext
   private readonly topicIds = new WeakMap<TopicState, string>()
+  private readonly warnedNodes = new Set<string>()
   private byId: ReadonlyMap<string, TopicState> = new Map()
 
   constructor(context: ServiceContext) {
@@ -40,30 +66,32 @@ export class ClusterMetadata {
   }
 
   /**
-   * The live brokers. Without `advertisedUrl`, a standalone broker advertises the address that the client connected to,
-   * since no other address is known to work.
+   * The live brokers, with their addresses for the listener at `localEndpoint`. Without an advertised address, a
+   * standalone broker gives the one that the client connected to, since no other is known to work.
    */
   brokers(localEndpoint: Endpoint): readonly BrokerNode[] {
-    const { brokers, settings } = this.context
+    const { brokers, cluster, settings } = this.context
+    const isKafkaPort = settings.kafkaPort > 0 && localEndpoint.port === settings.kafkaPort
     const live = brokers()
     if (live.length === 0) {
-      const { advertisedUrl } = settings
-      return [
-        {
-          nodeId: standaloneNodeId,
-          rack: settings.rack || null,
-          ...(advertisedUrl === '' ? localEndpoint : endpointOf(advertisedUrl)),
-        },
-      ]
+      const { advertisedUrl, kafkaAdvertisedAddress } = settings
+      const endpoint =
+        (isKafkaPort ? parseKafkaAddress(kafkaAdvertisedAddress) : undefined) ??
+        (advertisedUrl === '' ? localEndpoint : endpointOf(advertisedUrl))
+      return [{ nodeId: standaloneNodeId, rack: settings.rack || null, ...endpoint }]
     }
     const nodeIds = this.nodeIds()
     const racks = new Map(this.context.nodes().map(({ node, rack }) => [node, rack]))
     return live
-      .map(({ nodeId, url }) => ({
-        nodeId: nodeIds.get(nodeId) ?? hashNodeId(nodeId),
-        rack: racks.get(nodeId) ?? null,
-        ...endpointOf(url),
-      }))
+      .map(({ nodeId: node, url }) => {
+        const address = isKafkaPort ? cluster?.brokers.kafkaAddress(node) : undefined
+        if (isKafkaPort && address === undefined) this.warnOfMissingAddress(node, url)
+        return {
+          nodeId: nodeIds.get(node) ?? hashNodeId(node),
+          rack: racks.get(node) ?? null,
+          ...(parseKafkaAddress(address ?? '') ?? endpointOf(url)),
+        }
+      })
       .sort((a, b) => a.nodeId - b.nodeId)
   }
 
@@ -72,23 +100,50 @@ export class ClusterMetadata {
     return this.leaders(up, name)(0)
   }
 
-  /** The leader of each partition of a topic. A broker with bad links leads none, unless there is no other. */
+  /** The leader of each partition of a topic. */
   leaders(live: readonly BrokerNode[], topic: string): (partition: number) => BrokerNode {
-    const nodeIds = this.nodeIds()
-    const impaired = [...nodeIds].flatMap(([node, id]) =>
-      this.context.cluster?.brokers.shouldAvoid(node) ? id : [],
-    )
-    const usable = live.filter(({ nodeId }) => !impaired.includes(nodeId))
-    const up = usable.length > 0 ? usable : live
-    const all = [...nodeIds.values()].sort((a, b) => a - b)
-    const byNodeId = new Map(up.map(node => [node.nodeId, node]))
-    const first = createHash('sha1').update(topic).digest().readUInt32BE()
+    const placement = this.placement(live)
+    const first = firstSlot(topic)
     return partition => {
-      const hash = first + partition
-      // Nodes that are down stay in the list, so that the other nodes keep their partitions.
-      const preferred = all[hash % Math.max(1, all.length)]
-      return (byNodeId.get(preferred as number) ?? up[hash % up.length]) as BrokerNode
+      const leaderId = placement.leaderId(first + partition)
+      return live.find(({ nodeId }) => nodeId === leaderId) as BrokerNode
     }
+  }
+
+  /** The leaders and replicas of all partitions now. A broker with bad links leads none, unless there is no other. */
+  placement(live: readonly BrokerNode[]): PartitionPlacement {
+    const { cluster } = this.context
+    const announced = this.context.brokers().map(({ nodeId }) => nodeId)
+    if (announced.length === 0) return standalonePlacement
+    const summary = cluster?.replication.summary()
+    const { factor = backendReplicas, fewestInSync, outOfSync = new Set<string>() } = summary ?? {}
+    const current = new Map(this.context.nodes().map(status => [status.node, status]))
+    // A removed node is listed until its replicas have been repaired.
+    const names = [...new Set([...current.keys(), ...announced, ...outOfSync])]
+    const nodeIds = new Map([...(this.context.kafkaNodeIds?.() ?? []), ...this.nodeIds()])
+    const brokers = cluster?.brokers.nodes() ?? names
+    const nodes = names.map(node => {
+      const nodeId = nodeIds.get(node) ?? hashNodeId(node)
+      const isLive = live.some(broker => broker.nodeId === nodeId)
+      return {
+        ...pickTopology(current.get(node) ?? { node }),
+        nodeId,
+        isBroker: isLive || brokers.includes(node),
+        isUp: isLive || current.get(node)?.up === true,
+        isLive,
+        isImpaired: cluster?.brokers.shouldAvoid(node) === true,
+        isOutOfSync: outOfSync.has(node),
+      }
+    })
+    return new PartitionPlacement(nodes, { factor, fewestInSync })
+  }
+
+  /** How many replicas each partition shows, and how many of them a write needs. */
+  replication(localEndpoint: Endpoint): ReplicationDefaults {
+    const { replicationFactor } = this.placement(this.brokers(localEndpoint))
+    // On a storage backend, a single broker can write.
+    const hasQuorum = this.context.cluster?.replication.summary()?.isOnLogServers === true
+    return { replicationFactor, minInSyncReplicas: hasQuorum ? majority(replicationFactor) : 1 }
   }
 
   /** The coordinator of a group, as determined by the log. Undefined if that broker is unreachable. */
@@ -107,7 +162,9 @@ export class ClusterMetadata {
 
   get ownNodeId(): number {
     const own = this.context.nodes().find(({ self }) => self)
-    return own === undefined ? standaloneNodeId : this.nodeId(own.node)
+    return own === undefined || this.context.brokers().length === 0
+      ? standaloneNodeId
+      : this.nodeId(own.node)
   }
 
   /** A topic id of 32 hexadecimal digits, which also differs between clusters and for a recreated topic. */
@@ -138,6 +195,17 @@ export class ClusterMetadata {
     const topics = [...this.context.broker.topics()]
     const ids = await mapSliced(topics, topic => [this.topicId(topic), topic] as const)
     this.byId = new Map(ids)
+  }
+
+  private warnOfMissingAddress(node: string, url: string): void {
+    const { logger, settings } = this.context
+    if (settings.kafkaAdvertisedAddress === '' || this.warnedNodes.has(node)) return
+    this.warnedNodes.add(node)
+    logger.warn(
+      { node, url },
+      'a broker has no --kafka-advertised-address, so the clients of the Kafka port get its URL: ' +
+        'set it on all brokers',
+    )
   }
 
   /** The Kafka node ids of all nodes in the cluster, up or down. */

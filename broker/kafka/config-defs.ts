@@ -5,15 +5,19 @@ import { configSources } from '../../wire/kafka/messages/configs.ts'
 import type { Settings } from '../config/settings.ts'
 import { describeTopicSettings } from '../config/topic-settings.ts'
 import type { ServiceContext } from '../service/context.ts'
+import type { ReplicationDefaults } from './cluster-metadata.ts'
+import { formatValue } from './config-values.ts'
 
 /** Kafka's config type codes. */
 export const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
 
 const noEffect = 'Has no effect in Logloom'
 
+type ValueOf = (settings: Settings, replication: ReplicationDefaults) => string
+
 /** Broker settings under Kafka's names, all read-only: type, value, and the name of the Logloom setting. */
 const brokerConfigs: Readonly<
-  Record<string, readonly [keyof typeof configTypes, (settings: Settings) => string, string]>
+  Record<string, readonly [keyof typeof configTypes, ValueOf, string]>
 > = {
   'auto.create.topics.enable': [
     'boolean',
@@ -34,8 +38,8 @@ const brokerConfigs: Readonly<
     s => String(s.socketRequestMaxBytes),
     'socketRequestMaxBytes',
   ],
-  'default.replication.factor': ['int', () => '1', ''],
-  'min.insync.replicas': ['int', () => '1', ''],
+  'default.replication.factor': ['int', (_, log) => String(log.replicationFactor), 'loglet'],
+  'min.insync.replicas': ['int', (_, log) => String(log.minInSyncReplicas), 'loglet'],
   'log.cleanup.policy': ['list', () => 'delete', ''],
   'log.dirs': ['string', s => s.logDirs.join(',') || s.data, 'data'],
   // Removed in Kafka 4.0, but kafka-ui shows it as the version, and offers quotas only if it exists.
@@ -58,27 +62,34 @@ export interface DescribedConfig {
 export function describeTopicConfigs(
   { applications, settings }: ServiceContext,
   config: Readonly<Record<string, string>>,
+  { minInSyncReplicas }: ReplicationDefaults,
 ): readonly DescribedConfig[] {
-  return describeTopicSettings(applications.topicSettings, settings, config).map(
-    ({ name, value, defaultValue, source, definition: { type, doc, instead } }) => ({
+  return describeTopicSettings(applications.topicSettings, settings, config).map(setting => {
+    const { name, value, source, definition } = setting
+    const { type, doc, instead } = definition
+    const fallback =
+      name === 'min.insync.replicas' ? String(minInSyncReplicas) : setting.defaultValue
+    return {
       name,
-      // In Kafka's order.
-      value: name === 'cleanup.policy' ? value.split(',').sort().join(',') : value,
+      value: source === 'topic' ? formatValue(type, value) : fallback,
       // This also keeps MirrorMaker from copying it to a Kafka cluster.
       readOnly: name.startsWith('logloom.'),
       isSensitive: false,
       source: configSources[source],
       type: configTypes[type],
       documentation: doc ?? `${noEffect}${instead === undefined ? '' : `: ${instead}`}.`,
-      ...(source === 'topic' && { fallback: defaultValue }),
-    }),
-  )
+      ...(source === 'topic' && { fallback }),
+    }
+  })
 }
 
-export function describeBrokerConfigs(settings: Settings): readonly DescribedConfig[] {
+export function describeBrokerConfigs(
+  settings: Settings,
+  replication: ReplicationDefaults,
+): readonly DescribedConfig[] {
   return Object.entries(brokerConfigs).map(([name, [type, valueOf, setting]]) => ({
     name,
-    value: valueOf(settings),
+    value: valueOf(settings, replication),
     readOnly: true,
     isSensitive: false,
     source: configSources.static,

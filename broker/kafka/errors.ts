@@ -55,6 +55,7 @@ export const kafkaError = {
   memberIdRequired: 79,
   groupMaxSizeReached: 81,
   fencedInstanceId: 82,
+  preferredLeaderNotAvailable: 80,
   electionNotNeeded: 84,
   noReassignmentInProgress: 85,
   groupSubscribedToTopic: 86,

@@ -59,6 +59,18 @@ export interface CordonedLogDir {
 /** Cordons the log directory with this path or id, by default on this node. @throws INVALID_REQUEST */
 export type Cordon = (dir: string, node: string | undefined) => Promise<CordonedLogDir>
 
+/** The replication of the whole log. */
+export interface ReplicaSummary {
+  /** The replicas of new records; undefined for a storage backend that does not declare them. */
+  readonly factor: number | undefined
+  /** False if new records go to a storage backend. */
+  readonly isOnLogServers: boolean
+  /** The fewest in-sync replicas in a replica set that lacks some; undefined if none does. */
+  readonly fewestInSync: number | undefined
+  /** The nodes with a replica that is down, behind or lost. They may have left the cluster. */
+  readonly outOfSync: ReadonlySet<string>
+}
+
 /** Adds and removes nodes, and reports lost replicas. */
 export interface ClusterChanges {
   readonly membership: {
@@ -69,6 +81,7 @@ export interface ClusterChanges {
   }
   readonly replication: {
     laggingSegments(): readonly LaggingReplicas[]
+    summary(): ReplicaSummary | undefined
     /** Reads each replica, and lists the ranges that are not intact. */
     verify(): Promise<VerifyResult['damaged']>
   }
@@ -78,6 +91,10 @@ export interface ClusterChanges {
     forFailover(): readonly BrokerAddress[]
     /** Whether clients should avoid the node's broker, by default this one, because of its links. */
     shouldAvoid(node?: string): boolean
+    /** The nodes that run a broker, up or not. */
+    nodes(): readonly string[]
+    /** The node's `kafkaAdvertisedAddress`, if it has one. */
+    kafkaAddress(node: string): string | undefined
   }
   readonly balancer: ClientBalancer
   readonly links: { describe(node: string): Pick<ClusterNodeStatus, 'condition' | 'links'> }

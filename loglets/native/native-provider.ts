@@ -39,7 +39,7 @@ import {
   type SequencerState,
   sealQuorum,
 } from './quorum.ts'
-import { interleaveRacks } from './racks.ts'
+import { interleaveRacks, rotate } from './racks.ts'
 import { ReadOrder, SuspectedNodes } from './read-order.ts'
 import { type Candidate, chooseReplicas, disjointCandidates } from './replica-sets.ts'
 import type { Sequencers } from './sequencers.ts'
@@ -138,8 +138,7 @@ export class NativeLogletProvider implements LogletProvider {
     const live = this.eligibleMembers(params)
     const hosts = live.filter(isServer).sort((a, b) => (a.penalty ?? 0) - (b.penalty ?? 0))
     const total = this.options.serversTotal(label)
-    const replicas =
-      parseReplicas(params) ?? (servers === 'rotating' ? rotatingReplicas : defaultReplicas(total))
+    const replicas = replicationFactor(params, servers, total)
     // Most nodes with a label may be in one rack, whose loss must not prevent a failover.
     const needed = majority(label === undefined ? total : Math.min(total, replicas))
     const logServers = `log servers${describeLabel(label)}`
@@ -309,13 +308,25 @@ function placementOf(
   return encodePlacement({ sequencer: { node, incarnation }, servers })
 }
 
+/** The replicas of a leaf with these options, if the cluster has enough log servers. */
+export function replicationFactor(
+  params: Pick<LogletParams, 'options'>,
+  servers: PlaceRequest['servers'],
+  serversTotal: number,
+): number {
+  return (
+    parseReplicas(params) ??
+    (servers === 'rotating' ? rotatingReplicas : defaultReplicas(serversTotal))
+  )
+}
+
 /** Three replicas survive the loss of one node and five the loss of two, as expected of clusters of these sizes. */
 function defaultReplicas(serversTotal: number): number {
   return serversTotal < 5 ? defaultReplicasMin : 5
 }
 
 /** The replication factor in the spec; undefined means that it depends on the cluster size. */
-function parseReplicas({ options }: LogletParams): number | undefined {
+function parseReplicas({ options }: Pick<LogletParams, 'options'>): number | undefined {
   const { replicas: text } = options
   if (text === undefined) return undefined
   const value = Number(text)
@@ -342,10 +353,6 @@ function rotateByPenalty<T extends ClusterMember>(
   const preferred = preferHealthy(members)
   const others = members.filter(member => !preferred.includes(member))
   return [...rotate(preferred, steps), ...rotateByPenalty(others, steps)]
-}
-
-function rotate<T>(items: readonly T[], steps: number): readonly T[] {
-  return items.map((_, i) => items[(i + steps) % items.length] as T)
 }
 
 /** The members with the lowest penalty. */

@@ -72,8 +72,15 @@ export function disjointGroup<T extends NodeTopology>(
   return nodes.filter(node => dealt.includes(node))
 }
 
+/** The same cyclic order, starting `steps` items later. */
+export function rotate<T>(items: readonly T[], steps: number): readonly T[] {
+  return items.map((_, i) => items[(i + steps) % items.length] as T)
+}
+
 /** The largest rack comes first. Otherwise the order is kept. */
-function groupByRack<T extends NodeTopology>(nodes: readonly T[]): readonly (readonly T[])[] {
+export function groupByRack<T extends NodeTopology>(
+  nodes: readonly T[],
+): readonly (readonly T[])[] {
   const racks = new Map<string | T, T[]>()
   for (const node of nodes) {
     const key = node.rack ?? node

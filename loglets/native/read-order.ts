@@ -1,6 +1,7 @@
 // The order in which a client tries the log servers of a loglet when one of them is enough: for reads and waits.
 //
-//   the local server, the other replicas, the sequencer's node, nodes with a penalty, servers that failed or are down
+//   the local server, those in its rack, the other replicas, the sequencer's node, nodes with a penalty, and last the
+//   servers that failed or are down
 //
 // The sequencer's node comes late because it already sends each entry to the other replicas. Each node starts at a
 // different replica, which balances the load, and keeps to it. So an entry that is reread after a slice failed its CRC
@@ -10,21 +11,23 @@ import type { NodeId } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { isUnknownLoglet } from './messages.ts'
 import type { LogServerId, NativePlacement } from './placement.ts'
+import type { NodeTopology } from './topology.ts'
 
 /** Least time for which a server that did not respond is tried last. */
 const suspectMs = 10_000
 /** Each read needs the penalties, which are too expensive to compute that often. */
-const penaltiesTtlMs = 100
+const viewTtlMs = 100
 
-type Members = () => readonly { readonly node: NodeId; readonly penalty?: number }[]
+type Member = NodeTopology & { readonly penalty?: number }
+type Members = () => readonly Member[]
 
 /** The nodes that may not respond promptly. Shared by all loglets, so that a dead server costs at most one timeout. */
 export class SuspectedNodes {
   private readonly clock: Clock
   private readonly members: Members
   private readonly until = new Map<NodeId, number>()
-  private penalties = new Map<NodeId, number>()
-  private penaltiesUntil = Number.NEGATIVE_INFINITY
+  private view = new Map<NodeId, Member>()
+  private viewUntil = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock, members: Members) {
     this.clock = clock
@@ -44,12 +47,21 @@ export class SuspectedNodes {
 
   /** The node's penalty in the membership view; undefined if it is not listed there. */
   penalty(node: NodeId): number | undefined {
+    const member = this.member(node)
+    return member && (member.penalty ?? 0)
+  }
+
+  rack(node: NodeId): string | undefined {
+    return this.member(node)?.rack
+  }
+
+  private member(node: NodeId): Member | undefined {
     const now = this.clock.now()
-    if (now >= this.penaltiesUntil) {
-      this.penalties = new Map(this.members().map(each => [each.node, each.penalty ?? 0]))
-      this.penaltiesUntil = now + penaltiesTtlMs
+    if (now >= this.viewUntil) {
+      this.view = new Map(this.members().map(each => [each.node, each]))
+      this.viewUntil = now + viewTtlMs
     }
-    return this.penalties.get(node)
+    return this.view.get(node)
   }
 }
 
@@ -92,7 +104,12 @@ export class ReadOrder {
   }
 
   get servers(): readonly LogServerId[] {
-    return this.preferred.toSorted((a, b) => this.rank(a) - this.rank(b))
+    const rack = this.suspected.rack(this.self)
+    const distance = ({ node }: LogServerId): number =>
+      Number(rack !== undefined && this.suspected.rack(node) !== rack)
+    return this.preferred.toSorted(
+      (a, b) => this.rank(a) - this.rank(b) || distance(a) - distance(b),
+    )
   }
 
   /** A server that lacks this loglet is still used for others. */

@@ -11,6 +11,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { LaggingReplicas } from '../../../wire/responses/log.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
 import type { Finding } from '../../host/health.ts'
+import type { ReplicaSummary } from '../../service/context.ts'
 import { longRunLevel, operationsLevel } from '../../state/feature-level.ts'
 import {
   isPlacementLeader,
@@ -18,8 +19,10 @@ import {
   type PlacementMonitorOptions,
 } from '../placement-monitor.ts'
 import { possibleServers } from '../placement-rules.ts'
+import { summarizeReplicas } from '../replica-summary.ts'
 import {
   hasFewerReplicas,
+  type IsLagging,
   type MembershipView,
   possibleAt,
   type ReplicaCount,
@@ -57,6 +60,8 @@ export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions
 }
 
 const pollMs = 1000
+/** Each poll renews the summary. This applies while polls hang, when replicas drop out with time alone. */
+const summaryTtlMs = pollMs
 /** After a change, until the replicas are in sync again or `pollMs` is reached by doubling. */
 const pollMsMin = 20
 /** Brokers without clients append fewer entries than this. */
@@ -72,6 +77,7 @@ export class Replication {
   private log: VirtualLog | undefined
   readonly place: PlacementMonitorOptions['place'] = spec => this.log?.registry.place(spec)
   private last: Observation | undefined
+  private cached: { readonly summary: ReplicaSummary; readonly until: number } | undefined
   private refreshing: Promise<boolean> | undefined
   private wakeUp = new AbortController()
   private load = { at: 0, tail: Number.POSITIVE_INFINITY, isBusy: true }
@@ -123,6 +129,7 @@ export class Replication {
 
   /** Polls soon. Call it when the membership has changed. */
   wake(): void {
+    this.cached = undefined
     this.wakeUp.abort()
   }
 
@@ -165,13 +172,24 @@ export class Replication {
 
   /** How many replicas the log's segments have, and how many of them are in sync. */
   counts(): readonly ReplicaCount[] {
-    const lagging = new Set(
-      this.lagging().map(({ leaf, server }) => `${leaf.segment.id} ${leaf.leaf} ${server.node}`),
-    )
-    const segments = this.log?.chain.segments ?? []
-    return replicaCounts(this.options, segments, ({ id }, leaf, node) =>
-      lagging.has(`${id} ${leaf} ${node}`),
-    )
+    return replicaCounts(this.options, this.log?.chain.segments ?? [], this.lagTest())
+  }
+
+  /** Undefined until the log is open. Clients ask often, so it is kept briefly, unless the membership changes. */
+  summary(): ReplicaSummary | undefined {
+    const { log, options } = this
+    if (log === undefined) return undefined
+    const now = options.clock.now()
+    if (this.cached !== undefined && now < this.cached.until) return this.cached.summary
+    const { chain } = log
+    const logServers = options
+      .logServers()
+      .filter(node => chain.draining?.includes(node) !== true)
+      .map(options.topologyOf)
+    const found = summarizeReplicas({ view: options, chain, logServers, isLagging: this.lagTest() })
+    const factor = found.factor ?? log.registry.properties(lastSegment(chain).spec).replicas
+    this.cached = { summary: { ...found, factor }, until: now + summaryTtlMs }
+    return this.cached.summary
   }
 
   /** The totals of each log server that responds. */
@@ -298,6 +316,7 @@ export class Replication {
       this.measureLoad(observation, at)
       this.reportExcluded(observation)
       this.last = observation
+      this.cached = undefined
       return observation
     })
   }
@@ -385,6 +404,13 @@ export class Replication {
         return isLagging ? [{ ...replica, leaf }] : []
       }),
     )
+  }
+
+  private lagTest(): IsLagging {
+    const lagging = new Set(
+      this.lagging().map(({ leaf, server }) => `${leaf.segment.id} ${leaf.leaf} ${server.node}`),
+    )
+    return ({ id }, leaf, node) => lagging.has(`${id} ${leaf} ${node}`)
   }
 
   /** The nodes whose replica of the open segment has lost its files, so that the sequencer cannot catch it up. */

@@ -12,12 +12,14 @@ import {
 } from '../../../wire/kafka/messages/configs.ts'
 import { hooksOf } from '../../service/topic-hooks.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
+import type { ReplicationDefaults } from '../cluster-metadata.ts'
 import {
   type DescribedConfig,
   describeBrokerConfigs,
   describeTopicConfigs,
 } from '../config-defs.ts'
 import { parseConfigEntries, requireValue } from '../config-entries.ts'
+import { splitList } from '../config-values.ts'
 import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'
 import {
@@ -47,9 +49,10 @@ export const describeConfigs = defineHandler({
   api: describeApi,
   versions: [1, 4],
   async handle(ctx, { includeDocumentation, includeSynonyms, resources }) {
+    const replication = ctx.metadata.replication(ctx.localEndpoint)
     const describe = async ({ configNames, ...resource }: (typeof resources)[number]) => {
       try {
-        const all = await configsOf(ctx, resource)
+        const all = await configsOf(ctx, resource, replication)
         const selected = all.filter(
           ({ name }) => !configNames?.length || configNames.includes(name),
         )
@@ -91,12 +94,13 @@ const withoutConfigs: ReadonlySet<number> = new Set([
 async function configsOf(
   ctx: RequestContext,
   { resourceName: name, resourceType }: Resource,
+  replication: ReplicationDefaults,
 ): Promise<readonly DescribedConfig[]> {
   const { caller, context } = ctx
   if (resourceType === resourceTypes.topic) {
     caller.access?.require('topic', name, 'describeConfigs')
     await ctx.topics.fresh()
-    return describeTopicConfigs(context, (await ctx.topics.find(name)).config)
+    return describeTopicConfigs(context, (await ctx.topics.find(name)).config, replication)
   }
   if (resourceType === resourceTypes.group) return describeGroupConfigs(ctx, name)
   if (withoutConfigs.has(resourceType)) return []
@@ -107,7 +111,7 @@ async function configsOf(
   const isKnownBroker = ctx.metadata
     .brokers(ctx.localEndpoint)
     .some(({ nodeId }) => String(nodeId) === name)
-  if (isKnownBroker) return describeBrokerConfigs(context.settings)
+  if (isKnownBroker) return describeBrokerConfigs(context.settings, replication)
   return invalidRequest(`unknown broker ${name.slice(0, 100)}`)
 }
 
@@ -173,10 +177,10 @@ function applyListOp(
 ): string {
   if (ctx.context.applications.topicSettings[name]?.type !== 'list')
     throw new ApiError(kafkaError.invalidConfig, `${name} is not a list: set or delete it`)
-  const items = value.split(',').filter(Boolean)
-  const current = (before ?? (name === 'cleanup.policy' ? 'delete' : '')).split(',').filter(Boolean)
-  const kept = current.filter(item => !items.includes(item))
-  return (operation === opType.append ? [...kept, ...items] : kept).join(',')
+  const items = splitList(value)
+  const current = splitList(before ?? (name === 'cleanup.policy' ? 'delete' : ''))
+  if (operation === opType.append) return [...new Set([...current, ...items])].join(',')
+  return current.filter(item => !items.includes(item)).join(',')
 }
 
 async function alterResource(

@@ -24,6 +24,7 @@ import {
   type ReadablePartition,
 } from '../fetch/session.ts'
 import { isFullFetch } from '../fetch/session-cache.ts'
+import type { SelectReplica } from '../read-replicas.ts'
 
 type Response = ResponseOf<typeof api>
 type PartitionData = Response['topics'][number]['partitions'][number]
@@ -46,7 +47,14 @@ export const fetch = defineHandler({
     const session = await fetchSessions.acquire(caller, request, version)
     if (typeof session === 'number') return { errorCode: session, topics: [] }
     try {
-      return await new Fetch(ctx, request, session, startedAt).run()
+      const current = new Fetch(ctx, request, session, startedAt)
+      const select = caller.readReplicas.selector({
+        rack: request.rackId,
+        metadata: ctx.metadata,
+        localEndpoint: ctx.localEndpoint,
+        needsReplica: caller.isJava,
+      })
+      return (select && (await current.redirect(select))) ?? (await current.run())
     } catch (error) {
       caller.fetchReader.drop()
       throw error
@@ -87,6 +95,26 @@ class Fetch {
     this.minBytes = session.size === 0 ? 0 : Math.min(request.minBytes, maxBytes)
     this.deadline = now + waitMs
     this.readDeadline = now + (waitMs > 0 ? waitMs : zeroWaitReadMsMax)
+  }
+
+  /** The response, without records, if some partitions should be fetched from other brokers. */
+  async redirect(select: SelectReplica): Promise<Response | undefined> {
+    const { ctx, isFull, session } = this
+    const changed = [...session.changed]
+    await session.refresh(ctx.caller, isFull)
+    const replicas = new Map<FetchPartition, number>()
+    for (const [i, partition] of changed.entries()) {
+      if ((i + 1) % partitionsPerStep === 0) await yieldIfNeeded()
+      const { error, from, state } = partition
+      const nodeId = error === undefined && state !== undefined ? select(state, from) : undefined
+      if (nodeId === undefined) continue
+      replicas.set(partition, nodeId)
+      // If the client returns, its session does not list the partition again.
+      session.changed.add(partition)
+    }
+    if (replicas.size === 0) return undefined
+    ctx.caller.fetchReader.drop()
+    return { sessionId: session.id, topics: await this.respond([], [], replicas) }
   }
 
   async run(): Promise<Response> {
@@ -185,6 +213,7 @@ class Fetch {
   private async respond(
     readable: readonly ReadablePartition[],
     found: readonly PartitionRecords[],
+    replicas?: ReadonlyMap<FetchPartition, number>,
   ): Promise<Response['topics']> {
     const { ctx, isFull, session } = this
     const partitions = isFull
@@ -207,11 +236,14 @@ class Fetch {
       if (wait !== undefined) await wait
       const { error, index, state, topic } = partition
       const records = served.get(partition)
+      const preferredReadReplica = replicas?.get(partition)
       let data: PartitionData
       if (error !== undefined || state === undefined) {
         reportError(ctx, 'fetch', error)
         data = errorData(index, kafkaCodeOf(error))
-      } else if (isFull || records !== undefined || hasNewBounds(partition, state))
+      } else if (preferredReadReplica !== undefined)
+        data = { ...partitionData(index, state, noRecords), preferredReadReplica }
+      else if (isFull || records !== undefined || hasNewBounds(partition, state))
         data = partitionData(index, state, records ?? noRecords)
       else continue
       partition.sentEnd = data.highWatermark

@@ -14,6 +14,7 @@ import { kafka4Level } from '../../state/feature-level.ts'
 import type { RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
 import { configTypes, type DescribedConfig } from '../config-defs.ts'
+import { formatValue } from '../config-values.ts'
 import { invalidRequest } from '../errors.ts'
 
 export async function describeGroupConfigs(
@@ -28,7 +29,7 @@ export async function describeGroupConfigs(
     const [override, fallback] = [config[name], defaultOf(def, settings)]
     return {
       name,
-      value: override ?? fallback,
+      value: override === undefined ? fallback : formatValue(def.type, override),
       readOnly: false,
       isSensitive: false,
       source: override === undefined ? configSources.default : configSources.group,

@@ -2,13 +2,15 @@
 //
 // Kafka keeps a partition in one directory. Here all partitions share one log, which is striped over the directories,
 // so a partition's size is divided among them in proportion to the log's files in each. Sums by partition, topic and
-// broker are exact.
+// broker are exact. A broker lists the partitions of which the metadata shows it as a replica.
 
 import { describeLogDirs as describeLogDirsApi } from '../../../wire/kafka/messages/brokers.ts'
 import type { LogDirStatus } from '../../../wire/responses/log.ts'
 import { diskSpace } from '../../host/disk-space.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
 import { defineHandler } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
+import { firstSlot } from '../partition-placement.ts'
 
 type Directory = Omit<LogDirStatus, 'id' | 'writtenBytes'>
 
@@ -21,22 +23,28 @@ interface Share {
 export const describeLogDirs = defineHandler({
   api: describeLogDirsApi,
   versions: [1, 5],
-  async handle({ caller, context }, { topics }) {
+  async handle({ caller, context, localEndpoint, metadata }, { topics }) {
     caller.access?.requireCluster('describe')
     await context.broker.fresh()
     const requested = new Map(topics?.map(({ name, partitions }) => [name, new Set(partitions)]))
-    const selected = [...context.broker.topics()].filter(
-      ({ name }) => topics === null || requested.has(name),
-    )
+    const placement = metadata.placement(metadata.brokers(localEndpoint))
+    const { ownNodeId } = metadata
+    const selected = [...context.broker.topics()]
+      .filter(({ name }) => topics === null || requested.has(name))
+      .map(({ name, partitions }) => {
+        const first = firstSlot(name)
+        const isListed = ({ partition }: PartitionState): boolean =>
+          requested.get(name)?.has(partition) !== false &&
+          placement.replicas(first + partition).replicaNodes.includes(ownNodeId)
+        return { name, partitions: partitions.filter(isListed) }
+      })
     const topicsOf = ({ from, to }: Share) =>
       selected.map(({ name, partitions }) => ({
         name,
-        partitions: partitions
-          .filter(({ partition }) => requested.get(name)?.has(partition) !== false)
-          .map(({ bytes, partition: index }) => ({
-            index,
-            sizeBytes: Math.round(bytes * to) - Math.round(bytes * from),
-          })),
+        partitions: partitions.map(({ bytes, partition: index }) => ({
+          index,
+          sizeBytes: Math.round(bytes * to) - Math.round(bytes * from),
+        })),
       }))
     const known = context.logDirs()
     const dirs = known.length > 0 ? known : [placeholderDirectory(context.settings.data)]

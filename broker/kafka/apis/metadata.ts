@@ -13,6 +13,11 @@ import { defineHandler, type RequestContext, reportError } from '../api-handler.
 import { authorizedOperations } from '../authorized-operations.ts'
 import type { BrokerNode } from '../cluster-metadata.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
+import {
+  firstSlot,
+  type PartitionPlacement,
+  type PartitionReplicas,
+} from '../partition-placement.ts'
 
 type Request = RequestOf<typeof metadataApi>
 type Topic = ResponseOf<typeof metadataApi>['topics'][number]
@@ -24,12 +29,13 @@ export const metadata = defineHandler({
   async handle(ctx, request) {
     const { metadata, localEndpoint, version } = ctx
     const brokers = metadata.brokers(localEndpoint)
+    const placement = metadata.placement(brokers)
     // In version 0, an empty list means all topics.
     const isAll = request.topics === null || (version === 0 && request.topics.length === 0)
     const topics = isAll
-      ? await allTopics(ctx, brokers, request)
+      ? await allTopics(ctx, placement, request)
       : await allSliced(request.topics ?? [], topic =>
-          describeRequested(ctx, brokers, topic, request),
+          describeRequested(ctx, placement, topic, request),
         )
     return {
       brokers,
@@ -47,7 +53,7 @@ export const metadata = defineHandler({
 
 async function allTopics(
   ctx: RequestContext,
-  brokers: readonly BrokerNode[],
+  placement: PartitionPlacement,
   request: Request,
 ): Promise<readonly Topic[]> {
   const { broker } = ctx.context
@@ -59,12 +65,12 @@ async function allTopics(
   const visible = [...broker.topics()].filter(
     ({ name }) => access === undefined || access.mayDescribe('topic', name),
   )
-  return mapSliced(visible, topic => describe(ctx, brokers, topic, request))
+  return mapSliced(visible, topic => describe(ctx, placement, topic, request))
 }
 
 async function describeRequested(
   ctx: RequestContext,
-  brokers: readonly BrokerNode[],
+  placement: PartitionPlacement,
   { name, topicId }: NonNullable<Request['topics']>[number],
   request: Request,
 ): Promise<Topic> {
@@ -74,7 +80,7 @@ async function describeRequested(
     const topicName = byId?.name ?? String(name)
     caller.access?.require('topic', topicName, 'describe')
     const creator = request.allowAutoTopicCreation ? caller : undefined
-    return describe(ctx, brokers, byId ?? (await ctx.topics.find(topicName, creator)), request)
+    return describe(ctx, placement, byId ?? (await ctx.topics.find(topicName, creator)), request)
   } catch (error) {
     reportError(ctx, 'metadata', error)
     return { errorCode: kafkaCodeOf(error), name, topicId, partitions: [] }
@@ -83,11 +89,11 @@ async function describeRequested(
 
 function describe(
   { caller, metadata }: RequestContext,
-  brokers: readonly BrokerNode[],
+  placement: PartitionPlacement,
   topic: TopicState,
   { includeTopicAuthorizedOperations }: Request,
 ): Topic {
-  const leaderOf = metadata.leaders(brokers, topic.name)
+  const first = firstSlot(topic.name)
   return {
     errorCode: 0,
     name: topic.name,
@@ -96,21 +102,14 @@ function describe(
       ? authorizedOperations(caller.access, 'topic', topic.name)
       : operationsOmitted,
     partitions: topic.partitions.map(({ partition }) =>
-      describePartition(partition, leaderOf(partition)),
+      describePartition(partition, placement.replicas(first + partition)),
     ),
   }
 }
 
-export function describePartition(index: number, { nodeId }: BrokerNode) {
-  return {
-    errorCode: 0,
-    index,
-    leaderId: nodeId,
-    leaderEpoch: 0,
-    // Replication is configured per log, but clients expect at least one replica.
-    replicaNodes: [nodeId],
-    isrNodes: [nodeId],
-  }
+export function describePartition(index: number, replicas: PartitionReplicas) {
+  const { leaderId, replicaNodes, isrNodes, offlineReplicas } = replicas
+  return { errorCode: 0, index, leaderId, leaderEpoch: 0, replicaNodes, isrNodes, offlineReplicas }
 }
 
 /** First version with batched keys (KIP-699). */

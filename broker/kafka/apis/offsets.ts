@@ -210,7 +210,7 @@ async function offsetsOf(
     // A consumer that resumed from an offset with a pending transactional commit would reprocess records.
     const isPending = requireStable ? broker.pendingOffsets(groupId) : () => false
     // Java's consumer would wait forever for the partition to reach an epoch that was committed in another cluster.
-    const hidesForeignEpochs = requireStable && caller.software === 'apache-kafka-java'
+    const hidesForeignEpochs = requireStable && caller.isJava
     return {
       groupId,
       errorCode: 0,

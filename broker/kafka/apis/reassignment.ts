@@ -1,7 +1,7 @@
 // ElectLeaders, AlterPartitionReassignments, ListPartitionReassignments.
 //
-// The log handles replication and any broker can serve any partition, so these are no-ops. The responses are those of a
-// Kafka cluster that is already balanced.
+// The log handles replication and any broker can serve any partition, so these are no-ops. Leadership returns to the
+// preferred leader by itself.
 
 import {
   alterPartitionReassignments as alterApi,
@@ -11,6 +11,9 @@ import {
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import { mapPartitionsAsync } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
+import { firstSlot } from '../partition-placement.ts'
+
+const preferredElection = 0
 
 interface PartitionResult {
   readonly index: number
@@ -38,9 +41,16 @@ export const electLeaders = defineHandler({
   api: electApi,
   versions: [0, 2],
   category: 'admin',
-  async handle(ctx, { topics }) {
+  async handle(ctx, { electionType, topics }) {
     ctx.caller.access?.requireCluster('alter')
-    const elect = (): void => {
+    const placement = ctx.metadata.placement(ctx.metadata.brokers(ctx.localEndpoint))
+    const elect = (topic: string, index: number): void => {
+      const { leaderId, replicaNodes } = placement.replicas(firstSlot(topic) + index)
+      if (electionType === preferredElection && leaderId !== replicaNodes[0])
+        throw new ApiError(
+          kafkaError.preferredLeaderNotAvailable,
+          `broker ${replicaNodes[0]} is down, has bad links or is not in sync: see logloom health`,
+        )
       throw new ApiError(
         kafkaError.electionNotNeeded,
         'every broker serves this partition, so it needs no election',
@@ -50,7 +60,7 @@ export const electLeaders = defineHandler({
       errorCode: 0,
       // For a request for all partitions, Kafka reports only those whose leader changed.
       topics: await mapPartitionsAsync(topics ?? [], (name, index) =>
-        onPartition(ctx, name, index, elect),
+        onPartition(ctx, name, index, () => elect(name, index)),
       ),
     }
   },

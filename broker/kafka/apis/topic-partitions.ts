@@ -7,6 +7,7 @@ import { logUnexpected, unavailableCodes } from '../../host/background-proposals
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
+import { firstSlot } from '../partition-placement.ts'
 import { describePartition } from './metadata.ts'
 
 type Request = RequestOf<typeof api>
@@ -27,7 +28,7 @@ export const describeTopicPartitions = defineHandler({
     await ctx.topics
       .fresh()
       .catch(logUnexpected(context.logger, 'check the log tail', unavailableCodes))
-    const brokers = metadata.brokers(ctx.localEndpoint)
+    const placement = metadata.placement(metadata.brokers(ctx.localEndpoint))
     const topics: Topic[] = []
     let remaining = Math.max(1, Math.min(partitionsMax, partitionsPerPageMax))
     for (const name of namesFromCursor(ctx, request)) {
@@ -39,9 +40,9 @@ export const describeTopicPartitions = defineHandler({
         const topic = await ctx.topics.find(name)
         const from = name === cursor?.name ? cursor.index : 0
         const to = from + remaining
-        const leaderOf = metadata.leaders(brokers, name)
+        const first = firstSlot(name)
         const partitions = topic.partitions.slice(from, to).map(({ partition }) => ({
-          ...describePartition(partition, leaderOf(partition)),
+          ...describePartition(partition, placement.replicas(first + partition)),
           eligibleLeaderReplicas: [],
           lastKnownEligibleLeaderReplicas: [],
         }))

@@ -77,13 +77,14 @@ async function createTopic(
     dryRun,
   })
   const state = broker.topicByName(name)
+  const replication = ctx.metadata.replication(ctx.localEndpoint)
   return {
     name,
     topicId: state === undefined ? zeroUuid : ctx.metadata.topicId(state),
     errorCode: 0,
     numPartitions: Number(result['partitions']),
-    replicationFactor: 1,
-    configs: describeTopicConfigs(ctx.context, state?.config ?? config),
+    replicationFactor: replication.replicationFactor,
+    configs: describeTopicConfigs(ctx.context, state?.config ?? config, replication),
   }
 }
 

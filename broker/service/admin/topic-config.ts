@@ -60,9 +60,10 @@ export function topicConfigOf(
     // Kafka clients send plain numbers, and expect Kafka's error for anything else.
     const text = source === 'native' ? parseUnit(key, textOf(key, value)) : textOf(key, value)
     const isVerbatim =
-      verbatimKeys.test(key) &&
-      javaLong.test(text) &&
-      (source === 'stored' || Number(text) >= (definition.min ?? 0))
+      (verbatimKeys.test(key) &&
+        javaLong.test(text) &&
+        (source === 'stored' || Number(text) >= (definition.min ?? 0))) ||
+      (source !== 'native' && definition.type === 'long' && isLargeLong(text))
     if (definition.parse !== undefined) config[key] = definition.parse(textOf(key, value))
     else if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
     else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
@@ -195,6 +196,13 @@ function parseUnit(key: string, value: string): string {
 function measureOf(key: string) {
   if (key.endsWith('.ms')) return quantities.ms
   return key.endsWith('.bytes') ? quantities.bytes : undefined
+}
+
+/** A Java long above the largest safe integer. As a limit it is never reached, but Kafka's tools read it back. */
+function isLargeLong(text: string): boolean {
+  return (
+    /^[1-9]\d{15,18}$/.test(text) && !Number.isSafeInteger(Number(text)) && BigInt(text) < 2n ** 63n
+  )
 }
 
 /** Maps Java's Long.MAX_VALUE ("unlimited") to the largest safe integer. */

@@ -1,0 +1,132 @@
+// Sends a consumer with `client.rack` to a broker in its rack, as the preferred read replica (KIP-392).
+//
+// Guarantees: a consumer that cannot use that broker still makes progress. Clients then return without an error, and
+// would be sent back forever. So a partition that keeps returning at the same offset is served here for a while.
+
+import type { ServiceContext } from '../service/context.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
+import type { BrokerNode, ClusterMetadata, Endpoint } from './cluster-metadata.ts'
+import { firstSlot, type PartitionPlacement } from './partition-placement.ts'
+
+export interface RackFetch {
+  readonly rack: string
+  readonly metadata: ClusterMetadata
+  readonly localEndpoint: Endpoint
+  /** Whether the client fetches only from a partition's replicas, as Java's does. */
+  readonly needsReplica: boolean
+}
+
+/** The node id of the broker that should serve a partition instead of this one, if any. */
+export type SelectReplica = (state: PartitionState, offset: number) => number | undefined
+
+interface Redirect {
+  readonly nodeId: number
+  readonly offset: number
+  readonly at: number
+  /** How often in a row the client has returned without progress. */
+  readonly failures: number
+  /** Set after too many failures: until when the partition is served here. */
+  readonly suspendedUntil?: number
+}
+
+/** One return at the same offset is normal, after a rebalance or a seek. */
+const failuresMax = 2
+/** A client that returns to an idle partition later than this may have been waiting for records. */
+const quickReturnMs = 10_000
+/** Redirects pause for ten times as long as the failed attempt took, within these limits. */
+const suspension = { factor: 10, minMs: 10_000, maxMs: 600_000 } as const
+/** How often to look for a broker in a rack that has none. */
+const emptyRackRetryMs = 1000
+
+/** The redirects of one connection. */
+export class ReadReplicas {
+  private readonly context: ServiceContext
+  private readonly redirects = new WeakMap<PartitionState, Redirect>()
+  private nextCheckAt = Number.NEGATIVE_INFINITY
+  private hasWarned = false
+
+  constructor(context: ServiceContext) {
+    this.context = context
+  }
+
+  /** The selection for one request; undefined if this broker serves all its partitions. */
+  selector({ rack, metadata, localEndpoint, needsReplica }: RackFetch): SelectReplica | undefined {
+    const { broker, cluster, settings } = this.context
+    if (rack === '' || cluster === undefined) return undefined
+    const now = broker.clock.now()
+    if (now < this.nextCheckAt) return undefined
+    // Clients stay with a preferred replica when its leadership moves, so a broker with bad links must send them on.
+    const isImpaired = cluster.brokers.shouldAvoid()
+    if (rack === settings.rack && !isImpaired) return undefined
+    const live = metadata.brokers(localEndpoint)
+    const placement = metadata.placement(live)
+    if (!isImpaired && placement.brokersIn(rack, 0).length === 0) {
+      this.nextCheckAt = now + emptyRackRetryMs
+      return undefined
+    }
+    const { ownNodeId } = metadata
+    const slots = new Map<number, number>()
+    return (state, offset) => {
+      const { topicId, partition } = state
+      const first = slots.get(topicId) ?? firstSlot(broker.topicById(topicId)?.name ?? '')
+      slots.set(topicId, first)
+      const slot = first + partition
+      const nodeId =
+        chooseInRack(placement, rack, slot, needsReplica) ??
+        (isImpaired ? placement.leaderId(slot) : ownNodeId)
+      const target = live.find(each => each.nodeId === nodeId)
+      if (target === undefined || nodeId === ownNodeId) return undefined
+      return this.mayRedirect(state, offset, target, now) ? nodeId : undefined
+    }
+  }
+
+  private mayRedirect(
+    state: PartitionState,
+    offset: number,
+    target: BrokerNode,
+    now: number,
+  ): boolean {
+    const { nodeId } = target
+    const last = this.redirects.get(state)
+    let failures = 0
+    if (last?.nodeId === nodeId && last.suspendedUntil !== undefined) {
+      if (now < last.suspendedUntil) return false
+      failures = last.failures
+    } else if (last?.nodeId === nodeId && last.offset === offset) {
+      const tookMs = now - last.at
+      if (offset < state.next || tookMs < quickReturnMs) failures = last.failures + 1
+      if (failures >= failuresMax) {
+        const { factor, minMs, maxMs } = suspension
+        const suspendedUntil = now + Math.min(maxMs, Math.max(minMs, factor * tookMs))
+        this.redirects.set(state, { ...last, failures, suspendedUntil })
+        if (offset < state.next) this.warnOnce(target)
+        return false
+      }
+    }
+    this.redirects.set(state, { nodeId, offset, at: now, failures })
+    return true
+  }
+
+  private warnOnce({ nodeId, host, port, rack }: BrokerNode): void {
+    if (this.hasWarned) return
+    this.hasWarned = true
+    this.context.logger.warn(
+      { broker: nodeId, host, port, rack },
+      'a Kafka consumer has returned from its preferred read replica without reading, and is served here: ' +
+        'check that it can reach that address',
+    )
+  }
+}
+
+function chooseInRack(
+  placement: PartitionPlacement,
+  rack: string,
+  slot: number,
+  needsReplica: boolean,
+): number | undefined {
+  const { leaderId, replicaNodes } = placement.replicas(slot)
+  const brokers = placement.brokersIn(rack, slot)
+  if (brokers.includes(leaderId)) return leaderId
+  const replica = brokers.find(nodeId => replicaNodes.includes(nodeId))
+  return replica ?? (needsReplica ? undefined : brokers[0])
+}
