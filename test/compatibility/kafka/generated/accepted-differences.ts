@@ -1,24 +1,530 @@
-import type { FieldDifference } from '../compare/differences.ts'
-import type { Fact } from './clients.ts'
-import type { Step } from './step.ts'
+// The differences from Kafka that generated sequences may show. Each has a sentence in "What differs" of
+// docs/reference/kafka.md, which test/repo/docs/kafka-differences.test.ts checks.
+
+import { absent, type FieldDifference } from '../compare/differences.ts'
+import type { Flat } from '../compare/normalize.ts'
+import type { Fact } from './facts.ts'
+import { isAcceptedOnlyByKafka, isAcceptedOnlyByLogloom } from './setting-differences.ts'
+import type { OperationName, Step } from './step.ts'
 
 export interface Observed extends FieldDifference {
   readonly step: Step
   readonly facts: ReadonlySet<Fact>
+  /** All fields of the step's two results. */
+  readonly fields: readonly [kafka: Flat, logloom: Flat]
 }
+
+/** All of its conditions must hold. */
+export interface Rule {
+  readonly ops: readonly OperationName[]
+  readonly path: RegExp
+  /** The values that each broker may have. Default: any. */
+  readonly kafka?: readonly unknown[]
+  readonly logloom?: readonly unknown[]
+  readonly fact?: Fact
+  readonly when?: (observed: Observed) => boolean
+}
+
 export interface AcceptedDifference {
+  /** Its words in the manual. */
   readonly manual: string
-  readonly matches: (observed: Observed) => boolean
+  /** Why Logloom does not do the same as Kafka. */
+  readonly reason: string
+  readonly rules: readonly Rule[]
+  /** The brokers are then in different states, so the rest of the sequence cannot be compared. */
   readonly endsSequence?: true
 }
+
+const errorCode = /errorCode$/
+const writes = ['produce', 'retryProduce'] as const
+const commits = ['commitOffsets', 'commitInTransaction'] as const
+const settingChanges = ['createTopic', 'alterSettings', 'replaceSettings'] as const
+/** The operations that can complete a JoinGroup. */
+const rebalancing = ['join', 'leave'] as const
+const element = 'an element'
+/** INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE and TRANSACTION_ABORTABLE. */
+const transactionCodes = [47, 48, 120]
+const unused = 'a group has neither members nor offsets'
+
 export const acceptedDifferences: readonly AcceptedDifference[] = [
-  { manual: 'dup', matches: o => o.path.endsWith('logAppendTimeMs') && o.facts.has('duplicate') },
-  { manual: 'start', matches: o => o.path === 'startTimeMs' },
+  // Records and transactions
   {
-    manual: 'txncode',
-    matches: o => [48, 120].includes(o.kafka as number) && [48, 120].includes(o.logloom as number),
+    manual: 'Aborted records are removed after about a minute',
+    reason: 'All other readers would have to fetch them just to skip them.',
+    rules: [
+      {
+        ops: ['fetch', 'openSession', 'pollSession', 'listOffsets'],
+        path: /batches\[|^(offset|timestamp|leaderEpoch)$/,
+        fact: 'the sequence has run for a minute',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'With `read_committed`, offset lookups by timestamp skip them',
+    reason: 'The result is a record that the consumer can read.',
+    rules: [
+      {
+        ops: ['listOffsets'],
+        path: /^(offset|timestamp|leaderEpoch)$/,
+        fact: 'the record is aborted',
+      },
+    ],
+  },
+  {
+    manual: 'the lookup of the largest timestamp skips open transactions',
+    reason: 'Kafka finds nothing if an open transaction has that timestamp.',
+    rules: [
+      {
+        ops: ['listOffsets'],
+        path: /^(offset|timestamp|leaderEpoch)$/,
+        kafka: [-1],
+        fact: 'the partition has an open transaction',
+        when: ({ step }) => 'time' in step && step.time === -3,
+      },
+    ],
+  },
+  {
+    manual: 'and deleted records',
+    reason: 'Kafka returns an offset that cannot be fetched, until it deletes the segment.',
+    rules: [
+      {
+        ops: ['listOffsets'],
+        path: /^(offset|timestamp|leaderEpoch)$/,
+        fact: 'the record is deleted',
+      },
+    ],
+  },
+  {
+    manual: 'A late batch that was rejected does not affect the next transaction',
+    reason: 'Kafka remembers its sequence number, and rejects the next batch as out of order.',
+    rules: [
+      {
+        ops: writes,
+        path: errorCode,
+        kafka: [45],
+        logloom: [0],
+        fact: 'a late batch of the producer was rejected',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'A retried batch is acknowledged without a timestamp',
+    reason: 'Kafka reports the batch’s own timestamp as an append time.',
+    rules: [
+      { ops: writes, path: /logAppendTimeMs$/, logloom: [-1], fact: 'the batch is a duplicate' },
+    ],
+  },
+  {
+    manual: 'even after its transaction has ended',
+    reason: 'Duplicates are detected first. Nothing is appended.',
+    rules: [{ ops: ['retryProduce'], path: errorCode, kafka: [48, 120], logloom: [0] }],
+  },
+  {
+    manual: 'A request with several faults may be rejected for another of them',
+    reason: 'Logloom validates a request before the log decides on its transaction or group.',
+    rules: [
+      {
+        ops: writes,
+        path: errorCode,
+        kafka: transactionCodes,
+        logloom: [10, 32, 45, 87],
+        fact: 'the batch is transactional',
+      },
+      { ops: commits, path: errorCode, kafka: [22, 25, 47, 48, 113, 120], logloom: [12] },
+      {
+        ops: ['commitInTransaction'],
+        path: errorCode,
+        kafka: [47, 48, 120],
+        logloom: [22, 25, 82],
+      },
+      {
+        ops: ['endTransaction'],
+        path: errorCode,
+        kafka: [90],
+        logloom: [48],
+        when: ({ step }) => 'isLate' in step,
+      },
+    ],
+  },
+  {
+    manual:
+      'A write outside its transaction gets `TRANSACTION_ABORTABLE` if the request version has that code',
+    reason:
+      'Kafka verifies concurrent writes together, and picks the code for the version of one of them.',
+    rules: [
+      {
+        ops: [...writes, 'commitInTransaction'],
+        path: errorCode,
+        kafka: [48, 120],
+        logloom: [48, 120],
+      },
+    ],
+  },
+  {
+    manual: 'A rejected write does not begin a transaction or add a partition to it',
+    reason: 'One log command does both. The client has to abort, which works in either state.',
+    rules: [
+      {
+        ops: ['describeTransaction'],
+        path: /^(state|startTimeMs|topics\[.*)$/,
+        fact: 'the transaction has a rejected write',
+      },
+      {
+        ops: ['listTransactions'],
+        path: /^transactions\[/,
+        fact: 'the transaction has a rejected write',
+      },
+    ],
+  },
+  {
+    manual:
+      'A producer’s first batch in a partition may have any sequence number, also with KIP-890',
+    reason:
+      'An expired producer can continue. If an earlier batch has failed, the client aborts anyway.',
+    rules: [
+      {
+        ops: writes,
+        path: errorCode,
+        kafka: [45],
+        logloom: [0],
+        fact: 'the producer has not written to the partition',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'A fenced producer that initializes again does not abort its successor’s transaction',
+    reason: 'Kafka aborts before it checks the epoch.',
+    rules: [{ ops: ['initProducer'], path: /^hasAborted$/, kafka: [true], logloom: [false] }],
+    endsSequence: true,
+  },
+  {
+    manual: 'A deleted topic leaves its open transactions',
+    reason: 'A topic with the same name is another topic.',
+    rules: [
+      {
+        ops: ['describeTransaction'],
+        path: /^topics\[/,
+        logloom: [absent],
+        fact: 'a topic was deleted during the transaction',
+      },
+    ],
+  },
+  {
+    manual: 'and is not part of them if it is created again',
+    reason: 'A topic with the same name is another topic.',
+    rules: [
+      {
+        ops: writes,
+        path: errorCode,
+        kafka: [0],
+        logloom: [48, 120],
+        fact: 'a topic was deleted during the transaction',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'Only an open transaction has a start time',
+    reason: 'Tools use it to find long transactions.',
+    rules: [
+      {
+        ops: ['describeTransaction'],
+        path: /^startTimeMs$/,
+        logloom: [-1],
+        fact: 'the transaction is not open',
+      },
+    ],
+  },
+  {
+    manual: '**Internal topics** such as `__consumer_offsets` do not exist',
+    reason: 'Offsets are in the log.',
+    rules: [
+      { ops: ['describeTransaction'], path: /^topics\[__consumer_offsets]$/, logloom: [absent] },
+    ],
+  },
+  {
+    manual: 'A fetch session reports a deleted topic as `UNKNOWN_TOPIC_ID`',
+    reason:
+      'Kafka does so only outside a session. Clients refresh their metadata after both codes.',
+    rules: [
+      {
+        ops: ['pollSession'],
+        path: errorCode,
+        kafka: [3],
+        logloom: [100],
+        fact: 'a topic was deleted',
+      },
+    ],
+  },
+
+  // Groups
+  {
+    manual:
+      'A transaction’s offsets take effect when it commits, and replace those committed or deleted meanwhile',
+    reason: 'They stay consistent with its records. Kafka orders offsets by when they were sent.',
+    rules: [{ ops: ['fetchOffsets'], path: /^offsets\[/, when: isContested }],
+  },
+  {
+    manual: 'even if their group was deleted',
+    reason: 'They stay consistent with the transaction’s records.',
+    rules: [
+      {
+        ops: ['fetchOffsets'],
+        path: /^offsets\[/,
+        fact: 'a group with pending offsets was deleted',
+      },
+      {
+        ops: ['describeGroup', 'listGroups'],
+        path: /^(state|errorCode|groups\[\w+])$/,
+        kafka: ['Dead', 69, absent],
+        fact: 'a group with pending offsets was deleted',
+      },
+      {
+        ops: ['deleteGroup', 'deleteOffsets', ...commits],
+        path: errorCode,
+        kafka: [22, 69],
+        logloom: [0, 25],
+        fact: 'a group with pending offsets was deleted',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'During a rebalance, OffsetDelete goes by the members’ latest subscriptions',
+    reason:
+      'Kafka goes by those of the last generation, and can delete offsets that are about to be used.',
+    rules: [
+      {
+        ops: ['deleteOffsets'],
+        path: /]\.errorCode$/,
+        kafka: [0, 86],
+        logloom: [0, 86],
+        fact: 'the group is rebalancing',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'The pending SyncGroup of a removed member fails immediately',
+    reason: 'Kafka does not respond to it.',
+    rules: [
+      {
+        ops: ['leave'],
+        path: /^delayed\.\w+\.errorCode$/,
+        kafka: [absent],
+        logloom: [25],
+        when: ({ fields, path }) => fields[1].get(path.replace('errorCode', 'op')) === 'sync',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'A group that already reads a topic starts at the beginning of added partitions',
+    reason: 'Otherwise it would skip the records that arrive before its next rebalance.',
+    rules: [
+      {
+        ops: ['fetchOffsets'],
+        path: /^offsets\[[^\]]*]$/,
+        kafka: [absent],
+        fact: 'partitions were added',
+        when: isAtStart,
+      },
+      {
+        ops: ['fetchOffsets'],
+        path: /\.offset$/,
+        kafka: [-1],
+        logloom: [0],
+        fact: 'partitions were added',
+      },
+    ],
+  },
+  {
+    manual: 'A classic group is stored with its first assignment or committed offset',
+    reason: 'A join or a commit that does not complete leaves nothing in the log.',
+    rules: [
+      {
+        ops: ['describeGroup'],
+        path: /^state$/,
+        kafka: ['Empty'],
+        logloom: ['Dead'],
+        fact: unused,
+      },
+      {
+        ops: ['describeGroup', 'deleteGroup', 'deleteOffsets'],
+        path: /^errorCode$/,
+        kafka: [0],
+        logloom: [69],
+        fact: unused,
+      },
+      { ops: ['listGroups'], path: /^groups\[\w+]$/, kafka: [element], fact: unused },
+      { ops: commits, path: errorCode, kafka: [25], logloom: [22, 69], fact: unused },
+      {
+        ops: ['describeGroup', 'listGroups'],
+        path: /protocolType$/,
+        logloom: [''],
+        fact: 'a classic member has left',
+      },
+    ],
+  },
+  {
+    manual: 'Generations and epochs may have other numbers',
+    reason:
+      'A rebalance that does not complete is not stored, and consumer groups count their epochs differently.',
+    rules: [
+      {
+        ops: rebalancing,
+        path: /generationId$/,
+        fact: 'a classic member has left',
+        when: arePositive,
+      },
+      {
+        ops: rebalancing,
+        path: /generationId$/,
+        fact: 'a group has had consumer members',
+        when: arePositive,
+      },
+    ],
+  },
+  {
+    manual: 'If the leader leaves, the oldest member succeeds it',
+    reason: 'Kafka’s choice depends on the hashes of random member ids.',
+    rules: [
+      {
+        ops: rebalancing,
+        path: /\.(leader|members\[[^\]]*])$/,
+        fact: 'a classic member has left',
+        when: haveOtherLeaders,
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'A restarted static member is shown with its new client id',
+    reason: 'Kafka keeps that of its first incarnation.',
+    rules: [{ ops: ['describeGroup'], path: /^members\[g\di\d #[1-9]\d*]\.clientId$/ }],
+  },
+  {
+    manual: 'A static member may join again with its member id without leaving first',
+    reason: 'Clients do so after they were fenced.',
+    rules: [
+      {
+        ops: ['consumerJoin'],
+        path: errorCode,
+        kafka: [111],
+        logloom: [0],
+        fact: 'the static member is active',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'The last member that names an assignor sets it, until the group is empty',
+    reason: 'SDK members share these groups, and the log stores one assignor for each.',
+    rules: [
+      {
+        ops: ['reconcile'],
+        path: /^(assignorName|sizes)$/,
+        fact: 'members have chosen different assignors',
+      },
+    ],
+  },
+
+  // Settings
+  {
+    manual: 'Settings accept some values that Kafka rejects',
+    reason: 'Topics and groups may already have them, and many of the settings have no effect.',
+    rules: [
+      {
+        ops: settingChanges,
+        path: /^errorCode$/,
+        kafka: [40],
+        logloom: [0],
+        when: ({ step }) => isAcceptedOnlyByLogloom(step),
+      },
+    ],
+  },
+  {
+    manual: '`cleanup.policy` cannot be empty, and `max.message.bytes` is at least 128',
+    reason: '`retention.ms=-1` keeps all records, and a smaller limit rejects nearly all batches.',
+    rules: [
+      {
+        ops: settingChanges,
+        path: /^errorCode$/,
+        kafka: [0],
+        logloom: [40],
+        when: ({ step }) => isAcceptedOnlyByKafka(step),
+      },
+    ],
+  },
+  {
+    manual:
+      'The defaults of `max.message.bytes`, `consumer.heartbeat.interval.ms` and `share.isolation.level` differ',
+    reason: 'They are those of the SDK’s producers, consumers and workers.',
+    rules: [
+      {
+        ops: ['describeSettings'],
+        path: /\[max\.message\.bytes]\.value$/,
+        kafka: ['1048588'],
+        logloom: ['1048640'],
+      },
+      {
+        ops: ['describeSettings'],
+        path: /\[consumer\.heartbeat\.interval\.ms]\.value$/,
+        kafka: ['5000'],
+        logloom: ['3000'],
+      },
+      {
+        ops: ['describeSettings'],
+        path: /\[share\.isolation\.level]\.value$/,
+        kafka: ['read_uncommitted'],
+        logloom: ['read_committed'],
+      },
+    ],
+  },
+  {
+    manual: 'No default is shown as a dynamic broker setting',
+    reason: 'Broker settings cannot be changed at runtime.',
+    rules: [
+      {
+        ops: ['describeSettings'],
+        path: /\[min\.insync\.replicas]\.source$/,
+        kafka: [3],
+        logloom: [5],
+      },
+    ],
   },
 ]
+
 export function findAccepted(observed: Observed): AcceptedDifference | undefined {
-  return acceptedDifferences.find(({ matches }) => matches(observed))
+  return acceptedDifferences.find(({ rules }) => rules.some(rule => matches(rule, observed)))
+}
+
+function matches(rule: Rule, observed: Observed): boolean {
+  return (
+    rule.ops.includes(observed.step.op) &&
+    rule.path.test(observed.path) &&
+    (rule.kafka?.includes(observed.kafka) ?? true) &&
+    (rule.logloom?.includes(observed.logloom) ?? true) &&
+    (rule.fact === undefined || observed.facts.has(rule.fact)) &&
+    (rule.when?.(observed) ?? true)
+  )
+}
+
+function isAtStart({ fields: [, logloom], path }: Observed): boolean {
+  return logloom.get(`${path}.offset`) === 0
+}
+
+function isContested({ fields, path }: Observed): boolean {
+  return fields.some(each => each.get(path.replace(/].*/, '].isContested')) === true)
+}
+
+function arePositive({ kafka, logloom }: Observed): boolean {
+  return Number(kafka) > 0 && Number(logloom) > 0
+}
+
+function haveOtherLeaders({ fields: [kafka, logloom] }: Observed): boolean {
+  return [...kafka].some(([path, value]) => path.endsWith('.leader') && logloom.get(path) !== value)
 }

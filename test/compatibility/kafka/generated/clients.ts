@@ -5,6 +5,7 @@ import { listOffsets } from '../../../../wire/kafka/messages/records.ts'
 import { wrongTopicId } from '../../../support/kafka/steps.ts'
 import { Normalizer } from '../compare/normalize.ts'
 import { Connections, type Target } from './connections.ts'
+import type { Fact } from './facts.ts'
 import { OffsetMap } from './offset-map.ts'
 import type { ClassicMember } from './operations/classic-groups.ts'
 import type { ConsumerMember } from './operations/consumer-groups.ts'
@@ -15,14 +16,26 @@ export type TopicPartition = readonly [topic: number, partition: number]
 
 export interface PartitionState {
   readonly offsets: OffsetMap
+  /** The ids of the producers that have written to it. */
+  readonly writers: Set<number | undefined>
+  /** The ids of the producers with a batch that was rejected for being outside a transaction. */
+  readonly lateWriters: Set<number | undefined>
+  /** The log start offset, as Logloom counts it. */
+  start: number
   /** True once it was added to a transaction, so that Kafka's log may have markers. */
   hasMarkers: boolean
   /** True if the broker has set the timestamp of a batch. */
   hasAppendTime: boolean
 }
 
-/** Conditions of a step that an accepted difference can depend on. They are taken from Kafka's side. */
-export type Fact = string
+/** What has happened to the current transaction of a transactional id. */
+export interface TransactionState {
+  hasAcceptedWrite: boolean
+  hasRejectedWrite: boolean
+  hasDeletedTopic: boolean
+  /** Its offsets, as `GROUP/TOPIC/PARTITION`. */
+  readonly pending: Set<string>
+}
 
 export class Clients {
   readonly isKafka: boolean
@@ -32,6 +45,11 @@ export class Clients {
   readonly connections: Connections
   readonly normalizer: Normalizer
   readonly facts = new Set<Fact>()
+  /** Facts that hold for the rest of the sequence. */
+  readonly lastingFacts = new Set<Fact>()
+  readonly transactions = new Map<string, TransactionState>()
+  /** The offsets that were committed or deleted while a transaction had them pending. */
+  readonly contested = new Set<string>()
   readonly producers = new Map<number, Producer>()
   readonly sessions = new Map<number, FetchSession>()
   /** Both are keyed by the member's client id. */
@@ -82,10 +100,25 @@ export class Clients {
     const key = `${this.topicId(topic)}/${index}`
     const state = this.partitions.get(key) ?? {
       offsets: new OffsetMap(),
-      hasMarkers: false,
+      writers: new Set(),
+      lateWriters: new Set(),
+      start: 0,
+      // Kafka writes the marker of a deleted topic's transaction to the new topic with its name.
+      hasMarkers: this.lastingFacts.has('a topic was deleted') && this.transactions.size > 0,
       hasAppendTime: false,
     }
     this.partitions.set(key, state)
+    return state
+  }
+
+  transaction(transactionalId: string): TransactionState {
+    const state = this.transactions.get(transactionalId) ?? {
+      hasAcceptedWrite: false,
+      hasRejectedWrite: false,
+      hasDeletedTopic: false,
+      pending: new Set(),
+    }
+    this.transactions.set(transactionalId, state)
     return state
   }
 

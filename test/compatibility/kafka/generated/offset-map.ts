@@ -14,9 +14,14 @@ export class OffsetMap {
     return this.offsets.length
   }
 
+  /** The offset of the last record, or -1. */
+  get last(): number {
+    return this.offsets.at(-1) ?? -1
+  }
+
   /** Records an acknowledged batch. The acknowledgment of a duplicate changes nothing. */
   append(baseOffset: number, count: number): void {
-    if (baseOffset <= (this.offsets.at(-1) ?? -1)) return
+    if (baseOffset <= this.last) return
     for (let i = 0; i < count; i++) this.offsets.push(baseOffset + i)
   }
 

@@ -55,7 +55,7 @@ export async function runSequence(
         onStep?.(each, result)
         if (unexpected.length > 0) return { steps: steps.slice(0, i + 1), differences: unexpected }
         if (accepted.some(({ endsSequence }) => endsSequence)) return undefined
-        if (accepted.length > 0) break
+        if (accepted.length > 0 && hasDryRun) break
       }
     }
     statistics.completed++
@@ -85,10 +85,13 @@ async function compareStep(pair: Pair, step: Step, statistics: Statistics) {
   })
   const { differences, fields } = compareFields(left, right)
   statistics.addStep(step, ofKafka, delayed[0] ?? {}, fields)
+  const facts = new Set([...kafka.facts, ...kafka.lastingFacts])
+  if (Date.now() - (kafka.time - timeAheadMs) > 60_000)
+    facts.add('the sequence has run for a minute')
   const accepted = new Set<AcceptedDifference>()
   const unexpected: FieldDifference[] = []
   for (const difference of withoutConsequences(differences)) {
-    const found = findAccepted({ ...difference, step, facts: kafka.facts })
+    const found = findAccepted({ ...difference, step, facts, fields: [left, right] })
     if (found === undefined) unexpected.push(difference)
     else accepted.add(found)
   }

@@ -22,6 +22,8 @@ export interface ClassicMember {
   readonly instanceId: string | null
   memberId: string
   generationId: number
+  /** The number of its successful joins. */
+  joins: number
   /** From the last JoinGroup response. Only the leader is told the members. */
   joined: { protocolName: string | null; members: readonly string[] }
   /** The request in flight, and its response once that has arrived. */
@@ -70,8 +72,9 @@ export async function join(clients: Clients, step: Join) {
   const metadata = writeSubscription(step.topics.map(topic => clients.topicName(topic)))
   const protocols = step.protocols.map(name => ({ name, metadata }))
   const request = { ...senderOf(clients, member, step), ...timeouts, protocolType, protocols }
+  const isFirst = !(await hasMembers(clients, group, 'classic'))
   const sent = clients.connections.send(joinGroup, version, request, client)
-  return delay(member, 'join', sent, response => {
+  const result = delay(member, 'join', sent, response => {
     const { errorCode, generationId, leader, memberId, protocolName } = response
     const members = response.members.map(each => each.memberId)
     for (const id of [memberId, leader, ...members]) clients.memberIdSeen(id)
@@ -79,18 +82,22 @@ export async function join(clients: Clients, step: Join) {
     if (errorCode === memberIdRequired) member.memberId = memberId
     if (errorCode !== 0) return { errorCode }
     Object.assign(member, { memberId, generationId, joined: { protocolName, members } })
+    member.joins++
     return response
   })
+  // Kafka completes a group's first rebalance from a timer, which no barrier covers.
+  if (isFirst) await until(async () => member.delayed?.response, Boolean)
+  return result
 }
 
-/** The leader assigns each member a partition that is derived from its name and the generation. */
+/** The leader assigns each member a partition that differs by member and by rebalance. */
 export async function sync(clients: Clients, step: ClassicStep) {
   const member = idleMember(clients, step)
   if (member === undefined) return undefined
   const { members, protocolName } = member.joined
   const assignments = members.map(memberId => {
     const [topic = ''] = memberId.split('-')
-    return { memberId, assignment: writeAssignment([{ topic, partitions: [member.generationId] }]) }
+    return { memberId, assignment: writeAssignment([{ topic, partitions: [member.joins] }]) }
   })
   const protocol = { protocolType: 'consumer', protocolName }
   const request = { ...senderOf(clients, member, step), ...protocol, assignments }
@@ -112,6 +119,7 @@ export async function leave(
   const member = clients.classicMembers.get(memberClient(step))
   if (member === undefined || member.memberId === '') return undefined
   const { groupId, instanceId, memberId } = senderOf(clients, member, step)
+  clients.lastingFacts.add('a classic member has left')
   const members = [{ memberId: step.byInstanceId === true ? '' : memberId, instanceId }]
   return clients.connections.request(leaveGroup, step.version, { groupId, memberId, members })
 }
@@ -143,8 +151,8 @@ export async function takeDelayedResponses(
 
 function newMember(group: number, instance: number | null): ClassicMember {
   const instanceId = instance === null ? null : `g${group}i${instance}`
-  const joined = { protocolName: null, members: [] }
-  return { group, instanceId, memberId: '', generationId: -1, joined, delayed: undefined }
+  const joined = { protocolName: 'range', members: [] }
+  return { group, instanceId, memberId: '', generationId: -1, joins: 0, joined, delayed: undefined }
 }
 
 function idleMember(clients: Clients, step: MemberStep): ClassicMember | undefined {

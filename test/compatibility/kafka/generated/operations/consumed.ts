@@ -7,11 +7,27 @@ import { describeBatches } from '../../../../support/kafka/batches.ts'
 import type { Decoded } from '../../../../support/kafka/side.ts'
 import type { Clients, TopicPartition } from '../clients.ts'
 
-type PartitionData = Decoded<ResponseOf<typeof fetch>>['topics'][number]['partitions'][number]
+type Response = Decoded<ResponseOf<typeof fetch>>
+type PartitionData = Response['topics'][number]['partitions'][number]
 
 const appendTimeBit = 8
 const transactionalBit = 16
 const abortMarker = 0
+
+/** A response can list a topic more than once. */
+export function findPartition(
+  clients: Clients,
+  [topic, partition]: TopicPartition,
+  { topics }: Response,
+): PartitionData | undefined {
+  return topics
+    .filter(
+      ({ name, topicId }) =>
+        name === clients.topicName(topic) || topicId === clients.topicId(topic),
+    )
+    .flatMap(({ partitions }) => partitions)
+    .find(({ index }) => index === partition)
+}
 
 export function consume(clients: Clients, at: TopicPartition, data: PartitionData) {
   const { errorCode, highWatermark, lastStableOffset, logStartOffset } = data

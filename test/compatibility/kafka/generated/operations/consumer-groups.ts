@@ -18,6 +18,7 @@ export interface ConsumerMember {
   readonly memberId: string
   readonly instanceId: string | null
   readonly version: number
+  readonly assignor: string | null
   epoch: number
   owned: Assignment
   /** False once it has left or was fenced. It keeps its last epoch for late requests. */
@@ -43,13 +44,27 @@ export async function consumerJoin(clients: Clients, step: ConsumerJoin) {
   if (await hasMembers(clients, group, 'classic')) return undefined
   clients.classicMembers.delete(client)
   const before = clients.consumerMembers.get(client)
+  clients.lastingFacts.add('a group has had consumer members')
+  if (before?.isActive && before.instanceId !== null)
+    clients.facts.add('the static member is active')
+  const others = [...clients.consumerMembers.values()].filter(each => each.group === group)
+  if (others.some(({ assignor }) => assignor !== serverAssignor))
+    clients.lastingFacts.add('members have chosen different assignors')
   const identity = before?.isActive
     ? before
     : {
         memberId: `${client}-${incarnation}`,
         instanceId: instance === null ? null : `g${group}i${instance}`,
       }
-  const member = { ...identity, group, version, epoch: 0, owned: [], isActive: true }
+  const member = {
+    ...identity,
+    group,
+    version,
+    assignor: serverAssignor,
+    epoch: 0,
+    owned: [],
+    isActive: true,
+  }
   clients.consumerMembers.set(client, member)
   clients.memberIdSeen(member.memberId)
   const subscribedTopicNames = step.topics.map(topic => clients.topicName(topic))

@@ -3,7 +3,7 @@
 
 import { fetch } from '../../../../../wire/kafka/messages/records.ts'
 import type { Clients, TopicPartition } from '../clients.ts'
-import { consume } from './consumed.ts'
+import { consume, findPartition } from './consumed.ts'
 import type { Position } from './reads.ts'
 
 interface SessionPartition {
@@ -64,10 +64,8 @@ export async function pollSession(clients: Clients, step: PollSession) {
   Object.assign(session, { id: sessionId, epoch: session.epoch + 1 })
   if (errorCode !== 0 || sessionId === 0) clients.sessions.delete(step.consumer)
   const partitions = session.partitions.map(partition => {
-    const { at, topicId } = partition
-    const data = response.topics
-      .find(topic => topic.name === clients.topicName(at[0]) || topic.topicId === topicId)
-      ?.partitions.find(({ index }) => index === at[1])
+    const { at } = partition
+    const data = findPartition(clients, at, response)
     const consumed = data && consume(clients, at, data)
     if (consumed?.errorCode === 0) partition.bounds = consumed.bounds
     if (consumed?.next !== undefined)

@@ -6,6 +6,7 @@ import {
   describeGroups,
   listGroups as listGroupsApi,
 } from '../../../../../wire/kafka/messages/groups.ts'
+import { offsetFetch } from '../../../../../wire/kafka/messages/offsets.ts'
 import type { Clients } from '../clients.ts'
 
 export interface GroupStep {
@@ -15,6 +16,7 @@ export interface GroupStep {
 
 /** Like Kafka's admin client, it tries ConsumerGroupDescribe first. */
 export async function describeGroup(clients: Clients, { group, version }: GroupStep) {
+  await noteGroupState(clients, group)
   const consumer = await describeConsumerGroup(clients, group)
   if (consumer?.errorCode === 0) {
     const members = consumer.members.map(({ instanceId, memberId, subscribedTopicNames }) => {
@@ -31,6 +33,7 @@ export async function listGroups(
   clients: Clients,
   { types, version }: { readonly version: number; readonly types: readonly string[] },
 ) {
+  for (const group of [0, 1]) await noteGroupState(clients, group)
   const response = await clients.connections.request(listGroupsApi, version, { states: [], types })
   const groups = response.groups
     .filter(({ groupId }) => groupId.startsWith(clients.prefix))
@@ -40,11 +43,28 @@ export async function listGroups(
 }
 
 export async function deleteGroup(clients: Clients, { group, version }: GroupStep) {
+  await noteGroupState(clients, group)
   const request = { groupIds: [clients.groupId(group)] }
-  return (await clients.connections.request(deleteGroups, version, request)).groups[0]
+  const [result] = (await clients.connections.request(deleteGroups, version, request)).groups
+  const pending = [...clients.transactions.values()].flatMap(each => [...each.pending])
+  if (result?.errorCode === 0 && pending.some(key => key.startsWith(`${group}/`)))
+    clients.lastingFacts.add('a group with pending offsets was deleted')
+  return result
 }
 
-/** Whether the group has members of this protocol, or a classic member is about to join. */
+/** Notes the facts about the state of a classic group in Kafka. */
+export async function noteGroupState(clients: Clients, group: number): Promise<void> {
+  if (!clients.isKafka) return
+  const { state } = (await describeClassicGroup(clients, group, 5)) ?? {}
+  if (state === 'PreparingRebalance') clients.facts.add('the group is rebalancing')
+  if (state !== 'Empty') return
+  const request = { groupId: clients.groupId(group), topics: null }
+  const { topics } = await clients.connections.request(offsetFetch, 7, request)
+  if (topics.every(({ partitions }) => partitions.length === 0))
+    clients.facts.add('a group has neither members nor offsets')
+}
+
+/** Whether the group has members of this protocol. */
 export async function hasMembers(
   clients: Clients,
   group: number,

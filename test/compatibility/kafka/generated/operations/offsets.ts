@@ -8,6 +8,8 @@ import {
 import type { Clients, TopicPartition } from '../clients.ts'
 import { type MemberStep, memberClient } from './classic-groups.ts'
 
+import { noteGroupState } from './group-admin.ts'
+
 export interface Commit {
   readonly group: number
   /** Null for a client that is not a member. */
@@ -24,7 +26,18 @@ export interface Commit {
 
 export async function commitOffsets(clients: Clients, step: Commit & { readonly version: number }) {
   const request = commitFields(clients, step)
-  return request && clients.connections.request(offsetCommit, step.version, request)
+  if (request === undefined) return undefined
+  // Clients with the consumer protocol need version 9.
+  const isConsumer = clients.consumerMembers.has(
+    memberClient({ ...step, member: step.member ?? -1 }),
+  )
+  if (step.member !== null) await noteGroupState(clients, step.group)
+  noteChanges(
+    clients,
+    step.group,
+    step.offsets.map(({ at }) => at),
+  )
+  return clients.connections.request(offsetCommit, isConsumer ? 9 : step.version, request)
 }
 
 /** The fields that OffsetCommit and TxnOffsetCommit share. Undefined if the member has never joined. */
@@ -38,6 +51,7 @@ export function commitFields(clients: Clients, step: Commit) {
     const metadata = metadataLength < 0 ? null : 'm'.repeat(metadataLength)
     return { index, offset, leaderEpoch, metadata }
   })
+
   return sender && { ...sender, groupId: clients.groupId(group), topics }
 }
 
@@ -77,15 +91,40 @@ export async function fetchOffsets(clients: Clients, step: FetchOffsets) {
     memberEpoch: sender?.generationOrEpoch ?? -1,
   }
   const request = { groupId, topics, groups: [{ groupId, topics, ...identity }], requireStable }
-  return clients.connections.request(offsetFetch, version, request)
+  const response = await clients.connections.request(offsetFetch, version, request)
+  const { errorCode, topics: found } = response.groups[0] ?? response
+  const offsets = found.flatMap(({ name, partitions }) =>
+    partitions.map(each => ({
+      ...each,
+      name: `${name}/${each.index}`,
+      isContested: clients.contested.has([group, clients.topicNumber(name), each.index].join('/')),
+    })),
+  )
+  return { errorCode, offsets }
 }
 
-export function deleteOffsets(clients: Clients, step: OffsetsStep) {
+export async function deleteOffsets(clients: Clients, step: OffsetsStep) {
+  await noteGroupState(clients, step.group)
+  noteChanges(clients, step.group, step.partitions)
   const topics = topicsOf(clients, step, index => ({ index }))
   return clients.connections.request(offsetDelete, 0, {
     groupId: clients.groupId(step.group),
     topics,
   })
+}
+
+/** Notes which of the changed offsets are pending in a transaction, other than `own`. @returns their keys */
+export function noteChanges(
+  clients: Clients,
+  group: number,
+  partitions: readonly TopicPartition[],
+  own?: string,
+): readonly string[] {
+  const keys = partitions.map(at => [group, ...at].join('/'))
+  for (const [id, { pending }] of clients.transactions) {
+    for (const key of keys) if (id !== own && pending.has(key)) clients.contested.add(key)
+  }
+  return keys
 }
 
 function topicsOf<P>(clients: Clients, { partitions }: OffsetsStep, map: (index: number) => P) {

@@ -1,7 +1,10 @@
 // Steps of plain, idempotent and transactional producers: initialization and Produce.
 
 import { produce as produceApi } from '../../../../../wire/kafka/messages/records.ts'
-import { initProducerId } from '../../../../../wire/kafka/messages/transactions.ts'
+import {
+  describeTransactions,
+  initProducerId,
+} from '../../../../../wire/kafka/messages/transactions.ts'
 import { batchOf } from '../../../../support/kafka/batches.ts'
 import { codecs } from '../../../../support/kafka/codecs.ts'
 import { markerBarrier } from '../barriers.ts'
@@ -42,6 +45,8 @@ export interface ProducerStep {
 /** Longer than any sequence. */
 const transactionTimeoutMs = 600_000
 const transactionalBit = 16
+/** INVALID_TXN_STATE and TRANSACTION_ABORTABLE. */
+const outsideCodes: readonly unknown[] = [48, 120]
 
 export interface InitProducer extends ProducerStep {
   readonly transactionalId: number | null
@@ -56,10 +61,20 @@ export async function initProducer(clients: Clients, step: InitProducer) {
   if (identity === undefined) return undefined
   const request = { ...identity, transactionalId, transactionTimeoutMs }
   const client = producerClient(step)
+  const wasOpen = step.resumes && (await isOpen(clients, transactionalId))
   const response = await clients.connections.request(initProducerId, step.version, request, client)
   if (transactionalId !== null) await markerBarrier(clients, transactionalId)
-  if (response.errorCode !== 0) return response
+  if (response.errorCode !== 0)
+    return { ...response, hasAborted: wasOpen && !(await isOpen(clients, transactionalId)) }
+  clients.transactions.delete(transactionalId ?? '')
   return { ...response, ...adoptIdentity(clients, step.producer, transactionalId, response) }
+}
+
+async function isOpen(clients: Clients, transactionalId: string | null): Promise<boolean> {
+  if (transactionalId === null) return false
+  const request = { transactionalIds: [transactionalId] }
+  const { transactions } = await clients.connections.request(describeTransactions, 0, request)
+  return transactions[0]?.state === 'Ongoing'
 }
 
 /** An idempotent producer bumps its epoch itself, without a request. */
@@ -89,6 +104,13 @@ export function adoptIdentity(
 export function identityOf(clients: Clients, step: ProducerStep): Identity | undefined {
   const producer = clients.producers.get(step.producer)
   return step.isLate === true ? producer?.former : producer?.current
+}
+
+/** Records the outcome of a request that adds records or offsets to a transaction. */
+export function noteWrite(clients: Clients, transactionalId: string, isAccepted: boolean): void {
+  const transaction = clients.transaction(transactionalId)
+  transaction[isAccepted ? 'hasAcceptedWrite' : 'hasRejectedWrite'] = true
+  if (transaction.hasDeletedTopic) clients.facts.add('a topic was deleted during the transaction')
 }
 
 export function producerClient({ producer }: ProducerStep): string {
@@ -157,13 +179,27 @@ async function send(
       .find(({ name }) => name === clients.topicName(at[0]))
       ?.partitions.find(({ index }) => index === at[1])
     const state = clients.partition(at)
-    if (transactionalId !== null) state.hasMarkers = true
+    if (transactionalId !== null) {
+      state.hasMarkers = true
+      clients.facts.add('the batch is transactional')
+      if (!state.writers.has(identity?.producerId))
+        clients.facts.add('the producer has not written to the partition')
+      if (state.lateWriters.has(identity?.producerId))
+        clients.facts.add('a late batch of the producer was rejected')
+      if (outsideCodes.includes(result?.errorCode)) state.lateWriters.add(identity?.producerId)
+      noteWrite(
+        clients,
+        transactionalId,
+        result?.errorCode === 0 && result.baseOffset > state.offsets.last,
+      )
+    }
     if (result?.errorCode !== 0) return { name: at.join('/'), errorCode: result?.errorCode }
     const { baseOffset, logAppendTimeMs, logStartOffset } = result
-    const sizeBefore = state.offsets.size
+    const isDuplicate = baseOffset <= state.offsets.last
     state.offsets.append(baseOffset, count)
-    const isDuplicate = state.offsets.size === sizeBefore
-    if (isDuplicate) clients.facts.add('duplicate')
+    state.writers.add(identity?.producerId)
+    if (!isDuplicate) state.lateWriters.delete(identity?.producerId)
+    if (isDuplicate) clients.facts.add('the batch is a duplicate')
     else acknowledged.push(batch)
     if (!isDuplicate && logAppendTimeMs >= 0) state.hasAppendTime = true
     return {

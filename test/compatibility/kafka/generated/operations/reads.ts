@@ -7,7 +7,7 @@ import {
 import { deleteRecords as deleteRecordsApi } from '../../../../../wire/kafka/messages/topics.ts'
 import type { Clients, TopicPartition } from '../clients.ts'
 import { timeoutMs } from '../connections.ts'
-import { consume } from './consumed.ts'
+import { consume, findPartition } from './consumed.ts'
 
 export interface Position {
   readonly at: TopicPartition
@@ -52,10 +52,7 @@ export async function fetch(clients: Clients, step: Fetch) {
     if (response.errorCode !== 0) return { errorCode: response.errorCode }
     const total = { bytes: 0, batches: 0 }
     active = active.filter(reader => {
-      const [topic, partition] = reader.at
-      const data = response.topics
-        .find(t => t.name === clients.topicName(topic) || t.topicId === clients.topicId(topic))
-        ?.partitions.find(({ index }) => index === partition)
+      const data = findPartition(clients, reader.at, response)
       if (data === undefined) return false
       const { batchCount, batches, bounds, bytes, errorCode, next } = consume(
         clients,
@@ -101,9 +98,31 @@ export async function listOffsets(
   const found = response.topics[0]?.partitions[0]
   if (found === undefined) return {}
   // Records have timestamps in the future, so an earlier one is a marker's.
+  if (clients.isKafka && isolationLevel === 1) await noteHiddenRecords(clients, at, found.offset)
   const isMarker = found.timestamp >= 0 && found.timestamp < clients.time
   if (isMarker) return { ...found, timestamp: -1, offset: -1, leaderEpoch: -1 }
-  return { ...found, offset: clients.comparableOffset(at, found.offset) }
+  const offset = clients.comparableOffset(at, found.offset)
+  if (offset >= 0 && offset < clients.partition(at).start)
+    clients.facts.add('the record is deleted')
+  return { ...found, offset }
+}
+
+async function noteHiddenRecords(
+  clients: Clients,
+  at: TopicPartition,
+  offset: number,
+): Promise<void> {
+  if (!clients.partition(at).hasMarkers) return
+  const fetchOffset =
+    offset < 0 ? await clients.brokerOffset(at, clients.offsetAt(at, 100)) : offset
+  const topics = clients.byTopic([{ at }], (_, index) => ({ index, fetchOffset, maxBytes: 1 }))
+  const request = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, isolationLevel: 1, topics }
+  const data = findPartition(clients, at, await clients.connections.request(fetchApi, 12, request))
+  if (data === undefined) return
+  if (data.lastStableOffset < data.highWatermark)
+    clients.facts.add('the partition has an open transaction')
+  if (offset >= 0 && consume(clients, at, data).batches.length === 0)
+    clients.facts.add('the record is aborted')
 }
 
 /** A negative `percent` deletes up to the high watermark. */
@@ -115,6 +134,9 @@ export async function deleteRecords(
   const offset = percent < 0 ? -1 : await clients.brokerOffset(at, clients.offsetAt(at, percent))
   const request = { topics: clients.byTopic([step], (_, index) => ({ index, offset })), timeoutMs }
   const response = await clients.connections.request(deleteRecordsApi, version, request)
+
   const { errorCode, lowWatermark = -1 } = response.topics[0]?.partitions[0] ?? {}
-  return { errorCode, lowWatermark: clients.comparableOffset(at, lowWatermark) }
+  const start = clients.comparableOffset(at, lowWatermark)
+  if (errorCode === 0) clients.partition(at).start = start
+  return { errorCode, lowWatermark: start }
 }

@@ -11,7 +11,7 @@ import { groupBarrier, metadataBarrier } from '../barriers.ts'
 import type { Clients } from '../clients.ts'
 import { timeoutMs } from '../connections.ts'
 
-export const groupCount = 3
+const groupCount = 2
 
 export interface TopicStep {
   readonly version: number
@@ -46,10 +46,13 @@ export async function deleteTopic(clients: Clients, step: TopicStep & { readonly
   ]
   const request = { names: [name], topics, timeoutMs }
   const [result] = (await clients.connections.request(deleteTopics, version, request)).topics
-  if (result?.errorCode !== 0 || !clients.isKafka) return result
+  if (result?.errorCode !== 0) return result
+  clients.lastingFacts.add('a topic was deleted')
+  for (const transaction of clients.transactions.values()) transaction.hasDeletedTopic = true
   await metadataBarrier(clients)
   // The coordinators delete the topic's offsets.
-  for (let group = 0; group < groupCount; group++) await groupBarrier(clients, group)
+  for (let group = 0; clients.isKafka && group < groupCount; group++)
+    await groupBarrier(clients, group)
   return result
 }
 
@@ -63,7 +66,9 @@ export async function addPartitions(clients: Clients, step: AddPartitions) {
   const topics = [{ name: clients.topicName(topic), numPartitions, assignments: null }]
   const request = { topics, timeoutMs, validateOnly }
   const [result] = (await clients.connections.request(createPartitions, version, request)).topics
-  if (result?.errorCode === 0 && !validateOnly) await metadataBarrier(clients)
+  if (result?.errorCode !== 0 || validateOnly) return result
+  clients.lastingFacts.add('partitions were added')
+  await metadataBarrier(clients)
   return result
 }
 

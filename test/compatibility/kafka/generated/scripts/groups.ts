@@ -31,7 +31,12 @@ export function* classicGroup(random: Choices, group: number): Script {
   const members = Array.from({ length: memberCount }, (_, member) => {
     const join = random.version(joinGroup)
     const instance = join >= 5 && random.oneIn(3) ? random.below(2) : null
-    const protocols = random.pick([['range'], ['range'], ['range', 'sticky'], ['sticky', 'range']])
+    const protocols = random.pick([
+      ['range'],
+      ['range'],
+      ['range', 'roundrobin'],
+      ['roundrobin', 'range'],
+    ])
     return { member, join, instance, protocols, topics: subscription(random) }
   })
   const active = new Set<(typeof members)[number]>()
@@ -41,7 +46,7 @@ export function* classicGroup(random: Choices, group: number): Script {
   }
   const join = ({ join: version, member, protocols, topics }: (typeof members)[number]) => {
     const protocolType = random.oneIn(40) ? 'connect' : 'consumer'
-    const offered = random.oneIn(30) ? ['sticky'] : protocols
+    const offered = random.oneIn(30) ? ['roundrobin'] : protocols
     return { op: 'join', version, group, member, protocolType, protocols: offered, topics } as const
   }
   const stale = () => random.rarely(10, { isStale: true })
@@ -82,7 +87,7 @@ export function* consumerGroup(random: Choices, group: number): Script {
   for (let incarnation = 0; ; incarnation++) {
     const member = active.size === 0 ? 0 : random.below(memberCount)
     const sender = { group, member }
-    if (!active.has(member) || random.oneIn(8)) {
+    if (!active.has(member) || random.oneIn(hasStaticMembers ? 30 : 8)) {
       const instance = hasStaticMembers && random.oneIn(2) ? random.below(2) : null
       const fields = { version: random.below(2), instance, assignor, incarnation }
       yield { op: 'consumerJoin', ...sender, ...fields, topics: subscription(random) }
