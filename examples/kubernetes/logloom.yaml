@@ -76,6 +76,9 @@ spec:
             - --data=/data/logloom
             - --host=0.0.0.0
             - --advertised-url=wss://$(POD_NAME).logloom-nodes.$(NAMESPACE).svc:5640
+            # For Kafka clients outside the cluster: README.md forwards a local port to each pod.
+            - --kafka-port=9092
+            - --kafka-advertised-address=localhost:1909$(POD_INDEX)
             - --node=$(POD_NAME)
             - --peer-host=0.0.0.0
             - >-
@@ -91,10 +94,13 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_INDEX
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
           ports:
             - { name: client, containerPort: 5640 }
+            - { name: kafka, containerPort: 9092 }
             - { name: node, containerPort: 5740 }
           # A node does not listen until it has a quorum, and a restart would not help.
           startupProbe:

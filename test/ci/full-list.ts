@@ -241,6 +241,7 @@ const fixedParts: TestList = {
         'tables',
         'schemas',
       ),
+      clients('kafka', 'racks java', 'racks librdkafka'),
       clients('kafka', 'share queue', 'share queue cluster', 'streams', 'connect', 'mirror'),
     ],
   },

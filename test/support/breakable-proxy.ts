@@ -13,6 +13,8 @@ export class BreakableProxy {
   /** Connections attempted during an outage. */
   refused = 0
   accepted = 0
+  /** Received in both directions. */
+  bytes = 0
   /** Delays each direction of new connections. */
   latencyMs = 0
 
@@ -35,6 +37,7 @@ export class BreakableProxy {
       ] as const) {
         this.#sockets.add(one)
         this.#otherEnds.set(one, other)
+        one.on('data', ({ length }) => void (this.bytes += length))
         if (latencyMs === 0) one.pipe(other)
         else one.on('data', bytes => setTimeout(() => other.write(bytes), latencyMs))
         one.on('close', () => {

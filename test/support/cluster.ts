@@ -205,6 +205,14 @@ export class ClusterOfProcesses {
     for (const link of this.links.values()) link.mend()
   }
 
+  /** The bytes so far on the selected links between nodes. */
+  linkBytes(isCounted: (from: number, to: number) => boolean): number {
+    return [...this.links].reduce((sum, [name, { bytes }]) => {
+      const [from = 0, to = 0] = name.split('>').map(Number)
+      return isCounted(from, to) ? sum + bytes : sum
+    }, 0)
+  }
+
   async close(): Promise<void> {
     await Promise.all(this.processes.map((_, i) => this.kill(i, 'SIGTERM')))
     for (const link of this.links.values()) link.close()
@@ -214,6 +222,8 @@ export class ClusterOfProcesses {
 
 /** A proxy to one port. While cut, it keeps connections open but forwards nothing, like a network partition. */
 class Link {
+  /** Forwarded in both directions. */
+  bytes = 0
   private readonly server: Server
   private readonly sockets = new Set<Socket>()
   private isCut = false
@@ -228,7 +238,10 @@ class Link {
       ] as const) {
         this.sockets.add(socket)
         if (this.isCut) socket.pause()
-        socket.on('data', data => other.write(data))
+        socket.on('data', data => {
+          this.bytes += data.length
+          other.write(data)
+        })
         socket.on('error', () => {})
         socket.on('close', () => {
           this.sockets.delete(socket)

@@ -14,6 +14,7 @@ import { exactlyOnce } from './exactly-once.ts'
 import { migration } from './migration.ts'
 import { mirror } from './mirror.ts'
 import { type ProcessResult, type RunOptions, run } from './process.ts'
+import { racks } from './racks.ts'
 import { startRealKafka } from './real-kafka.ts'
 import { schemas } from './schemas.ts'
 import { shareQueueOnCluster, shareQueueOnOneBroker } from './share-queue.ts'
@@ -437,6 +438,13 @@ const tables: Program = async env => {
   return `${rows.length} rows from ${5 * (count + 1)} records; a transaction is rejected`
 }
 
+function inRacks(reader: (env: Environment) => readonly string[]): Program {
+  return async env => {
+    const commands = { reader: reader(env), topics: java(env, `${tool}.TopicCommand`) }
+    return `3 nodes: ${await racks(commands, 3)} | 6 nodes: ${await racks(commands, 6)}`
+  }
+}
+
 export const programs: Readonly<Record<string, Program>> = {
   kcat: client('kcat', () => [`${sources}clients/kcat.sh`]),
   kafkajs: client('kafkajs', ({ tools }) => ['node', `${tools}/kafkajs.mjs`]),
@@ -459,6 +467,8 @@ export const programs: Readonly<Record<string, Program>> = {
   'migration librdkafka': env => migration(python('tools/members.py')(env)),
   'share tools': shareTools,
   positions,
+  'racks java': inRacks(env => java(env, 'RackReader')),
+  'racks librdkafka': inRacks(python('tools/rack_reader.py')),
   'share queue': env => shareQueueOnOneBroker(java(env, 'ShareWorker')),
   'share queue cluster': env => shareQueueOnCluster(java(env, 'ShareWorker')),
   tables,

@@ -1,11 +1,12 @@
 // Runs three local processes with the flags of examples/kubernetes; only addresses and paths differ. They must form a
 // cluster, pass the probes, and survive the loss of one node, or of all if they use a bucket.
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
+import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort, freePorts } from '../../../bench/free-port.ts'
 import {
@@ -17,6 +18,7 @@ import {
 import { TestCa } from '../../support/broker/security/certificates.ts'
 import { startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
 import { roleArn, startFakeAws } from '../broker/backends/fake-aws.ts'
+import { withAdmin } from '../broker/kafka/start-kafka-broker.ts'
 import { type Manifest, manifestArguments, manifestEnv, manifestProbes } from './manifest.ts'
 
 const nodes = [0, 1, 2]
@@ -26,11 +28,15 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   const env = writeSecrets(directory)
   const ports = await freePorts(nodes.length)
   const peerPorts = await freePorts(nodes.length)
+  const kafkaPorts = await freePorts(nodes.length)
+  const forwarded = await Promise.all(kafkaPorts.map(port => startService([port])))
   const argumentsOf = (node: number): readonly string[] => [
     ...manifestArguments('logloom.yaml').map(each =>
       each
         .replace('$(POD_NAME).logloom-nodes.$(NAMESPACE).svc:5640', `localhost:${ports[node]}`)
         .replace('$(POD_NAME)', `logloom-${node}`)
+        .replace('=9092', `=${kafkaPorts[node]}`)
+        .replace('1909$(POD_INDEX)', `${forwarded[node]}`)
         .replace(
           /logloom-(\d)\.logloom-nodes:5740/g,
           (_, peer) => `127.0.0.1:${peerPorts[Number(peer)]}`,
@@ -54,6 +60,8 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   expect(await logloom('produce orders', 'one\ntwo\n')).toMatchObject({ code: 0 })
   // A segment that was created while a node was unresponsive has only two replicas, until it is replaced.
   expect(await logloom('health --wait 60')).toMatchObject({ code: 0 })
+  expect(await kafkaPortsAt(ports[0], env)).toEqual(ports)
+  expect(await kafkaPortsAt(forwarded[0], env)).toEqual(forwarded)
   running[0]?.child.kill('SIGKILL')
   expect(await logloom('produce orders', 'three\n')).toMatchObject({ code: 0 })
   const { stdout } = await logloom('consume orders -e')
@@ -116,6 +124,25 @@ it('brokers without volumes use their role, and keep all records when all pods a
   const { stdout } = await logloom('consume orders -e')
   expect(stdout.trim().split('\n').sort()).toEqual(['one', 'three', 'two'])
 })
+
+/** The ports that a Kafka client learns from this one. It then asks each broker for its partitions' offsets. */
+async function kafkaPortsAt(
+  port: number | undefined,
+  env: Readonly<Record<string, string>>,
+): Promise<readonly number[]> {
+  const read = (name: string): string => readFileSync(env[name] as string, 'utf8').trim()
+  const kafka = new Kafka({
+    brokers: [`localhost:${port}`],
+    ssl: { ca: read('LOGLOOM_CA_FILE') },
+    sasl: { mechanism: 'plain', username: 'token', password: read('LOGLOOM_TOKEN_FILE') },
+    connectionTimeout: 20_000,
+    logLevel: logLevel.NOTHING,
+  })
+  return withAdmin(kafka, async admin => {
+    expect(await admin.fetchTopicOffsets('orders')).toHaveLength(3)
+    return (await admin.describeCluster()).brokers.map(broker => broker.port)
+  })
+}
 
 /** Like a Service, forwards each connection to the next of the ports. Returns its own. */
 async function startService(ports: readonly number[]): Promise<number> {

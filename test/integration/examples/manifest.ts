@@ -11,9 +11,10 @@ const read = (manifest: Manifest): string =>
 
 /** The arguments of the container, `start` first. */
 export function manifestArguments(manifest: Manifest): readonly string[] {
-  const [, block = ''] = /^ +args:\n((?: +(?:- |--|logloom-).*\n)+)/m.exec(read(manifest)) ?? []
+  const [, block = ''] = /^ +args:\n((?: +(?:- |--|logloom-|#).*\n)+)/m.exec(read(manifest)) ?? []
   // `>-` joins the lines that follow with spaces.
   return block
+    .replace(/^ +#.*\n/gm, '')
     .split(/^ +- /m)
     .slice(1)
     .map(each =>

@@ -19,6 +19,7 @@ export interface FetchedPartition {
   readonly offsets: readonly number[]
   /** The offset after the last batch, if there is one. */
   readonly next: number | undefined
+  readonly preferredReadReplica?: number
 }
 
 export interface Fetched {
@@ -56,6 +57,7 @@ export async function fetchFrom(
         .filter(each => !('markerType' in each))
         .map(each => Number(each['baseOffset'])),
       next: last && Number(last['baseOffset']) + Number(last['lastOffsetDelta']) + 1,
+      ...(data.preferredReadReplica >= 0 && { preferredReadReplica: data.preferredReadReplica }),
     }
   }
   return { errorCode, sessionId, partitions }

@@ -5,6 +5,7 @@ import { resolveSettings } from '../../../../broker/applications/settings.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import { type Client, connect } from '../../../../client/index.ts'
+import { describeConfigs } from '../../../../wire/kafka/messages/configs.ts'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { type BatchOptions, batchOf } from '../../../support/kafka/batches.ts'
@@ -31,6 +32,28 @@ afterAll(async () => {
   kafka.close()
   await client.close()
   await server.close()
+})
+
+it.each([
+  ['cleanup.policy', 'delete,compact', 'delete,compact'],
+  ['cleanup.policy', 'compact, delete', 'compact,delete'],
+  ['retention.ms', longMax, longMax],
+  ['retention.bytes', '9007199254740993', '9007199254740993'],
+  ['delete.retention.ms', '9223372036854775806', '9223372036854775806'],
+  ['min.cleanable.dirty.ratio', '1.0', '1.0'],
+  ['min.cleanable.dirty.ratio', '0', '0.0'],
+  ['min.cleanable.dirty.ratio', '0.0001', '1.0E-4'],
+  ['min.cleanable.dirty.ratio', '2.5E-4', '2.5E-4'],
+  ['preallocate', 'TRUE', 'true'],
+  ['segment.ms', '0600000', '600000'],
+  ['leader.replication.throttled.replicas', '0:1, 1:1', '0:1,1:1'],
+])('%s=%s reads back as %s, as in Kafka', async (key, value, expected) => {
+  const { name } = await makeTopic(kafka, `${key}-${value}`.replace(/[^\w-]/g, '-'), 1, {
+    [key]: value,
+  })
+  const resources = [{ resourceType: 2, resourceName: name, configNames: [key] }]
+  const response = await kafka.request(describeConfigs, { resources }, 4)
+  expect(response.resources[0]?.configs).toMatchObject([{ value: expected }])
 })
 
 describe('describeTopic', () => {
