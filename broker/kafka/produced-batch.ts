@@ -172,8 +172,8 @@ function checkHeader(records: Uint8Array, policy: WritePolicy): number {
     invalid(`magic ${magic}: only batches of version 2 are accepted (Kafka 0.11 and later)`)
   const length = getI32(records, at.length) + 12
   if (length < records.length) invalid('more than one batch for a partition')
-  const actual = records.length + wrapperBytes
-  if (actual > policy.bytesMax) {
+  if (records.length > policy.kafkaBytesMax) {
+    const actual = records.length + (records.length > policy.bytesMax ? 0 : wrapperBytes)
     const { hint, message } = policy.tooLarge(actual)
     throw new ApiError(kafkaError.messageTooLarge, `${message}: ${hint}`)
   }

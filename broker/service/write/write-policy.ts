@@ -12,7 +12,11 @@ import {
 import { corrupt } from '../../../wire/batches/batch-body.ts'
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { declaredTimestamps, type StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
+import {
+  declaredTimestamps,
+  type StoredHeader,
+  wrapperBytes,
+} from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { checkSingleMember } from '../../batches/gzip-member.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
@@ -29,6 +33,7 @@ import {
   type TimestampRange,
   timestampError,
   timestampRange,
+  topicBatchBytesMax,
 } from './record-limits.ts'
 
 /** Receives each record that breaks a rule. */
@@ -82,6 +87,11 @@ export class WritePolicy {
     } else if (format === 'kafka') this.appendTime = now
     else if (afterMs !== undefined)
       this.timestamps = { ...timestampRange(topic, now, afterMs), min: 0 }
+  }
+
+  /** The size limit of a batch as a Kafka client sends it. Only the limit of all topics counts its wrapper. */
+  get kafkaBytesMax(): number {
+    return Math.min(this.bytesMax, topicBatchBytesMax(this.context) - wrapperBytes)
   }
 
   /** The error for a batch that exceeds {@link bytesMax}. */
