@@ -15,11 +15,16 @@ export function parseConfigEntries(
   return Object.fromEntries(configs.map(each => [each.name, requireValue(each, code)]))
 }
 
-/** @throws ApiError */
+/**
+ * The value without what Kafka ignores: surrounding whitespace, the plus sign of an integer, and a repeated policy.
+ * @throws ApiError
+ */
 export function requireValue(
   { name, value }: ConfigEntry,
   code: number = kafkaError.invalidRequest,
 ): string {
   if (value === null) throw new ApiError(code, `${name} has no value`)
-  return value
+  if (name === 'cleanup.policy')
+    return [...new Set(value.split(',').map(item => item.trim()))].join(',')
+  return value.trim().replace(/^\+(?=\d+$)/, '')
 }
