@@ -170,7 +170,12 @@ export const deleteGroups = defineHandler({
               errorCode: kafkaError.nonEmptyGroup,
               errorMessage: `${groupId} has ${pluralize(classic.size, 'member')}`,
             }
-          await ctx.run('deleteGroup', { group: groupId })
+          await ctx.run('deleteGroup', { group: groupId }).catch(error => {
+            // A group with only pending members is not in the log.
+            if (classic === undefined || groupCodeOf(error) !== kafkaError.groupIdNotFound)
+              throw error
+          })
+          classic?.removePendingMembers()
           return { groupId, errorCode: 0 }
         } catch (error) {
           const errorMessage = (error as Error).message

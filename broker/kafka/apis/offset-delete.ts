@@ -21,11 +21,12 @@ export const offsetDelete = defineHandler({
     groups.assertCoordinator(group)
     await ctx.topics.fresh()
     const stored = context.broker.group(group)
+    const classic = groups.find(group)
+    const hasClassicMembers = classic !== undefined && classic.size > 0
     // Subscriptions of other protocol types, such as Kafka Connect's, cannot be parsed.
-    const isOpaque =
-      (stored?.classic?.members.size ?? 0) > 0 && stored?.classic?.protocolType !== 'consumer'
+    const isOpaque = hasClassicMembers && classic.protocolType !== 'consumer'
     if (isOpaque) return { errorCode: kafkaError.nonEmptyGroup }
-    const isSubscribed = subscriptionsOf(stored)
+    const isSubscribed = subscriptionsOf(stored, classic?.subscriptions() ?? [])
     const found: (readonly [topicId: number, partition: number])[] = []
     const topics = await allSliced(requested, async ({ name, partitions }) => {
       const isInUse = isSubscribed(name)
@@ -48,6 +49,8 @@ export const offsetDelete = defineHandler({
       }))
       return { name, partitions: results }
     })
+    // The group is in its first rebalance, and has no offsets yet.
+    if (stored === undefined && hasClassicMembers) return { errorCode: 0, topics }
     try {
       await proposeOrThrow(context, {
         type: 'deleteOffsets',
@@ -66,12 +69,15 @@ export const offsetDelete = defineHandler({
 })
 
 /** Returns a predicate for the topics that any member, of either protocol, subscribes to. */
-function subscriptionsOf(group: Group | undefined): (topic: string) => boolean {
+function subscriptionsOf(
+  group: Group | undefined,
+  classic: readonly Uint8Array[],
+): (topic: string) => boolean {
   const members = [...(group?.members.values() ?? [])]
-  const classic = [...(group?.classic?.members.values() ?? [])]
+
   const names = new Set([
     ...members.flatMap(({ topics }) => topics),
-    ...classic.flatMap(({ subscription }) => readSubscription(subscription)),
+    ...classic.flatMap(subscription => readSubscription(subscription)),
   ])
   const patterns = [...new Set(members.flatMap(({ pattern }) => pattern ?? []))]
   return topic =>

@@ -58,8 +58,8 @@ const groupNotFoundSince = 9
 type CommitFields = Omit<Command & { readonly type: 'commitClassicOffsets' }, 'type'>
 
 interface CommitOptions {
-  /** Skips the membership check, for a request that carries no member id and does not need one. */
-  readonly isAnonymous?: boolean
+  /** The offsets are part of a transaction, which needs no member id. */
+  readonly isTransactional?: boolean
   readonly propose: (commit: CommitFields) => Promise<unknown>
   readonly codeOf: (error: unknown) => number
 }
@@ -68,10 +68,10 @@ interface CommitOptions {
 export async function handleCommit(
   ctx: RequestContext,
   request: OffsetRequest,
-  { codeOf, isAnonymous = false, propose }: CommitOptions,
+  { codeOf, isTransactional = false, propose }: CommitOptions,
 ): Promise<ResponseOf<typeof commitApi>> {
   const { caller, context, groups } = ctx
-  const { generationOrEpoch: generationId, groupId: group, instanceId, memberId } = request
+  const { groupId: group, instanceId, memberId } = request
   caller.access?.require('group', group, 'read')
   const rows: ClassicOffset[] = []
   const topics = await allSliced(request.topics, topic => checkTopic(ctx, topic, rows))
@@ -79,28 +79,59 @@ export async function handleCommit(
     return partitionErrors(request, kafkaError.invalidCommitOffsetSize)
   const classic = groups.find(group)
   // The epoch of a consumer group's member is checked when the commit is applied.
-  const isConsumer = context.broker.group(group)?.members.has(memberId) === true
-  const isStandalone = generationId < 0 && !isConsumer
-  if (!isAnonymous && !isConsumer) {
+  const state = context.broker.group(group)
+  const consumer = state?.members.get(memberId)
+  const generationId =
+    state === undefined || consumer === undefined
+      ? request.generationOrEpoch
+      : groups.sessions.effectiveEpoch(state, consumer, request.generationOrEpoch)
+  const isStandalone = generationId < 0 && consumer === undefined
+  const isAnonymous = isTransactional && isStandalone && memberId === ''
+  if (consumer?.hasLeft === true) {
+    const code = isTransactional ? kafkaError.illegalGeneration : kafkaError.staleMemberEpoch
+    return withGroupError(topics, code)
+  }
+  if (!isAnonymous && consumer === undefined) {
     const code =
-      classic?.validateCommit({ generationId, instanceId, memberId }) ??
+      classic?.validateCommit({ generationId, instanceId, memberId }, isTransactional) ??
       (isStandalone ? 0 : notMemberCode(ctx, group))
-    if (code !== 0) return partitionErrors(request, code)
+    if (code !== 0) return withGroupError(topics, code)
   }
   if (rows.length === 0) return { topics }
   // A rebalance that was interrupted before its assignment has a generation that is not in the log.
-  const stored = classic?.isStoring === false ? context.broker.group(group) : undefined
-  const committer = isStandalone
-    ? { memberId: '', generation: -1 }
-    : { memberId, generation: stored?.generation ?? generationId }
+  const stored = classic?.isStoring === false ? state : undefined
+  // The log has a new classic member only from its first assignment on. A transaction can do without the member.
+  const isUnstored =
+    isTransactional && consumer === undefined && state?.classic?.members.has(memberId) !== true
+  const committer =
+    isStandalone || isUnstored
+      ? { memberId: '', generation: -1 }
+      : { memberId, generation: stored?.generation ?? generationId }
   try {
     await propose({ group, term: groups.term, ...committer, offsets: rows })
   } catch (error) {
     reportError(ctx, 'commitOffsets', error)
-    return partitionErrors(request, codeOf(error))
+    return withGroupError(topics, codeOf(error))
   }
   countCommit(context, group)
   return { topics }
+}
+
+/** A partition that is unknown or not authorized keeps its own error, which tells the client more. */
+function withGroupError(
+  topics: readonly CommittedTopic[],
+  code: number,
+): ResponseOf<typeof commitApi> {
+  const isReplaced = (own: number): boolean =>
+    own === 0 || own === kafkaError.offsetMetadataTooLarge
+  return {
+    topics: topics.map(({ partitions, ...topic }) => ({
+      ...topic,
+      partitions: partitions.map(each =>
+        isReplaced(each.errorCode) ? { ...each, errorCode: code } : each,
+      ),
+    })),
+  }
 }
 
 /** The error code for a commit with a generation when the group has no classic members. */
@@ -205,7 +236,7 @@ async function offsetsOf(
     await broker.fresh()
     const group = broker.group(groupId)
     if (group !== undefined && isConsumerGroup(group))
-      checkMember(group, memberId ?? '', memberEpoch)
+      checkMember(ctx, group, memberId ?? '', memberEpoch)
     const topics = requested === null ? committedTopics(ctx, group) : requested
     // A consumer that resumed from an offset with a pending transactional commit would reprocess records.
     const isPending = requireStable ? broker.pendingOffsets(groupId) : () => false
@@ -230,12 +261,21 @@ async function offsetsOf(
 }
 
 /** Admin clients send neither a member id nor an epoch. @throws ApiError */
-function checkMember(group: Group, memberId: string, epoch: number): void {
+function checkMember(
+  { groups }: RequestContext,
+  group: Group,
+  memberId: string,
+  epoch: number,
+): void {
   if (memberId === '' && epoch < 0) return
   const member = group.members.get(memberId)
   if (member === undefined)
     throw new ApiError(kafkaError.unknownMemberId, `${memberId} is not a member`)
-  if (epoch > groupEpochOf(group) || epoch < (epochFloorOf(group, member) ?? 0))
+  if (
+    member.hasLeft === true ||
+    epoch > groupEpochOf(group) ||
+    groups.sessions.effectiveEpoch(group, member, epoch) < (epochFloorOf(group, member) ?? 0)
+  )
     throw new ApiError(kafkaError.staleMemberEpoch, `${memberId} is not at epoch ${epoch}`)
 }
 

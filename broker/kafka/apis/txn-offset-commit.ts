@@ -17,7 +17,7 @@ export const txnOffsetCommit = defineHandler({
   handle(ctx, request) {
     const producer = producerOf(ctx, request)
     return handleCommit(ctx, request, {
-      isAnonymous: request.memberId === '' && request.generationOrEpoch < 0,
+      isTransactional: true,
       propose: async commit => {
         const joins = ctx.version >= implicitAddSince
         await proposeOrThrow(ctx.context, {

@@ -59,6 +59,8 @@ export class ClassicGroup {
   private cancelPhaseTimer: () => void = () => {}
   /** True during the initial rebalance delay. */
   private isInInitialDelay = false
+  /** The rebalance that ends `Empty` does not wait for pending members, whose clients may be gone. */
+  private isFirstRebalance = false
   private newMemberAdded = false
   /** True if the group's record in the log may have members, now or after a write in flight. */
   private isStored = false
@@ -183,13 +185,18 @@ export class ClassicGroup {
   }
 
   /** Checks whether a member may commit now. @returns an error code, or 0 */
-  validateCommit(sender: MemberIdentity & { readonly generationId: number }): number {
+  validateCommit(
+    sender: MemberIdentity & { readonly generationId: number },
+    isTransactional = false,
+  ): number {
     if (sender.generationId < 0 && this.members.size === 0) return 0
     const member = this.validateGeneration(sender)
     if (typeof member === 'number') return member
     member.lastHeartbeatAt = this.deps.now()
-    // The member's partitions may already have been reassigned.
-    return this.state === 'CompletingRebalance' ? kafkaError.rebalanceInProgress : 0
+    // The member's partitions may already have been reassigned. A transaction is fenced by the generation alone: its
+    // producer does not expect this error, and the next owner waits for pending offsets.
+    const isRejected = this.state === 'CompletingRebalance' && !isTransactional
+    return isRejected ? kafkaError.rebalanceInProgress : 0
   }
 
   /** Removes a member, by its id or instance id. @returns an error code, or 0 */
@@ -214,8 +221,19 @@ export class ClassicGroup {
       clientId: member.clientId,
       clientHost: member.clientHost,
       metadata: isStable ? member.subscription(this.protocol) : noBytes,
-      assignment: isStable ? member.assignment : noBytes,
+      assignment: member.assignment,
     }))
+  }
+
+  /** The members' latest subscriptions. The log has them only from the next assignment on. */
+  subscriptions(): readonly Uint8Array[] {
+    return [...this.members.values()].flatMap(({ protocols }) => protocols[0]?.metadata ?? [])
+  }
+
+  /** Invalidates the member ids that were issued but not used yet. Call when an empty group is deleted. */
+  removePendingMembers(): void {
+    for (const memberId of [...this.pendingMembers.keys()]) this.removePending(memberId)
+    this.notifyIfIdle()
   }
 
   /** Unloads the group and fails all pending requests with `errorCode`. */
@@ -382,8 +400,11 @@ export class ClassicGroup {
   /** Enters PreparingRebalance: every member has to rejoin. */
   private prepareRebalance(): void {
     const isFirst = this.state === 'Empty'
-    for (const member of this.members.values())
+    this.isFirstRebalance = isFirst
+    for (const member of this.members.values()) {
       member.completeSync({ errorCode: kafkaError.rebalanceInProgress })
+      if (this.state === 'CompletingRebalance') member.assignment = noBytes
+    }
     this.state = 'PreparingRebalance'
     this.cancelPhaseTimer()
     for (const member of this.members.values()) {
@@ -428,7 +449,7 @@ export class ClassicGroup {
     if (
       this.state !== 'PreparingRebalance' ||
       this.isInInitialDelay ||
-      this.pendingMembers.size > 0
+      (this.pendingMembers.size > 0 && !this.isFirstRebalance)
     )
       return
     for (const { pendingJoin } of this.members.values()) if (pendingJoin === undefined) return

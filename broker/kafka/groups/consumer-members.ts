@@ -131,8 +131,9 @@ export class ConsumerMembers {
     if (pattern !== undefined) checkRegex(pattern)
     if (caller.access !== undefined) mayJoin(caller.access, { group, topics, pattern })
     const groupState = context.broker.group(group)
-    const assignor =
-      serverAssignor === null ? (groupState?.assignor ?? 'sticky') : assignors[serverAssignor]
+    // The choice of members that have all left does not count.
+    const current = groupState?.members.size === 0 ? undefined : groupState?.assignor
+    const assignor = serverAssignor === null ? (current ?? 'sticky') : assignors[serverAssignor]
     if (assignor === undefined)
       throw new ApiError(
         kafkaError.unsupportedAssignor,
@@ -204,6 +205,7 @@ export class ConsumerMembers {
     session.sentRevision = revision
     const before = request.memberEpoch > joinEpoch ? request.memberEpoch : undefined
     const { assigned, epoch: memberEpoch } = nextEpoch(groupState, member, view, before)
+    if (memberEpoch < (member.epochFloor ?? 0)) session.earlyEpoch = memberEpoch
     const assignedTopics = byTopicId(ctx, assigned)
     if (sendsAssignment) for (const key of partitionKeys(assignedTopics)) session.mayOwn?.add(key)
     return {

@@ -24,6 +24,8 @@ export interface MemberSession {
   readonly member: Member | undefined
   /** The assignment revision last sent to the member. */
   sentRevision: number
+  /** The epoch that the member was sent, if that is below its `epochFloor`. */
+  earlyEpoch?: number
   /** The partitions that the member last reported, plus those sent to it since. Undefined until it reports them. */
   mayOwn?: Set<string> | undefined
   /** True once an error response has asked the member to report its partitions. */
@@ -81,6 +83,16 @@ export class MemberSessions {
     this.sessions.set(keyOf(group, memberId), session)
     this.keepAlive(sender, group, memberId, sessionTimeoutMs)
     return session
+  }
+
+  /**
+   * The epoch to check a member's offset request with. The log expects a join to start a new generation. If the join
+   * has moved no partition, the member was sent the epoch before that, which is as good.
+   */
+  effectiveEpoch(group: Group, member: Member, epoch: number): number {
+    const isFirst =
+      this.get(group.name, member)?.earlyEpoch === epoch && member.epochFloor === epoch + 1
+    return isFirst ? (epochFloorOf(group, member) ?? epoch) : epoch
   }
 
   /** Restarts the member's session timeout. */
