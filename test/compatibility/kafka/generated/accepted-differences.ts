@@ -1,5 +1,5 @@
 // The differences from Kafka that generated sequences may show. Each has a sentence in "What differs" of
-// docs/reference/kafka.md, which test/repo/docs/kafka-differences.test.ts checks.
+// docs/reference/kafka.md, which test/repo/docs/kafka.test.ts checks.
 
 import { absent, type FieldDifference } from '../compare/differences.ts'
 import type { Flat } from '../compare/normalize.ts'
@@ -72,7 +72,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
-    manual: 'the lookup of the largest timestamp skips open transactions',
+    manual: 'and with `read_committed` those of open transactions',
     reason: 'Kafka finds nothing if an open transaction has that timestamp.',
     rules: [
       {
@@ -85,7 +85,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
-    manual: 'and deleted records',
+    manual: 'The lookup of the largest timestamp skips deleted records',
     reason: 'Kafka returns an offset that cannot be fetched, until it deletes the segment.',
     rules: [
       {
@@ -110,6 +110,17 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
+    manual: 'The last stable offset is never below the log start offset',
+    reason: 'In Kafka it can be, after DeleteRecords has removed the start of an open transaction.',
+    rules: [
+      {
+        ops: ['fetch', 'openSession', 'pollSession'],
+        path: /\.lastStableOffset$/,
+        when: isRaisedToLogStart,
+      },
+    ],
+  },
+  {
     manual: 'A retried batch is acknowledged without a timestamp',
     reason: 'Kafka reports the batch’s own timestamp as an append time.',
     rules: [
@@ -119,7 +130,9 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
   {
     manual: 'even after its transaction has ended',
     reason: 'Duplicates are detected first. Nothing is appended.',
-    rules: [{ ops: ['retryProduce'], path: errorCode, kafka: [48, 120], logloom: [0] }],
+    rules: [
+      { ops: writes, path: errorCode, kafka: [48, 120], logloom: [0], when: isDuplicateInLogloom },
+    ],
   },
   {
     manual: 'A request with several faults may be rejected for another of them',
@@ -133,6 +146,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
         fact: 'the batch is transactional',
       },
       { ops: commits, path: errorCode, kafka: [22, 25, 47, 48, 113, 120], logloom: [12] },
+      { ops: settingChanges, path: /^errorCode$/, kafka: [40, 42], logloom: [3, 37, 40] },
       {
         ops: ['commitInTransaction'],
         path: errorCode,
@@ -144,13 +158,13 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
         path: errorCode,
         kafka: [90],
         logloom: [48],
-        when: ({ step }) => 'isLate' in step,
+        when: isLate,
       },
     ],
   },
   {
     manual:
-      'A write outside its transaction gets `TRANSACTION_ABORTABLE` if the request version has that code',
+      'A write outside its transaction gets `TRANSACTION_ABORTABLE` or `INVALID_TXN_STATE` by its own request version',
     reason:
       'Kafka verifies concurrent writes together, and picks the code for the version of one of them.',
     rules: [
@@ -195,9 +209,49 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
+    manual:
+      'If that batch was rejected with a retriable error, the next few on its connection get the same error',
+    reason: 'Otherwise they would overtake it, and its retry would be out of order.',
+    rules: [
+      {
+        ops: writes,
+        path: errorCode,
+        kafka: [0, 45],
+        logloom: [3],
+        fact: 'an earlier batch found no partition',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
     manual: 'A fenced producer that initializes again does not abort its successor’s transaction',
     reason: 'Kafka aborts before it checks the epoch.',
     rules: [{ ops: ['initProducer'], path: /^hasAborted$/, kafka: [true], logloom: [false] }],
+    endsSequence: true,
+  },
+  {
+    manual: 'Its EndTxn is never taken for a retry of the successor’s',
+    reason: 'Kafka takes any request with the previous epoch for a retry.',
+    rules: [
+      {
+        ops: ['endTransaction'],
+        path: errorCode,
+        kafka: [0, 48],
+        logloom: [90],
+        fact: 'the epoch is not current',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual:
+      'InitProducerId with the epoch before the producer’s last bump is a retry, and changes nothing',
+    reason:
+      'The client has missed the response with its new epoch, or the request is a delayed duplicate.',
+    rules: [
+      { ops: ['initProducer'], path: errorCode, kafka: [47, 90], logloom: [0], when: isLate },
+      { ops: ['initProducer'], path: /^state$/, kafka: ['Empty'], when: isLate },
+    ],
     endsSequence: true,
   },
   {
@@ -293,7 +347,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
-    manual: 'During a rebalance, OffsetDelete goes by the members’ latest subscriptions',
+    manual: 'During a rebalance, OffsetDelete checks the members’ latest subscriptions',
     reason:
       'Kafka goes by those of the last generation, and can delete offsets that are about to be used.',
     rules: [
@@ -370,6 +424,35 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
+    manual: 'A classic member can commit outside a transaction only once it has had an assignment',
+    reason:
+      'The log checks commits against the stored members. Until then, the member has no partitions.',
+    rules: [
+      {
+        ops: ['commitOffsets'],
+        path: errorCode,
+        kafka: [0, 12],
+        logloom: [25],
+        fact: 'the member has had no assignment',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
+    manual: 'A member may rejoin with assignors that it did not offer before',
+    reason: 'Kafka also requires one of those that the member offered before.',
+    rules: [
+      {
+        ops: ['join'],
+        path: /^delayed\.\w+\.errorCode$/,
+        kafka: [23],
+        logloom: [0, absent],
+        fact: 'the member has changed its assignors',
+      },
+    ],
+    endsSequence: true,
+  },
+  {
     manual: 'Generations and epochs may have other numbers',
     reason:
       'A rebalance that does not complete is not stored, and consumer groups count their epochs differently.',
@@ -407,7 +490,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     rules: [{ ops: ['describeGroup'], path: /^members\[g\di\d #[1-9]\d*]\.clientId$/ }],
   },
   {
-    manual: 'A static member may join again with its member id without leaving first',
+    manual: 'a static member may join again with its member id without leaving first',
     reason: 'Clients do so after they were fenced.',
     rules: [
       {
@@ -440,14 +523,15 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
       {
         ops: settingChanges,
         path: /^errorCode$/,
-        kafka: [40],
+        kafka: [40, 42],
         logloom: [0],
         when: ({ step }) => isAcceptedOnlyByLogloom(step),
       },
     ],
   },
   {
-    manual: '`cleanup.policy` cannot be empty, and `max.message.bytes` is at least 128',
+    manual:
+      '`cleanup.policy` cannot be empty, `max.message.bytes` is at least 128, and `retention.bytes` at least -1',
     reason: '`retention.ms=-1` keeps all records, and a smaller limit rejects nearly all batches.',
     rules: [
       {
@@ -485,6 +569,33 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
+    manual: 'CreateTopics reports values in the same form as DescribeConfigs',
+    reason: 'Kafka repeats the text of the request.',
+    rules: [
+      {
+        ops: ['createTopic'],
+        path: /^configs\[.*]\.value$/,
+        when: ({ fields, logloom, path }) =>
+          fields[0].get(path.replace('configs', 'described')) === logloom,
+      },
+    ],
+  },
+  {
+    manual: 'Appending to a list and subtracting from it ignore spaces and duplicates',
+    reason: 'Kafka compares the items with their spaces, so it can add an item twice.',
+    rules: [
+      {
+        ops: ['alterSettings'],
+        path: /^described\[(cleanup\.policy|.*\.replicas)]\.value$/,
+        fact: 'a list had spaces or duplicates',
+        when: ({ step }) =>
+          'changes' in step &&
+          step.changes.some(([operation]) => operation === 'append' || operation === 'subtract'),
+      },
+    ],
+    endsSequence: true,
+  },
+  {
     manual: 'No default is shown as a dynamic broker setting',
     reason: 'Broker settings cannot be changed at runtime.',
     rules: [
@@ -519,6 +630,20 @@ function isAtStart({ fields: [, logloom], path }: Observed): boolean {
 
 function isContested({ fields, path }: Observed): boolean {
   return fields.some(each => each.get(path.replace(/].*/, '].isContested')) === true)
+}
+
+/** The sequence number must be an earlier one. A batch that was appended instead shows in the next fetch. */
+function isDuplicateInLogloom({ step }: Observed): boolean {
+  return step.op === 'retryProduce' || ('gap' in step && step.gap === -1)
+}
+
+function isLate({ step }: Observed): boolean {
+  return 'isLate' in step
+}
+
+function isRaisedToLogStart({ fields, kafka, logloom, path }: Observed): boolean {
+  const start = fields[0].get(path.replace('lastStableOffset', 'logStartOffset'))
+  return Number(kafka) < Number(start) && logloom === start
 }
 
 function arePositive({ kafka, logloom }: Observed): boolean {

@@ -50,6 +50,10 @@ export class Clients {
   readonly transactions = new Map<string, TransactionState>()
   /** The offsets that were committed or deleted while a transaction had them pending. */
   readonly contested = new Set<string>()
+  /** The producer ids and partitions whose last batch got UNKNOWN_TOPIC_OR_PARTITION. */
+  readonly missedPartitions = new Set<string>()
+  /** The groups with a commit whose metadata was too large. */
+  readonly oversizedCommits = new Set<number>()
   readonly producers = new Map<number, Producer>()
   readonly sessions = new Map<number, FetchSession>()
   /** Both are keyed by the member's client id. */
@@ -58,6 +62,7 @@ export class Clients {
   /** The id of each topic's latest incarnation. Clients remember it after a deletion. */
   private readonly topicIds = new Map<number, string>()
   private readonly partitions = new Map<string, PartitionState>()
+  private readonly inheritMarkers = new Set<string>()
   private readonly epochs = new Map<number, Set<number>>()
   private readonly memberIds = new Map<string, string[]>()
 
@@ -93,6 +98,9 @@ export class Clients {
 
   topicCreated(topic: number, topicId: string): void {
     this.topicIds.set(topic, topicId)
+    // Kafka writes the marker of a deleted topic's transaction to the new topic with its name.
+    if ([...this.transactions.values()].some(each => each.hasDeletedTopic))
+      this.inheritMarkers.add(topicId)
   }
 
   /** The state of a partition, in the latest incarnation of its topic. */
@@ -103,8 +111,7 @@ export class Clients {
       writers: new Set(),
       lateWriters: new Set(),
       start: 0,
-      // Kafka writes the marker of a deleted topic's transaction to the new topic with its name.
-      hasMarkers: this.lastingFacts.has('a topic was deleted') && this.transactions.size > 0,
+      hasMarkers: this.inheritMarkers.has(this.topicId(topic)),
       hasAppendTime: false,
     }
     this.partitions.set(key, state)

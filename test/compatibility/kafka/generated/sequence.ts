@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { deleteTopics } from '../../../../wire/kafka/messages/topics.ts'
-import { compareFields, type FieldDifference, isCode } from '../compare/differences.ts'
+import { compareFields, type FieldDifference } from '../compare/differences.ts'
 import { type AcceptedDifference, findAccepted } from './accepted-differences.ts'
 import { Clients } from './clients.ts'
 import { NoResponse, type Target, timeoutMs } from './connections.ts'
@@ -110,17 +110,12 @@ async function observe(clients: Clients, step: Step): Promise<object | undefined
 
 /** If two error codes differ, so do the other fields of their element. */
 function withoutConsequences(differences: readonly FieldDifference[]): readonly FieldDifference[] {
-  const codes = differences.filter(({ path }) => isCode(path))
-  const elements = codes.map(({ path }) => ({ path, prefix: path.replace(/[^.]*$/, '') }))
-  return differences.filter(({ path }) =>
-    elements.every(
-      code => code.path === path || !path.startsWith(code.prefix) || isOwnCode(code, path),
-    ),
-  )
-}
-
-function isOwnCode(code: { readonly prefix: string }, path: string): boolean {
-  return isCode(path) && !path.slice(code.prefix.length).includes('.')
+  const codes = differences.filter(({ path }) => /(^|\.)(errorCode|none)$/.test(path))
+  const elementOf = ({ path }: FieldDifference): string => path.replace(/[^.]*$/, '')
+  return differences.filter(each => {
+    const cause = codes.find(code => each.path.startsWith(elementOf(code)))
+    return cause === undefined || cause === each
+  })
 }
 
 /** Frees what a broker has only a limited number of: open files and fetch sessions. */

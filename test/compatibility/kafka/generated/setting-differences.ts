@@ -34,9 +34,12 @@ const kafkaRanges: Readonly<Record<string, readonly [min: bigint, max: bigint]>>
 }
 
 export function isAcceptedOnlyByLogloom(step: Step): boolean {
+  const names = changesOf(step).map(([, name]) => name)
+  if (step.op === 'replaceSettings' && new Set(names).size < names.length) return true
   return changesOf(step).some(([operation, name, text]) => {
     if (operation === 'delete' || text === null) return false
     const value = text.trim()
+    if (operation === 'append' && value === '') return true
     // Numbers in JavaScript's notations, and a space within a word.
     if (/^(\d+e\d+|\d+\.0|0x[\da-f]+|[a-z]+ [a-z]+)$/i.test(value)) return true
     // The list is not parsed, so `*` can also be one of several entries.
@@ -52,6 +55,7 @@ export function isAcceptedOnlyByKafka(step: Step): boolean {
   return changesOf(step).some(([operation, name, value]) => {
     if (name === 'cleanup.policy')
       return operation === 'subtract' || (operation === 'set' && value === '')
+    if (name === 'retention.bytes') return operation === 'set' && Number(value) < -1
     return name === 'max.message.bytes' && operation === 'set' && Number(value) < 128
   })
 }

@@ -20,10 +20,13 @@ import { hasMembers } from './group-admin.ts'
 export interface ClassicMember {
   readonly group: number
   readonly instanceId: string | null
+  /** The assignors that it started with. */
+  readonly protocols: readonly string[]
   memberId: string
   generationId: number
   /** The number of its successful joins. */
   joins: number
+  hasAssignment: boolean
   /** From the last JoinGroup response. Only the leader is told the members. */
   joined: { protocolName: string | null; members: readonly string[] }
   /** The request in flight, and its response once that has arrived. */
@@ -61,7 +64,7 @@ export async function join(clients: Clients, step: Join) {
   const { group, protocolType, start, version } = step
   const client = memberClient(step)
   const before = clients.classicMembers.get(client)
-  const member = start === undefined ? before : newMember(group, start.instance)
+  const member = start === undefined ? before : newMember(step, start.instance)
   if (member === undefined || before?.delayed !== undefined) return undefined
   if (await hasMembers(clients, group, 'consumer')) return undefined
   clients.consumerMembers.delete(client)
@@ -70,6 +73,8 @@ export async function join(clients: Clients, step: Join) {
   // The broker must have accepted the connection, or a later request could overtake the join.
   await clients.connections.request(apiVersions, 2, {}, client)
   const metadata = writeSubscription(step.topics.map(topic => clients.topicName(topic)))
+  if (start === undefined && member.protocols.join() !== step.protocols.join())
+    clients.facts.add('the member has changed its assignors')
   const protocols = step.protocols.map(name => ({ name, metadata }))
   const request = { ...senderOf(clients, member, step), ...timeouts, protocolType, protocols }
   const isFirst = !(await hasMembers(clients, group, 'classic'))
@@ -78,7 +83,7 @@ export async function join(clients: Clients, step: Join) {
     const { errorCode, generationId, leader, memberId, protocolName } = response
     const members = response.members.map(each => each.memberId)
     for (const id of [memberId, leader, ...members]) clients.memberIdSeen(id)
-    if (errorCode === unknownMemberId) member.memberId = ''
+    if (errorCode === unknownMemberId) Object.assign(member, { memberId: '', hasAssignment: false })
     if (errorCode === memberIdRequired) member.memberId = memberId
     if (errorCode !== 0) return { errorCode }
     Object.assign(member, { memberId, generationId, joined: { protocolName, members } })
@@ -102,7 +107,10 @@ export async function sync(clients: Clients, step: ClassicStep) {
   const protocol = { protocolType: 'consumer', protocolName }
   const request = { ...senderOf(clients, member, step), ...protocol, assignments }
   const sent = clients.connections.send(syncGroup, step.version, request, memberClient(step))
-  return delay(member, 'sync', sent, response => response)
+  return delay(member, 'sync', sent, response => {
+    member.hasAssignment ||= response.errorCode === 0
+    return response
+  })
 }
 
 export async function heartbeat(clients: Clients, step: ClassicStep) {
@@ -149,10 +157,20 @@ export async function takeDelayedResponses(
   return responses
 }
 
-function newMember(group: number, instance: number | null): ClassicMember {
+function newMember({ group, protocols }: Join, instance: number | null): ClassicMember {
   const instanceId = instance === null ? null : `g${group}i${instance}`
   const joined = { protocolName: 'range', members: [] }
-  return { group, instanceId, memberId: '', generationId: -1, joins: 0, joined, delayed: undefined }
+  return {
+    group,
+    instanceId,
+    protocols,
+    memberId: '',
+    generationId: -1,
+    joins: 0,
+    hasAssignment: false,
+    joined,
+    delayed: undefined,
+  }
 }
 
 function idleMember(clients: Clients, step: MemberStep): ClassicMember | undefined {

@@ -52,6 +52,8 @@ export function commitFields(clients: Clients, step: Commit) {
     return { index, offset, leaderEpoch, metadata }
   })
 
+  if (offsets.some(({ metadataLength }) => metadataLength > 4096))
+    clients.oversizedCommits.add(group)
   return sender && { ...sender, groupId: clients.groupId(group), topics }
 }
 
@@ -61,6 +63,7 @@ function senderOf(clients: Clients, step: MemberStep, generation?: Commit['gener
   const { instanceId = null, memberId = '' } = consumer ?? classic ?? {}
   const current = consumer?.epoch ?? classic?.generationId ?? -1
   if (memberId === '' || current <= 0) return undefined
+  if (classic?.hasAssignment === false) clients.facts.add('the member has had no assignment')
   // The brokers number the epochs of a consumer group differently, but 0 is before all of them.
   const stale = consumer === undefined ? current - 1 : 0
   const generationOrEpoch = { stale, future: current + 1000, current }[generation ?? 'current']

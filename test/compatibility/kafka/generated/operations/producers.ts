@@ -33,6 +33,8 @@ export interface Producer {
   readonly current: Identity
   /** The identity before the last epoch bump, for late requests and retries. */
   readonly former: Identity | undefined
+  /** True once its transactional id was initialized again. */
+  isFenced?: true
 }
 
 export interface ProducerStep {
@@ -45,6 +47,7 @@ export interface ProducerStep {
 /** Longer than any sequence. */
 const transactionTimeoutMs = 600_000
 const transactionalBit = 16
+const unknownPartition = 3
 /** INVALID_TXN_STATE and TRANSACTION_ABORTABLE. */
 const outsideCodes: readonly unknown[] = [48, 120]
 
@@ -61,20 +64,24 @@ export async function initProducer(clients: Clients, step: InitProducer) {
   if (identity === undefined) return undefined
   const request = { ...identity, transactionalId, transactionTimeoutMs }
   const client = producerClient(step)
-  const wasOpen = step.resumes && (await isOpen(clients, transactionalId))
+  const before = step.resumes ? await stateOf(clients, transactionalId) : undefined
   const response = await clients.connections.request(initProducerId, step.version, request, client)
   if (transactionalId !== null) await markerBarrier(clients, transactionalId)
+  const state = await stateOf(clients, transactionalId)
   if (response.errorCode !== 0)
-    return { ...response, hasAborted: wasOpen && !(await isOpen(clients, transactionalId)) }
+    return { ...response, hasAborted: before === 'Ongoing' && state !== before }
+  for (const other of clients.producers.values()) {
+    if (transactionalId !== null && other.transactionalId === transactionalId) other.isFenced = true
+  }
   clients.transactions.delete(transactionalId ?? '')
-  return { ...response, ...adoptIdentity(clients, step.producer, transactionalId, response) }
+  return { ...response, ...adoptIdentity(clients, step.producer, transactionalId, response), state }
 }
 
-async function isOpen(clients: Clients, transactionalId: string | null): Promise<boolean> {
-  if (transactionalId === null) return false
+async function stateOf(clients: Clients, transactionalId: string | null) {
+  if (transactionalId === null) return undefined
   const request = { transactionalIds: [transactionalId] }
   const { transactions } = await clients.connections.request(describeTransactions, 0, request)
-  return transactions[0]?.state === 'Ongoing'
+  return transactions[0]?.state
 }
 
 /** An idempotent producer bumps its epoch itself, without a request. */
@@ -179,11 +186,16 @@ async function send(
       .find(({ name }) => name === clients.topicName(at[0]))
       ?.partitions.find(({ index }) => index === at[1])
     const state = clients.partition(at)
+    if (!state.writers.has(identity?.producerId))
+      clients.facts.add('the producer has not written to the partition')
+    const key = `${identity?.producerId} ${at.join('/')}`
+    if (clients.missedPartitions.has(key)) clients.facts.add('an earlier batch found no partition')
+    if (result?.errorCode === unknownPartition) clients.missedPartitions.add(key)
+    if (result?.errorCode === 0) clients.missedPartitions.delete(key)
     if (transactionalId !== null) {
       state.hasMarkers = true
       clients.facts.add('the batch is transactional')
-      if (!state.writers.has(identity?.producerId))
-        clients.facts.add('the producer has not written to the partition')
+
       if (state.lateWriters.has(identity?.producerId))
         clients.facts.add('a late batch of the producer was rejected')
       if (outsideCodes.includes(result?.errorCode)) state.lateWriters.add(identity?.producerId)

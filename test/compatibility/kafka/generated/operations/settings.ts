@@ -2,6 +2,7 @@
 
 import {
   alterConfigs,
+  configSources,
   describeConfigs,
   incrementalAlterConfigs,
   resourceTypes,
@@ -44,6 +45,7 @@ async function alter(clients: Clients, step: AlterSettings, replaces: boolean) {
   const configs = changes.map(([operation, name, value]) => {
     return { name, value, operation: settingOperations.indexOf(operation) }
   })
+  for (const { value } of configs) noteList(clients, value)
   const request = { resources: [{ ...resourceOf(clients, step), configs }], validateOnly }
   const { resources } = await (replaces
     ? connections.request(alterConfigs, version, request)
@@ -51,9 +53,19 @@ async function alter(clients: Clients, step: AlterSettings, replaces: boolean) {
   const [result] = resources
   if (validateOnly) return result
   if (result?.errorCode === 0) await metadataBarrier(clients)
-  const described = await describeSettings(clients, { ...step, version: 4, names: [] })
-  const own = described?.configs.filter(({ source }) => source === 1 || source === 8)
-  return { ...result, configs: own }
+  return { ...result, described: await ownSettings(clients, step.resource) }
+}
+
+export function noteList(clients: Clients, value: string | null): void {
+  const items = value?.split(',') ?? []
+  const isIrregular = items.some((item, i) => item !== item.trim() || items.indexOf(item) < i)
+  if (items.length > 1 && isIrregular) clients.lastingFacts.add('a list had spaces or duplicates')
+}
+
+/** The settings of a resource that are not defaults. */
+export async function ownSettings(clients: Clients, resource: SettingsStep['resource']) {
+  const described = await describeSettings(clients, { version: 4, resource, names: [] })
+  return described?.configs.filter(({ source }) => source === configSources[resource[0]])
 }
 
 /** No `names` means all settings. */

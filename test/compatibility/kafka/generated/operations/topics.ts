@@ -11,6 +11,8 @@ import { groupBarrier, metadataBarrier } from '../barriers.ts'
 import type { Clients } from '../clients.ts'
 import { timeoutMs } from '../connections.ts'
 
+import { noteList, ownSettings } from './settings.ts'
+
 const groupCount = 2
 
 export interface TopicStep {
@@ -27,6 +29,7 @@ export interface CreateTopic extends TopicStep {
 export async function createTopic(clients: Clients, step: CreateTopic) {
   const { partitions: numPartitions, topic, validateOnly, version } = step
   const configs = step.configs.map(([name, value]) => ({ name, value }))
+  for (const { value } of configs) noteList(clients, value)
   const name = clients.topicName(topic)
   const topics = [{ name, numPartitions, replicationFactor: 1, assignments: [], configs }]
   const request = { topics, timeoutMs, validateOnly }
@@ -35,7 +38,8 @@ export async function createTopic(clients: Clients, step: CreateTopic) {
   if (validateOnly) return { errorCode: 0 }
   await metadataBarrier(clients)
   clients.topicCreated(topic, (await findTopic(clients, topic, 12))?.topicId ?? noTopicId)
-  return { ...result, configs: result.configs?.filter(each => each.source === 1) }
+  const described = step.configs.length === 0 ? [] : await ownSettings(clients, ['topic', topic])
+  return { ...result, configs: result.configs?.filter(each => each.source === 1), described }
 }
 
 export async function deleteTopic(clients: Clients, step: TopicStep & { readonly byId: boolean }) {

@@ -89,6 +89,8 @@ export async function endTransaction(
   const mustAbort = version >= epochBumpSince && hasRejectedWrite && !hasAcceptedWrite
   const request = { ...sender, committed: commits && !mustAbort }
   noteTransactions(clients, [sender.transactionalId])
+  if (step.isLate ?? clients.producers.get(producer)?.isFenced)
+    clients.facts.add('the epoch is not current')
   const response = await clients.connections.request(endTxn, version, request, producerClient(step))
   await markerBarrier(clients, sender.transactionalId)
   if (response.errorCode === 0 && step.isLate !== true)

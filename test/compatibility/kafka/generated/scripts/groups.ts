@@ -37,7 +37,15 @@ export function* classicGroup(random: Choices, group: number): Script {
       ['range', 'roundrobin'],
       ['roundrobin', 'range'],
     ])
-    return { member, join, instance, protocols, topics: subscription(random) }
+    // It cannot join a group with a member that has only `range`.
+    const isOdd = member === 2 && random.oneIn(6)
+    return {
+      member,
+      join,
+      instance,
+      protocols: isOdd ? ['roundrobin'] : protocols,
+      topics: subscription(random),
+    }
   })
   const active = new Set<(typeof members)[number]>()
   // The other APIs are in the versions of the same client release.
@@ -46,7 +54,7 @@ export function* classicGroup(random: Choices, group: number): Script {
   }
   const join = ({ join: version, member, protocols, topics }: (typeof members)[number]) => {
     const protocolType = random.oneIn(40) ? 'connect' : 'consumer'
-    const offered = random.oneIn(30) ? ['roundrobin'] : protocols
+    const offered = random.oneIn(200) ? ['roundrobin'] : protocols
     return { op: 'join', version, group, member, protocolType, protocols: offered, topics } as const
   }
   const stale = () => random.rarely(10, { isStale: true })
