@@ -2,7 +2,15 @@
 
 import { execFileSync } from 'node:child_process'
 import { scenarios } from '../simulation/run.ts'
-import { clients, longFiles, type Program, recoveries, type Stage, type TestList } from './stage.ts'
+import {
+  clients,
+  longFiles,
+  type Program,
+  recoveries,
+  type Stage,
+  type TestList,
+  toolsDirectory,
+} from './stage.ts'
 
 const freshSeeds = 2000
 
@@ -243,6 +251,13 @@ const fixedParts: TestList = {
       ),
       clients('kafka', 'racks java', 'racks librdkafka'),
       clients('kafka', 'share queue', 'share queue cluster', 'streams', 'connect', 'mirror'),
+    ],
+  },
+  'kafka-sequences': {
+    workers: 1,
+    programs: [
+      ['compatibility/kafka/generated/run', `${toolsDirectory}/kafka`, '--seeds=1000'],
+      ['compatibility/kafka/generated/run', `${toolsDirectory}/kafka`, '--planted'],
     ],
   },
   recovery: {

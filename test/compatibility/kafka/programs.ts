@@ -11,6 +11,7 @@ import { withDirectory } from '../../support/broker-process.ts'
 import { type GroupProtocol, groupProtocols } from '../../support/kafka/members.ts'
 import { checkOutput } from './check-output.ts'
 import { exactlyOnce } from './exactly-once.ts'
+import { kafkaSettings } from './generated/barriers.ts'
 import { migration } from './migration.ts'
 import { mirror } from './mirror.ts'
 import { type ProcessResult, type RunOptions, run } from './process.ts'
@@ -342,18 +343,27 @@ const connectFiles =
     return '500 lines from file to topic to file'
   }
 
-/** Sends the same requests to a real Kafka and compares the responses. */
+/** Sends the same requests to a real Kafka and compares the responses: fixed cases, then a few generated sequences. */
 const compare: Program = async ({ bootstrap, tools }) => {
   const kafka = await startRealKafka(tools, {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ANONYMOUS',
+    ...kafkaSettings,
   })
   try {
     const program = fileURLToPath(new URL('compare/run.js', import.meta.url))
     const command = [process.execPath, program, bootstrap, kafka.bootstrap]
     const compared = await run(command, { timeoutMs: 240_000 })
     must(compared.code === 0, 'responses differ', compared)
-    return compared.out.trim().split('\n').at(-1) ?? ''
+    const generator = fileURLToPath(new URL('generated/run.js', import.meta.url))
+    const seeds = ['--kafka', kafka.bootstrap, '--seeds', '12']
+    const generated = await run([process.execPath, generator, tools, ...seeds], {
+      timeoutMs: 480_000,
+    })
+    // The shrunk sequences come first, and are longer than what `must` shows.
+    if (generated.code !== 0)
+      throw new Error(`generated sequences failed\n${generated.out}${generated.err}`)
+    return [compared, generated].map(({ out }) => out.trim().split('\n').at(-1)).join(' | ')
   } finally {
     await kafka.stop()
   }
