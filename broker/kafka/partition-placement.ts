@@ -17,6 +17,8 @@ export interface PlacedNode extends NodeTopology {
   readonly nodeId: number
   /** False for a node that runs only a log server. */
   readonly isBroker: boolean
+  /** False for a removed node whose replicas have not been repaired yet. */
+  readonly isMember: boolean
   readonly isUp: boolean
   /** Whether its broker accepts clients. */
   readonly isLive: boolean
@@ -39,7 +41,7 @@ export interface PartitionReplicas {
   readonly offlineReplicas: readonly number[]
 }
 
-/** Replica sets repeat after this many partitions for each broker. Racks of up to six brokers divide it. */
+/** Replica sets repeat after this many partitions for each node. Racks of up to six brokers divide it. */
 const rounds = 60
 
 /** The slot of a topic's partition 0. The following partitions have the following slots. */
@@ -51,8 +53,11 @@ export class PartitionPlacement {
   readonly replicationFactor: number
   /** How many replicas of each partition are out of sync. */
   private readonly missing: number
-  /** Brokers that are down stay in the list, so that the others keep their partitions. */
-  private readonly brokers: readonly PlacedNode[]
+  /**
+   * The owners of the slots. It has the nodes that are down, so that the others keep their partitions, and the log
+   * servers, because not every broker knows the role of a node that is down.
+   */
+  private readonly members: readonly PlacedNode[]
   private readonly usable: readonly PlacedNode[]
   private readonly leaders: readonly PlacedNode[]
   private readonly unavailable: readonly PlacedNode[]
@@ -64,11 +69,11 @@ export class PartitionPlacement {
   /** `nodes` MUST include a live broker. */
   constructor(nodes: readonly PlacedNode[], { factor, fewestInSync }: Replication) {
     const sorted = nodes.toSorted((a, b) => a.nodeId - b.nodeId)
-    this.brokers = sorted.filter(node => node.isBroker)
-    const live = this.brokers.filter(node => node.isLive)
+    this.members = sorted.filter(node => node.isMember)
+    const live = this.members.filter(node => node.isLive)
     this.usable = prefer(live, node => !node.isImpaired)
     this.leaders = prefer(this.usable, node => !node.isOutOfSync)
-    this.unavailable = this.brokers.filter(node => !this.leaders.includes(node))
+    this.unavailable = this.members.filter(node => !this.leaders.includes(node))
     // A node that is down and holds nothing is not a missing replica.
     const candidates = sorted.filter(node => node.isUp || node.isOutOfSync)
     this.racks = groupByRack(candidates.filter(node => node.isBroker))
@@ -85,7 +90,7 @@ export class PartitionPlacement {
 
   replicas(slot: number): PartitionReplicas {
     const leader = this.leaderAt(slot)
-    const position = slot % (this.brokers.length * rounds)
+    const position = slot % (this.members.length * rounds)
     const key = `${position} ${leader.nodeId}`
     let replicas = this.cache.get(key)
     if (replicas === undefined) {
@@ -98,26 +103,29 @@ export class PartitionPlacement {
   /** The usable brokers of a rack, starting with a different one for each slot. */
   brokersIn(rack: string, slot: number): readonly number[] {
     const found = this.usable.filter(node => node.rack === rack)
-    return rotate(found, Math.floor(slot / this.brokers.length) + slot).map(node => node.nodeId)
+    return rotate(found, Math.floor(slot / this.members.length) + slot).map(node => node.nodeId)
   }
 
   private leaderAt(slot: number): PlacedNode {
-    const { brokers, leaders, unavailable } = this
-    const preferred = brokers[slot % brokers.length] as PlacedNode
+    const { members, leaders, unavailable } = this
+    const preferred = members[slot % members.length] as PlacedNode
     const index = unavailable.indexOf(preferred)
     if (index < 0) return preferred
     // Numbers the slots without a leader consecutively, which spreads them whatever the two counts have in common.
-    const number = Math.floor(slot / brokers.length) * unavailable.length + index
+    const number = Math.floor(slot / members.length) * unavailable.length + index
     return leaders[number % leaders.length] as PlacedNode
   }
 
   private chooseReplicas(position: number, leader: PlacedNode): readonly PlacedNode[] {
-    const index = position % this.brokers.length
-    const round = Math.floor(position / this.brokers.length)
-    const preferred = this.brokers[index] as PlacedNode
-    const own = this.racks.findIndex(rack => rack.includes(preferred))
-    const racks = rotate(this.racks, own < 0 ? index : own)
-    const chosen = own < 0 ? [] : [preferred]
+    const index = position % this.members.length
+    const round = Math.floor(position / this.members.length)
+    const owner = this.members[index] as PlacedNode
+    const preferred = this.racks.some(rack => rack.includes(owner)) ? owner : leader
+    const racks = rotate(
+      this.racks,
+      this.racks.findIndex(rack => rack.includes(preferred)),
+    )
+    const chosen = [preferred]
     const brokers = racks.flatMap(rack => rotate(rack, round + index))
     // Clients cannot connect to a log server, so it is listed only if there are too few brokers.
     for (const nodes of [brokers, this.logServers])

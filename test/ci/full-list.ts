@@ -148,7 +148,8 @@ const fixedParts: TestList = {
       'chaos/reliability': 'authentication',
       'integration/broker/engine': 's3-cost',
       'integration/broker/gateway': 'cloud-events http-clients idempotency-upgrade',
-      'integration/broker/kafka': 'acl-lists client-quotas kafkajs-groups scram-users',
+      'integration/broker/kafka':
+        'acl-lists client-quotas cluster-layouts kafkajs-groups scram-users',
       'integration/broker/maintenance':
         'cleaner/erasure merging/merged-log merging/storage-merge tiering/tiered-log',
       'integration/broker/mirror': 'long-run memory-limit',

@@ -3,55 +3,23 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
-import { describeCluster, describeLogDirs } from '../../../../wire/kafka/messages/brokers.ts'
-import { findCoordinator, metadata } from '../../../../wire/kafka/messages/cluster.ts'
-import { describeConfigs } from '../../../../wire/kafka/messages/configs.ts'
+import { describeLogDirs } from '../../../../wire/kafka/messages/brokers.ts'
 import { describeTopicPartitions, electLeaders } from '../../../../wire/kafka/messages/topics.ts'
-import { LocalNodes } from '../../../support/broker/cluster/three-nodes.ts'
-import { requestOnce, sideOf } from '../../../support/broker/kafka/side-of.ts'
-import type { Side, Topic } from '../../../support/kafka/side.ts'
+import { requestOnce } from '../../../support/broker/kafka/side-of.ts'
+import type { Side } from '../../../support/kafka/side.ts'
 import { makeTopic, write } from '../../../support/kafka/steps.ts'
+import {
+  addressesAt,
+  configsOf,
+  partitionsOf,
+  prepare,
+  replication,
+  sideAt,
+  soon,
+  sorted,
+} from './cluster-view.ts'
 import { type FetchOptions, fetchFrom } from './raw-fetch.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
-
-const soon = { timeout: 30_000 }
-const sorted = (ids: readonly number[]): string => ids.toSorted((a, b) => a - b).join()
-
-async function prepare(count: number): Promise<LocalNodes<string>> {
-  const nodes = await LocalNodes.prepare(Array.from({ length: count }, (_, i) => `n${i + 1}`))
-  onTestFinished(() => nodes.close())
-  return nodes
-}
-
-function connect(port: number | undefined): Side {
-  const side = sideOf({ broker: { port: port as number } })
-  onTestFinished(() => side.close())
-  return side
-}
-
-const sideAt = (nodes: LocalNodes<string>, node: string): Side =>
-  connect(nodes.running.get(node)?.port)
-
-async function partitionsOf(side: Side, { name }: Topic) {
-  const { topics } = await side.request(metadata, { topics: [{ name }] }, 12)
-  return topics[0]?.partitions ?? []
-}
-
-/** The distinct states of the topic's partitions. */
-async function replication(side: Side, topic: Topic): Promise<readonly string[]> {
-  const states = (await partitionsOf(side, topic)).map(
-    ({ replicaNodes, isrNodes, offlineReplicas, leaderId }) =>
-      `replicas ${sorted(replicaNodes)}; isr ${sorted(isrNodes)}; offline ${sorted(offlineReplicas)}` +
-      (isrNodes.includes(leaderId) ? '' : '; the leader is not in sync'),
-  )
-  return [...new Set(states)]
-}
-
-async function configsOf(side: Side, resourceType: number, resourceName: string) {
-  const resources = [{ resourceType, resourceName, configNames: null }]
-  const response = await side.request(describeConfigs, { resources }, 4)
-  return Object.fromEntries(response.resources[0]?.configs.map(c => [c.name, c.value]) ?? [])
-}
 
 it('replicas and in-sync replicas follow the log while nodes start, stop and return', async () => {
   const nodes = await prepare(3)
@@ -160,19 +128,6 @@ it('a consumer is sent to its rack, unless no broker there works for it', async 
   await nodes.stop('n3')
   expect(await outcome(sideAt(nodes, 'n1'), both, { rackId })).toEqual([served, idle])
 }, 120_000)
-
-async function addressesAt(port: number | undefined): Promise<readonly string[]> {
-  const side = connect(port)
-  const format = ({ host, port }: { host: string; port: number }): string => `${host} ${port}`
-  const { brokers } = await side.request(metadata, { topics: [] }, 12)
-  const described = await side.request(describeCluster, {}, 1)
-  expect(described.brokers.map(format)).toEqual(brokers.map(format))
-  for (const keyType of [0, 1]) {
-    const coordinator = await side.request(findCoordinator, { key: 'name', keyType }, 3)
-    expect(brokers.map(format)).toContain(format(coordinator))
-  }
-  return brokers.map(format)
-}
 
 it.each([
   ['localhost:29092', 'localhost 29092'],

@@ -17,6 +17,7 @@ function nodeOf(index: number, rack: string | undefined, state: State = 'healthy
     nodeId: index + 1,
     ...(rack !== undefined && { rack }),
     isBroker: true,
+    isMember: true,
     isUp: state !== 'down',
     isLive: state !== 'down',
     isImpaired: state === 'impaired',
