@@ -49,18 +49,6 @@ const unused = 'a group has neither members nor offsets'
 export const acceptedDifferences: readonly AcceptedDifference[] = [
   // Records and transactions
   {
-    manual: 'Aborted records are removed after about a minute',
-    reason: 'All other readers would have to fetch them just to skip them.',
-    rules: [
-      {
-        ops: ['fetch', 'openSession', 'pollSession', 'listOffsets'],
-        path: /batches\[|^(offset|timestamp|leaderEpoch)$/,
-        fact: 'the sequence has run for a minute',
-      },
-    ],
-    endsSequence: true,
-  },
-  {
     manual: 'With `read_committed`, offset lookups by timestamp skip them',
     reason: 'The result is a record that the consumer can read.',
     rules: [
@@ -447,7 +435,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
         path: /^delayed\.\w+\.errorCode$/,
         kafka: [23],
         logloom: [0, absent],
-        fact: 'the member has changed its assignors',
+        fact: 'a member has changed its assignors',
       },
     ],
     endsSequence: true,

@@ -17,7 +17,7 @@ export type Fact =
   | 'the epoch is not current'
   | 'a list had spaces or duplicates'
   | 'the member has had no assignment'
-  | 'the member has changed its assignors'
+  | 'a member has changed its assignors'
   | 'a classic member has left'
   | 'a group has had consumer members'
   | 'members have chosen different assignors'
@@ -26,4 +26,3 @@ export type Fact =
   | 'the record is deleted'
   | 'a late batch of the producer was rejected'
   | 'the static member is active'
-  | 'the sequence has run for a minute'

@@ -27,8 +27,10 @@ export async function runSeeds(brokers: Brokers, range: SeedRange): Promise<bool
   const seeds = Array.from({ length: range.count }, (_, i) => range.from + i)
   await forEachConcurrent(seeds, range.concurrency, async seed => {
     const failure = await runSequence(brokers, generate(seed), { statistics })
+    if (seed % 100 === 0) console.log(`seed ${seed} has run`)
     if (failure === undefined) return
     const signature = signatureOf(failure)
+    console.log(`seed ${seed} differs: ${signature}`)
     failures.set(signature, [...(failures.get(signature) ?? []), { seed, failure }])
   })
   await forEachConcurrent([...failures], range.concurrency, async ([signature, found]) => {

@@ -33,6 +33,11 @@ type Pair = readonly [kafka: Clients, logloom: Clients]
 
 /** Record timestamps are in the future, within the default limit, so that lookups by time never find a marker. */
 const timeAheadMs = 1_800_000
+/**
+ * A sequence takes a few seconds. On an overloaded machine it stops before time changes its results: consumer sessions
+ * expire after 45 s, and Logloom removes aborted records after a minute.
+ */
+const durationMsMax = 38_000
 
 export async function runSequence(
   brokers: Brokers,
@@ -45,9 +50,14 @@ export async function runSequence(
     new Clients(brokers.kafka, true, prefix, time),
     new Clients(brokers.logloom, false, prefix, time),
   ]
+  const startedAt = performance.now()
   statistics.sequences++
   try {
     for (const [i, step] of steps.entries()) {
+      if (performance.now() - startedAt > durationMsMax) {
+        statistics.tooSlow++
+        return undefined
+      }
       // If only one broker accepts a change, a dry run shows that before their states differ.
       const hasDryRun = 'validateOnly' in step && !step.validateOnly
       for (const each of hasDryRun ? [{ ...step, validateOnly: true }, step] : [step]) {
@@ -86,8 +96,7 @@ async function compareStep(pair: Pair, step: Step, statistics: Statistics) {
   const { differences, fields } = compareFields(left, right)
   statistics.addStep(step, ofKafka, delayed[0] ?? {}, fields)
   const facts = new Set([...kafka.facts, ...kafka.lastingFacts])
-  if (Date.now() - (kafka.time - timeAheadMs) > 60_000)
-    facts.add('the sequence has run for a minute')
+
   const accepted = new Set<AcceptedDifference>()
   const unexpected: FieldDifference[] = []
   for (const difference of withoutConsequences(differences)) {

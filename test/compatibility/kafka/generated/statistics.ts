@@ -14,6 +14,8 @@ export class Statistics {
   sequences = 0
   /** Sequences that ran to their last step. */
   completed = 0
+  /** Sequences that were stopped because the machine was too slow. */
+  tooSlow = 0
   private steps = 0
   private fields = 0
   private batches = 0
@@ -61,14 +63,14 @@ export class Statistics {
 
   /** The last line is a summary. */
   report(): readonly string[] {
-    const { accepted, batches, completed, errorCodes, fields, sequences, steps } = this
+    const { accepted, batches, completed, errorCodes, fields, sequences, steps, tooSlow } = this
     return [
       ...[...this.byOperation].map(
         ([name, { rejected, skipped, succeeded }]) =>
           `${name}: ${succeeded} succeeded, ${rejected} rejected, ${skipped} skipped`,
       ),
       ...[...accepted].map(([{ manual }, count]) => `accepted ${count} times: ${manual}`),
-      `${sequences} sequences (${completed} to their end), ${steps} steps, ${batches} fetched batches, ` +
+      `${sequences} sequences (${completed} to their end, ${tooSlow} too slow), ${steps} steps, ${batches} fetched batches, ` +
         `${errorCodes.size} error codes, ${fields} fields compared`,
     ]
   }

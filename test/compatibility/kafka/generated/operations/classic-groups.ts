@@ -74,7 +74,7 @@ export async function join(clients: Clients, step: Join) {
   await clients.connections.request(apiVersions, 2, {}, client)
   const metadata = writeSubscription(step.topics.map(topic => clients.topicName(topic)))
   if (start === undefined && member.protocols.join() !== step.protocols.join())
-    clients.facts.add('the member has changed its assignors')
+    clients.lastingFacts.add('a member has changed its assignors')
   const protocols = step.protocols.map(name => ({ name, metadata }))
   const request = { ...senderOf(clients, member, step), ...timeouts, protocolType, protocols }
   const isFirst = !(await hasMembers(clients, group, 'classic'))
