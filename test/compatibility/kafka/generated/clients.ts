@@ -52,8 +52,7 @@ export class Clients {
   readonly contested = new Set<string>()
   /** The producer ids and partitions whose last batch got UNKNOWN_TOPIC_OR_PARTITION. */
   readonly missedPartitions = new Set<string>()
-  /** The groups with a commit whose metadata was too large. */
-  readonly oversizedCommits = new Set<number>()
+
   readonly producers = new Map<number, Producer>()
   readonly sessions = new Map<number, FetchSession>()
   /** Both are keyed by the member's client id. */

@@ -57,9 +57,7 @@ export async function noteGroupState(clients: Clients, group: number): Promise<v
   if (!clients.isKafka) return
   const { state } = (await describeClassicGroup(clients, group, 5)) ?? {}
   if (state === 'PreparingRebalance') clients.facts.add('the group is rebalancing')
-  // A rejected commit creates the group without a write, so it becomes visible only with the next one.
-  const isHidden = state === 'Dead' && clients.oversizedCommits.has(group)
-  if (state !== 'Empty' && !isHidden) return
+  if (state !== 'Empty') return
   const request = { groupId: clients.groupId(group), topics: null }
   const { topics } = await clients.connections.request(offsetFetch, 7, request)
   if (topics.every(({ partitions }) => partitions.length === 0))

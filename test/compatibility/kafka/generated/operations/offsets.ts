@@ -52,8 +52,6 @@ export function commitFields(clients: Clients, step: Commit) {
     return { index, offset, leaderEpoch, metadata }
   })
 
-  if (offsets.some(({ metadataLength }) => metadataLength > 4096))
-    clients.oversizedCommits.add(group)
   return sender && { ...sender, groupId: clients.groupId(group), topics }
 }
 

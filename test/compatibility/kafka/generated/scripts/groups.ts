@@ -9,11 +9,15 @@ import type { Choices, Script } from './choices.ts'
 const memberCount = 3
 
 export function commitOf(random: Choices, group: number, isMember: boolean): Commit {
+  // In Kafka, a non-member's rejected commit creates a group that stays invisible until any group is next written.
+  const lengthMax = isMember ? 4097 : 4096
   const offsets = random.partitions(2).map(at => ({
     at,
     offset: random.oneIn(30) ? -1 : random.below(1000),
     leaderEpoch: random.pick([-1, -1, 0, 3]),
-    metadataLength: random.oneIn(20) ? random.between(4096, 4097) : random.between(-1, 2),
+    metadataLength: random.oneIn(20)
+      ? Math.min(lengthMax, random.between(4096, 4097))
+      : random.between(-1, 2),
   }))
   const member = isMember ? random.pick([0, 0, 1, 2]) : null
   return { group, member, offsets, ...wrongGeneration(random) }
