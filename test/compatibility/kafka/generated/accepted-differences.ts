@@ -335,7 +335,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
-    manual: 'During a rebalance, OffsetDelete checks the members’ latest subscriptions',
+    manual: 'OffsetDelete checks the members’ latest subscriptions',
     reason:
       'Kafka goes by those of the last generation, and can delete offsets that are about to be used.',
     rules: [
@@ -345,6 +345,13 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
         kafka: [0, 86],
         logloom: [0, 86],
         fact: 'the group is rebalancing',
+      },
+      {
+        ops: ['deleteOffsets'],
+        path: /]\.errorCode$/,
+        kafka: [0, 86],
+        logloom: [0, 86],
+        fact: 'a static member has restarted',
       },
     ],
     endsSequence: true,

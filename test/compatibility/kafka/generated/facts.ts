@@ -13,6 +13,7 @@ export type Fact =
   | 'a group has neither members nor offsets'
   | 'a group with pending offsets was deleted'
   | 'the group is rebalancing'
+  | 'a static member has restarted'
   | 'an earlier batch found no partition'
   | 'the epoch is not current'
   | 'a list had spaces or duplicates'

@@ -67,6 +67,12 @@ export async function join(clients: Clients, step: Join) {
   const member = start === undefined ? before : newMember(step, start.instance)
   if (member === undefined || before?.delayed !== undefined) return undefined
   if (await hasMembers(clients, group, 'consumer')) return undefined
+  if (start !== undefined && member.instanceId !== null) {
+    const restarts = [...clients.classicMembers.values()].some(
+      each => each.instanceId === member.instanceId,
+    )
+    if (restarts) clients.lastingFacts.add('a static member has restarted')
+  }
   clients.consumerMembers.delete(client)
   clients.classicMembers.set(client, member)
   await clients.connections.connect(client, true)
