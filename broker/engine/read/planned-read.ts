@@ -47,6 +47,14 @@ export class PlannedRead {
     return this.loaded < this.size
   }
 
+  /** The stored size of the first `count` batches. */
+  bytesBefore(count: number): number {
+    if (count === this.size) return this.bytes
+    let bytes = 0
+    for (let i = 0; i < count; i++) bytes += this.lengthOf(i)
+    return bytes
+  }
+
   /** The rest of this read after `count` batches, which starts at offset `from`. */
   after(count: number, from: number): PlannedRead {
     const rest = new PlannedRead(this.batches, this.state, from)

@@ -6,8 +6,9 @@
 // There is no merge. Each partition gives all its batches below the cut, and the cut advances in a few rounds, by what
 // the remaining bytes are expected to cover. A round that does not fit is undone, and retried with an earlier cut.
 //
-// Cached batches cost no I/O, so they are taken first, in the order of the partitions. The first few partitions also
-// get one batch wherever it is in the log. A caller that moves served partitions to the end therefore starves none.
+// Before the rounds, a plan takes three kinds of batches wherever they are in the log: the first one of the first
+// partition, which may have any size; the shares that partitions are owed (fair-shares.ts); and, in the order of the
+// partitions, cached batches, which cost no I/O, and one batch for each of the first few partitions.
 
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { IndexCursor } from '../../state/index/index-cursor.ts'
@@ -32,6 +33,23 @@ export interface WantedRead {
   readonly maxBytes: number
 }
 
+/** What a wanted read gets before the others, within its own limit. */
+export interface ReadShare {
+  /** The index of the wanted read. */
+  readonly index: number
+  /** In stored bytes. */
+  readonly bytes: number
+  /** Limits its small uncached batches, because each may cost a scattered read. */
+  readonly smallBatchesMax: number
+}
+
+export interface ReadShares {
+  /** In the order in which they are taken. */
+  readonly reads: readonly ReadShare[]
+  /** For all shares together. */
+  readonly smallBatchesMax: number
+}
+
 export interface PlanOptions {
   /** For all partitions together. Only the first batch of the plan may exceed a limit. */
   readonly maxBytes: number
@@ -41,12 +59,17 @@ export interface PlanOptions {
   readonly isCachedOnly: boolean
   /** The index positions at which the caller's earlier plans ended. The plan updates it. */
   readonly cursors?: Map<PartitionState, IndexCursor> | undefined
+  readonly shares?: ReadShares | undefined
 }
 
 export interface ReadPlan {
   /** In the order of the wanted reads. */
   readonly reads: readonly PlannedRead[]
   readonly batches: PlannedBatches
+  /** The batches of the shares are in the rows before this one. */
+  readonly shareRows: number
+  /** The batches of the rounds start at this row. */
+  readonly firstSweptRow: number
 }
 
 export interface PlanSources {
@@ -77,6 +100,7 @@ export function* planReads(
 ): Steps<ReadPlan> {
   const plan = new PlanBuilder(sources, wanted, options)
   while (plan.addScans()) yield
+  if (options.shares !== undefined) yield* plan.takeShares(options.shares)
   while (plan.takeCached()) yield
   while (plan.nextRound()) {
     while (plan.takeUpToCut()) yield
@@ -117,6 +141,8 @@ class PlanBuilder {
   /** The positions that the rounds have covered, and how full the plan was before them. */
   private covered = 0
   private usedBefore = 0
+  private shareRows = 0
+  private firstSweptRow = 0
 
   constructor(sources: PlanSources, wanted: readonly WantedRead[], options: PlanOptions) {
     this.sources = sources
@@ -137,6 +163,33 @@ class PlanBuilder {
       scans.push(new IndexScan(sources, batches, read, options.uncommitted, cursor))
     }
     return end < wanted.length
+  }
+
+  /** Takes the plan's first batch, and then the shares. */
+  *takeShares({ reads, smallBatchesMax }: ReadShares): Steps {
+    if (reads.length === 0) return
+    yield* this.takeFirst()
+    let smallBatchesLeft = smallBatchesMax
+    let work = 0
+    for (const share of reads) {
+      this.at = share.index
+      const scan = this.scans[this.at] as IndexScan
+      const smallBatchesEnd = Math.max(0, smallBatchesLeft - share.smallBatchesMax)
+      for (work += seekWork; ; work++) {
+        if (work >= workPerStep) {
+          work = 0
+          yield
+        }
+        if (!this.canTake(scan) || scan.read.bytes + scan.entry.length > share.bytes) break
+        if (scan.head === 'uncached' && scan.entry.length <= smallBatchBytesMax) {
+          if (smallBatchesLeft === smallBatchesEnd) break
+          smallBatchesLeft--
+        }
+        this.take(scan)
+      }
+    }
+    this.shareRows = this.batches.size
+    this.at = 0
   }
 
   /** Takes cached batches, and the first one of the leading partitions. @returns whether to call this again */
@@ -160,6 +213,7 @@ class PlanBuilder {
       this.isFull = batches.size > 0 && (this.bytesLeft <= 0 || batches.size >= planBatchesMax)
     }
     this.usedBefore = this.used
+    this.firstSweptRow = batches.size
     return false
   }
 
@@ -217,7 +271,7 @@ class PlanBuilder {
       return read
     })
     yield* batches.finish(firsts)
-    return { reads, batches }
+    return { reads, batches, shareRows: this.shareRows, firstSweptRow: this.firstSweptRow }
   }
 
   /** Otherwise the last partitions would fall behind the others, and later plans would read the log several times. */
@@ -248,6 +302,21 @@ class PlanBuilder {
     this.mustUndo = false
     this.covered -= round.positions
     this.overshoot = round.cut
+  }
+
+  /** Only this batch may exceed a limit, so the order of the partitions decides who gets it, as in KIP-74. */
+  private *takeFirst(): Steps {
+    for (this.at = 0; this.at < this.scans.length; this.at++) {
+      const scan = this.scans[this.at] as IndexScan
+      if (this.canTake(scan)) return this.take(scan)
+      if (((this.at + 1) * seekWork) % workPerStep === 0) yield
+    }
+  }
+
+  private canTake(scan: IndexScan): boolean {
+    if (scan.head === 'unknown') scan.advance()
+    if (scan.head === 'uncached' && this.options.isCachedOnly) return false
+    return this.hasMore(scan) && this.fits(scan)
   }
 
   private hasMore(scan: IndexScan): boolean {

@@ -145,7 +145,7 @@ class Fetch {
     for (;;) {
       const { hasErrors, readable } = await session.refresh(caller, isFull)
       const reads = await reader.read(readable, limits)
-      const result = { readable, reads, hasErrors }
+      const result = { ...reader.prioritize(readable, reads), hasErrors }
       if (!reader.isLoading || caller.isClosing || !reads.some(isUnread)) return result
       const now = this.clock.now()
       if (reader.mustWait) await this.wait(now + zeroWaitReadMsMax, () => !reader.isLoading)

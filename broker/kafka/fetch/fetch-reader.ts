@@ -3,10 +3,12 @@
 //
 // Guarantees: one plan is read from the log at a time, and cached batches are planned meanwhile. Between fetches, the
 // batches count toward the read-ahead budget and expire. If that happens before the client got any of them, one fetch
-// waits for the log, so that the client progresses however short its wait time is.
+// waits for the log, so that the client progresses however short its wait time is. Each partition with a backlog gets
+// its share of the bytes (fair-shares.ts), with or without a fetch session.
 
 import { runSoon } from '../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
+import { FairShares } from '../../engine/read/fair-shares.ts'
 import type { PlannedBatches } from '../../engine/read/planned-batches.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
@@ -25,6 +27,8 @@ export interface FetchLimits {
 export interface Progress {
   /** The number of planned batches that were sent or skipped. */
   readonly count: number
+  /** Their size in the log. */
+  readonly storedBytes: number
   /** The consumer's next fetch offset. */
   readonly next: number
   /** True if the next batch was still being read, or had left the tail cache. */
@@ -41,6 +45,7 @@ export class FetchReader {
   private held = new Map<PartitionState, PlannedRead>()
   /** Kept between fetches only while the reservation lasts. */
   private readonly cursors = new Map<PartitionState, IndexCursor>()
+  private readonly shares = new FairShares()
   private uncommitted = false
   private reservation: ReadAheadReservation | undefined
   private chunksInFlight = 0
@@ -86,6 +91,30 @@ export class FetchReader {
     return kept.map(read => read ?? (reads[planned++] as PlannedRead))
   }
 
+  /**
+   * The order in which to fill a response. The reads may not all fit, because batches can grow when they are converted,
+   * and cached ones are planned in addition to a read-ahead. So those that their partitions are owed come first.
+   */
+  prioritize<T extends WantedRead>(
+    readable: readonly T[],
+    reads: readonly PlannedRead[],
+  ): { readonly readable: readonly T[]; readonly reads: readonly PlannedRead[] } {
+    const first = reads.find(({ size }) => size > 0)
+    const [owed, others]: [number[], number[]] = [[], []]
+    reads.forEach((read, i) => {
+      // A lone batch may exceed the limits, and then fits only into an empty response.
+      const isLone = read === first && read.size === 1
+      const queue = isLone || this.shares.isOwed(read.state, read.bytes) ? owed : others
+      queue.push(i)
+    })
+    if (owed.length === 0 || others.length === 0) return { readable, reads }
+    const order = [...owed, ...others]
+    return {
+      readable: order.map(i => readable[i] as T),
+      reads: order.map(i => reads[i] as PlannedRead),
+    }
+  }
+
   /** Call with each response. Keeps what the next fetch can use. */
   onResponse(
     wanted: readonly WantedRead[],
@@ -93,6 +122,7 @@ export class FetchReader {
     limits: FetchLimits,
   ): void {
     this.mustWait = false
+    this.chargeShares(wanted, progress, limits)
     if (this.held.size === 0 && this.expected.size === 0) return this.cursors.clear()
     const { held } = this
     this.drop()
@@ -136,6 +166,19 @@ export class FetchReader {
     this.drop()
   }
 
+  private chargeShares(
+    wanted: readonly WantedRead[],
+    progress: readonly Progress[],
+    { maxBytes, uncommitted }: FetchLimits,
+  ): void {
+    const served = wanted.map(({ state }, i) => {
+      const { count, next, storedBytes } = progress[i] as Progress
+      const hasMore = next < visibleEnd(state, uncommitted)
+      return { state, bytes: storedBytes, batches: count, hasMore }
+    })
+    this.shares.charge(served, maxBytes)
+  }
+
   /** Plans the partitions that have no held read, and holds those that need the log. */
   private async plan(
     all: readonly WantedRead[],
@@ -144,8 +187,10 @@ export class FetchReader {
   ): Promise<ReadPlan> {
     const { broker, load } = this.context
     const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
-    const options = { ...limits, isCachedOnly, cursors: this.cursors }
+    const shares = this.shares.allocate(all, wanted, limits.maxBytes)
+    const options = { ...limits, isCachedOnly, cursors: this.cursors, shares }
     const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+    this.shares.onPlan(plan)
     if (plan.batches.extents.length === 0) return plan
     plan.reads.forEach((read, i) => {
       if (read.isLoading) this.held.set((wanted[i] as WantedRead).state, read)

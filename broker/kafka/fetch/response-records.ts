@@ -75,6 +75,7 @@ export class ResponseRecords {
       bytes,
       records,
       count,
+      storedBytes: read.bytesBefore(count),
       next,
       isWaiting: false,
       error: undefined,
@@ -138,9 +139,11 @@ export class ResponseRecords {
     // After a trim, a gap may stand for deleted records. The next fetch reports the error instead.
     if (topic === undefined || from < state.start) {
       this.bytes = before
-      return { chunks: [], bytes: 0, records: 0, count: 0, next: from, isWaiting: false, error }
+      const none = { bytes: 0, records: 0, count: 0, storedBytes: 0 }
+      return { chunks: [], ...none, next: from, isWaiting: false, error }
     }
-    return { chunks, bytes: this.bytes - before, records, count, next, isWaiting, error }
+    const [bytes, storedBytes] = [this.bytes - before, read.bytesBefore(count)]
+    return { chunks, bytes, records, count, storedBytes, next, isWaiting, error }
   }
 
   /** Like {@link write} for a stored batch. Undefined if it needs the converter. @throws BATCH_CORRUPT */
