@@ -29,14 +29,16 @@ export interface Served extends Backlog {
 interface Account {
   /** The bytes that the partition is owed; negative for a debt. */
   deficit: number
-  /** False if the sweep had no part in its last read. */
-  isSwept: boolean
+  /** The number of its latest reads in which the sweep had no part. */
+  unsweptReads: number
 }
 
 /** The fraction of an equal share that a topic earns, and a partition in the sweep and outside it. */
 const topicShare = 1 / 8
 const sweptShare = 1 / 8
-const unsweptShare = 1 / 2
+const unsweptShare = 3 / 4
+/** A partition is outside the sweep after this many reads without it. One such read may be a random gap. */
+const unsweptReadsMin = 2
 /** A new backlog starts with its share of this fraction of a plan, so that a short one need not wait for the next. */
 const advance = 1 / 4
 /**
@@ -51,7 +53,7 @@ export const scatteredReadsMax = 512
 const firstBatchStartMax = 128
 
 export class FairShares {
-  /** Only for the partitions that had more records after their last response. */
+  /** Only for the partitions that have more records than they got. */
   private readonly accounts = new WeakMap<PartitionState, Account>()
   /** How many small batches of the last shares were neighbors in the log, on average. */
   private batchesPerRead = 1
@@ -83,8 +85,10 @@ export class FairShares {
   /** Call this with each plan that got shares. */
   onPlan({ batches, firstSweptRow, reads, shareRows }: ReadPlan): void {
     for (const read of reads) {
-      const account = read.size > 0 ? this.accounts.get(read.state) : undefined
-      if (account !== undefined) account.isSwept = read.rowOf(read.size - 1) >= firstSweptRow
+      if (read.size === 0 || read.next >= read.state.next) continue
+      const account = this.open(read.state)
+      const isSwept = read.rowOf(read.size - 1) >= firstSweptRow
+      account.unsweptReads = isSwept ? 0 : account.unsweptReads + 1
     }
     if (shareRows > 0 && batches.extents.length > 0) {
       this.batchesPerRead = measureBatchesPerRead(batches, shareRows)
@@ -105,7 +109,7 @@ export class FairShares {
         this.accounts.delete(state)
         continue
       }
-      const account = this.accounts.get(state) ?? this.open(state)
+      const account = this.open(state)
       const earned = Math.ceil(weights.get(state, account) * total)
       let deficit = account.deficit + earned - bytes
       if (batches > 0) {
@@ -118,13 +122,16 @@ export class FairShares {
   }
 
   private open(state: PartitionState): Account {
-    const account = { deficit: 0, isSwept: true }
-    this.accounts.set(state, account)
+    let account = this.accounts.get(state)
+    if (account === undefined) {
+      account = { deficit: 0, unsweptReads: 0 }
+      this.accounts.set(state, account)
+    }
     return account
   }
 }
 
-/** The fraction of the bytes that each backlog earns. The sum is at most 5/8. */
+/** The fraction of the bytes that each backlog earns. The sum is at most 7/8. */
 class Weights {
   private readonly partitions: number
   private readonly partitionsByTopic = new Map<number, number>()
@@ -138,7 +145,8 @@ class Weights {
 
   get({ topicId }: PartitionState, account: Account | undefined): number {
     const counts = this.partitionsByTopic
-    const ofPartition = (account?.isSwept === false ? unsweptShare : sweptShare) / this.partitions
+    const isSwept = (account?.unsweptReads ?? 0) < unsweptReadsMin
+    const ofPartition = (isSwept ? sweptShare : unsweptShare) / this.partitions
     return Math.max(ofPartition, topicShare / counts.size / (counts.get(topicId) ?? 1))
   }
 }
