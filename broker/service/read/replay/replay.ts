@@ -8,12 +8,15 @@
 // A reader whose buffer is empty waits for the next scan, which keeps the partitions at one log position. It reads
 // directly if that scan has nothing for it, or if the other readers stop consuming, so they cannot block it.
 //
-// Guarantees: memory comes from the read-ahead budget, and is freed when a reader is no longer used.
+// Guarantees: memory comes from the read-ahead budget, and is freed when a reader is no longer used. Each reader gets
+// its share of the scanned bytes (fair-shares.ts).
 
 import { runSoon } from '../../../../loglets/ports/timers.ts'
 import { runSliced, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import type { BrokerCore } from '../../../core/api.ts'
+import { FairShares } from '../../../engine/read/fair-shares.ts'
 import type { PlannedRead } from '../../../engine/read/planned-read.ts'
+import { type ReadPlan, visibleEnd, type WantedRead } from '../../../engine/read/read-plan.ts'
 import type { IndexCursor } from '../../../state/index/index-cursor.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
 import type { ServiceContext } from '../../context.ts'
@@ -60,6 +63,7 @@ export class Replay implements Scanner {
   private readonly loading = new Map<ReplayReader, Loading>()
   /** The index positions of the readers that are behind. */
   private readonly cursors = new Map<PartitionState, IndexCursor>()
+  private readonly shares = new FairShares()
   private phase: 'idle' | 'planning' | 'loading' = 'idle'
   private bufferedBytes = 0
   /** The next scan starts when no more than this is buffered. */
@@ -146,8 +150,7 @@ export class Replay implements Scanner {
     readAhead.add(2 * maxBytes)
     try {
       const wanted = parts.map(({ part }) => part)
-      const options = { maxBytes, uncommitted: false, isCachedOnly: false, cursors: this.cursors }
-      const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+      const plan = await this.plan(wanted, maxBytes)
       this.phase = 'loading'
       parts.forEach(({ reader, part }, i) => {
         const read = plan.reads[i] as PlannedRead
@@ -166,6 +169,19 @@ export class Replay implements Scanner {
     } finally {
       readAhead.add(-2 * maxBytes)
     }
+  }
+
+  private async plan(wanted: readonly WantedRead[], maxBytes: number): Promise<ReadPlan> {
+    const { broker, cursors } = this
+    const shares = this.shares.allocate(wanted, wanted, maxBytes)
+    const options = { maxBytes, uncommitted: false, isCachedOnly: false, cursors, shares }
+    const plan = await runSliced(broker.plannedReads.plan(wanted, options))
+    this.shares.onPlan(plan)
+    const served = plan.reads.map(({ bytes, next, size, state }) => {
+      return { state, bytes, batches: size, hasMore: next < visibleEnd(state, false) }
+    })
+    this.shares.charge(served, maxBytes)
+    return plan
   }
 
   /** Waits for the readers that start together. They arrive and first read over several event loop iterations. */
