@@ -32,7 +32,8 @@ const slowTests = testFiles({
   'unit/broker/batches': 'crc32c decompress',
   'unit/broker/cluster':
     'placement-model placement-monitor repair/absent-servers repair/slow-disks',
-  'unit/broker/engine': 'append-window checkpoint persister read-plan tail-cache time-search',
+  'unit/broker/engine':
+    'append-window checkpoint fair-shares persister read-plan tail-cache time-search',
   'unit/broker/kafka':
     'codec/fuzz codec/kafkajs codec/platformatic codec/round-trip groups/classic-group-clients',
   'unit/broker/load': 'accounts',
