@@ -6,16 +6,15 @@
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { parseProcessTag } from '../../../wire/transport/process-tag.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import type { Timers } from '../../load/timers.ts'
 import type { Group, Member } from '../../state/groups/group.ts'
-
-export interface DisconnectNotice {
-  /** Members on the receiver's machine, which it may remove if their processes have exited. */
-  readonly disconnected: readonly string[]
-  readonly warning?: string
-}
+import {
+  closeOnExit,
+  type DisconnectNotice,
+  describeWait,
+  identifyMachine,
+} from './disconnect-notice.ts'
 
 /** Times are numbers of the group's checks. */
 interface Listener {
@@ -93,22 +92,16 @@ function notifySameMachine(group: Group, { disconnects, listeners }: WatchedGrou
   const byMachine = new Map<string | undefined, string[]>()
   for (const member of disconnects.keys()) {
     // A static member's partitions are reserved for its restart.
-    const machine = member.instanceId === undefined ? identifyMachine(member) : undefined
+    if (member.instanceId !== undefined) continue
+    const machine = identifyMachine(member.id, member.client?.host)
     if (machine !== undefined) getOrInsert(byMachine, machine, () => []).push(member.id)
   }
   for (const { memberId, notify } of [...listeners].reverse()) {
-    const machine = identifyMachine(group.members.get(memberId))
+    const machine = identifyMachine(memberId, group.members.get(memberId)?.client?.host)
     const ids = byMachine.get(machine)
     byMachine.delete(machine)
     if (ids !== undefined) notify({ disconnected: ids.slice(0, idsPerNoticeMax) })
   }
-}
-
-/** The address separates clones of a running virtual machine, which share a scope. */
-function identifyMachine(member: Member | undefined): string | undefined {
-  if (member?.client === undefined) return undefined
-  const { scope } = parseProcessTag(member.id)
-  return scope && `${scope} ${member.client.host}`
 }
 
 /** A static member's restart is routine, so it concerns only those that need its partitions, or are new and idle. */
@@ -140,22 +133,22 @@ function warnWaiting(
     const awaited = latestDynamic ?? (isNewAndIdle ? latest : byTarget.get(memberId))
     if (awaited === undefined || awaited.since <= warnedUpTo) continue
     listener.warnedUpTo = latest.since
-    listener.notify({ disconnected: [], warning: describeWait(group, awaited.member, now) })
+    listener.notify({ disconnected: [], warning: describeMemberWait(group, awaited.member, now) })
   }
 }
 
-function describeWait({ holdings, name }: Group, member: Member, now: number): string {
+function describeMemberWait({ holdings, name }: Group, member: Member, now: number): string {
   const { client, detachedAt = now, id, instanceId, sessionTimeoutMs } = member
-  const seconds = Math.max(1, Math.ceil((detachedAt + sessionTimeoutMs - now) / 1000))
-  const origin =
-    client === undefined ? '' : ` (client ${JSON.stringify(client.id)} at ${client.host})`
   const remedy =
     instanceId === undefined
-      ? 'call client.close() on SIGTERM and SIGINT, set a groupInstanceId'
+      ? `${closeOnExit}, set a groupInstanceId`
       : `restart it with the groupInstanceId ${instanceId}`
-  return (
-    `group ${name}: member ${id}${origin} has disconnected but may still be running. Waiting about ${seconds} s ` +
-    `for its ${pluralize(holdings.of(id).size, 'partition')}. To avoid this wait, ${remedy}, or lower ` +
-    `sessionTimeoutMs (${sessionTimeoutMs})`
-  )
+  return describeWait({
+    subject: `group ${name}: member ${id}`,
+    client: client?.id,
+    address: client?.host,
+    leftMs: detachedAt + sessionTimeoutMs - now,
+    held: pluralize(holdings.of(id).size, 'partition'),
+    remedy: `${remedy}, or lower sessionTimeoutMs (${sessionTimeoutMs})`,
+  })
 }

@@ -7,10 +7,14 @@
 
 import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { parseProcessTag } from '../../../wire/transport/process-tag.ts'
 import type { BrokerCore } from '../../core/api.ts'
 import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
-import type { DisconnectNotice } from '../groups/disconnected-members.ts'
+import {
+  closeOnExit,
+  type DisconnectNotice,
+  describeWait,
+  identifyMachine,
+} from '../groups/disconnect-notice.ts'
 
 export type WorkerRef = { readonly group: string; readonly memberId: string }
 /** Empty if no running broker has seen the worker's connection. */
@@ -74,15 +78,13 @@ export class DisconnectedWorkers {
       this.groups.delete(worker.group)
       return undefined
     }
-    const { scope } = parseProcessTag(worker.memberId)
+    const machine = identifyMachine(worker.memberId, address)
     const disconnected: string[] = []
     let warning: string | undefined
     for (const [memberId, disconnect] of watched.disconnects) {
       const { at, notified } = disconnect
-      // The address separates clones of a running virtual machine, which share a scope.
-      const isSameMachine =
-        disconnect.address === address && scope === parseProcessTag(memberId).scope
-      if (scope !== undefined && isSameMachine) disconnected.push(memberId)
+      const isSameMachine = machine === identifyMachine(memberId, disconnect.address)
+      if (machine !== undefined && isSameMachine) disconnected.push(memberId)
       const isWarned = notified.get(worker.memberId)
       if (isWarned === false && isIdle && now - at >= reconnectMs) {
         warning ??= this.describeWait(group, memberId, disconnect)
@@ -100,14 +102,14 @@ export class DisconnectedWorkers {
     )
     const leftMs = untils.reduce((last, until) => Math.max(last, until), 0) - this.broker.now
     if (leftMs <= 0) return undefined
-    const { address, client } = origin
-    const from = client === undefined ? '' : ` (client ${JSON.stringify(client)} at ${address})`
-    return (
-      `share group ${group.name}: worker ${id}${from} has disconnected but may still be running. ` +
-      `Waiting about ${Math.ceil(leftMs / 1000)} s for its ` +
-      `${pluralize(untils.length, 'record')}. To avoid this wait, call client.close() on SIGTERM and SIGINT, ` +
-      'or lower recordLockDurationMs'
-    )
+    return describeWait({
+      subject: `share group ${group.name}: worker ${id}`,
+      client: origin.client,
+      address: origin.address,
+      leftMs,
+      held: pluralize(untils.length, 'record'),
+      remedy: `${closeOnExit}, or lower recordLockDurationMs`,
+    })
   }
 }
 
