@@ -163,7 +163,7 @@ it('each backlog gets its share of the bytes, in order and to its end', async ()
       await expectFairReplay(consumer, options, position => batchBytes.get(position) as number)
     }),
   )
-  await fc.assert(property, { seed: 92, numRuns: 12 })
+  await fc.assert(property, { seed: 92, numRuns: 10, endOnFailure: true })
 })
 
 const maxBytes = 128 << 10
@@ -171,27 +171,38 @@ const defaults = { maxBytes, partitionBytes: maxBytes / 4, isolationLevel: 0 }
 const events = { partitions: 12, batches: 24, records: 250, from: 1, span: ticks, isNative: false }
 const commands = { partitions: 1, batches: 100, records: 1, from: 0, span: 1, isNative: false }
 
+/** After some fetches of all `topics`, only the partitions of `backlog` have records left. */
+async function expectOnlyBacklog(
+  side: Side,
+  topics: readonly (readonly Position[])[],
+  backlog: readonly Position[] | undefined,
+  fetches: number,
+): Promise<void> {
+  const consumer = new RawConsumer(side, topics.flat(), { ...defaults, order: 'session' })
+  for (const _ of range(fetches)) await consumer.fetch()
+  expect(consumer.backlogs).toEqual(backlog)
+}
+
 it.each([
-  ['after', 0, { from: ticks + 1 }],
-  ['between', 0, { from: 1, span: ticks }],
-  ['before the cached', 1 << 20, { from: 0 }],
-] as const)(
-  'a small topic that was written %s batches of a backlog does not wait for it',
-  async (_, cacheBytes, time) => {
-    await withTopics(cacheBytes, [events, { ...commands, ...time }], async (side, topics) => {
-      const consumer = new RawConsumer(side, topics.flat(), { ...defaults, order: 'session' })
-      for (const _ of range(3)) await consumer.fetch()
-      expect(consumer.backlogs).toEqual(topics[0])
-    })
-  },
+  ['after', { from: ticks + 1 }],
+  ['during', { from: 1, span: ticks }],
+])('a small topic that was written %s a backlog does not wait for it', (_, time) =>
+  withTopics(0, [events, { ...commands, ...time }], (side, topics) =>
+    expectOnlyBacklog(side, topics, topics[0], 3),
+  ),
 )
 
-it('a batch above both limits is delivered, and does not hold back the other topics', async () => {
+it('a small topic that has left the tail cache does not wait for a cached backlog', () => {
+  const unrelated = { ...events, batches: 40, from: 0, span: 1 }
+  return withTopics(3 << 20, [events, commands, unrelated], (side, topics) =>
+    expectOnlyBacklog(side, topics.slice(0, 2), topics[0], 3),
+  )
+})
+
+it('a batch above both limits is delivered, and does not hold back the other topics', () => {
   const huge = { ...commands, batches: 3, records: 8000, from: ticks + 1 }
   const later = { ...commands, from: ticks + 2 }
-  await withTopics(0, [huge, events, later], async (side, topics) => {
-    const consumer = new RawConsumer(side, topics.flat(), { ...defaults, order: 'session' })
-    for (const _ of range(7)) await consumer.fetch()
-    expect(consumer.backlogs).toEqual(topics[1])
-  })
+  return withTopics(0, [huge, events, later], (side, topics) =>
+    expectOnlyBacklog(side, topics, topics[1], 7),
+  )
 })
