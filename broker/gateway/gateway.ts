@@ -35,6 +35,7 @@ import { diskFiles, memoryFiles } from '../service/read/key-index/run-files.ts'
 import { PushLoop } from '../service/read/push-loop.ts'
 import { SharedReads } from '../service/read/shared-reads.ts'
 import { BatchSlicer } from '../service/share/batch-slicer.ts'
+import { DisconnectReporter } from '../service/share/disconnect-reporter.ts'
 import { ShareWorkers } from '../service/share/share-workers.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
@@ -155,6 +156,7 @@ export class Gateway {
     const converter = new BatchConverter()
     const { cluster, nodes = () => [] } = options
     const services = (): Services => this.services
+    const shareWorkers = new ShareWorkers({ broker, cluster, nodes })
     this.context = {
       get applications() {
         return services()
@@ -179,7 +181,8 @@ export class Gateway {
         settings.schemaRegistryUrl === ''
           ? undefined
           : new SchemaDecoder(settings.schemaRegistryUrl, logger),
-      shareWorkers: new ShareWorkers({ broker, cluster, nodes }),
+      shareWorkers,
+      workerDisconnects: new DisconnectReporter({ broker, cluster, nodes, workers: shareWorkers }),
       joins: new JoinBatcher(this.clock),
       disconnectedMembers: new DisconnectedMembers(broker, this.timers),
       snapshots: new SnapshotImageCache(() => this.clock.now()),
@@ -345,6 +348,7 @@ export class Gateway {
     this.unwatch()
     this.stopListening()
     this.context.shareWorkers.close()
+    this.context.workerDisconnects.close()
     this.denials.flush()
     await this.kafka?.close()
     await this.keyIndexes.close(ms)

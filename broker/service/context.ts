@@ -35,6 +35,7 @@ import type { SharedReads } from './read/shared-reads.ts'
 import type { Requests } from './requests.ts'
 import type { HandlerResponse } from './responses.ts'
 import type { BatchSlicer } from './share/batch-slicer.ts'
+import type { DisconnectReporter } from './share/disconnect-reporter.ts'
 import type { ShareWorkers } from './share/share-workers.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ApplicationHooks } from './topic-hooks.ts'
@@ -129,6 +130,7 @@ export interface ServiceContext extends ApplicationContext {
   /** Undefined without `schemaRegistryUrl`. */
   readonly schemas: SchemaDecoder | undefined
   readonly shareWorkers: ShareWorkers
+  readonly workerDisconnects: DisconnectReporter
   readonly joins: JoinBatcher
   readonly disconnectedMembers: DisconnectedMembers
   readonly snapshots: SnapshotImageCache

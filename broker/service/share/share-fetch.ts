@@ -64,7 +64,6 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       topicIds: group => readableTopics(caller, subscribedTopics(context, group, topics)),
     })
     const { acquired = [], skipped = [], waitedMs = 0 } = polled ?? {}
-    if (request.notify === true) context.shareWorkers.adoptHolders(name)
     const reply = {
       waitedMs,
       ...(skipped.length > 0 && { skipped }),
@@ -72,7 +71,7 @@ export const shareFetch: OpHandler<'shareFetch'> = async (context, request, call
       ...(hasLevel && { level: shareLimitsLevel }),
       ...(acquired.some(([topicId]) => broker.shareLimit(topicId)) && { limited: true }),
       ...(request.notify === true &&
-        context.shareWorkers.disconnected.notify(lease, caller.address, acquired.length === 0)),
+        context.workerDisconnects.notify(lease, caller.address, acquired.length === 0)),
       records: await deliver(context, { group: name, memberId }, acquired, format, call),
     }
     // The wire field `unread` lists the requested topics that the group does not subscribe to.
