@@ -308,7 +308,10 @@ class PlanBuilder {
   private *takeFirst(): Steps {
     for (this.at = 0; this.at < this.scans.length; this.at++) {
       const scan = this.scans[this.at] as IndexScan
-      if (this.canTake(scan)) return this.take(scan)
+      if (this.canTake(scan)) {
+        this.take(scan)
+        return
+      }
       if (((this.at + 1) * seekWork) % workPerStep === 0) yield
     }
   }
