@@ -193,8 +193,9 @@ it.each([
 )
 
 it('a small topic that has left the tail cache does not wait for a cached backlog', () => {
-  const unrelated = { ...events, batches: 40, from: 0, span: 1 }
-  return withTopics(3 << 20, [events, commands, unrelated], (side, topics) =>
+  const unrelated = { ...events, from: 1, span: ticks / 2 }
+  const cached = { ...events, batches: 150, records: 20, from: ticks }
+  return withTopics(2 << 20, [cached, commands, unrelated], (side, topics) =>
     expectOnlyBacklog(side, topics.slice(0, 2), topics[0], 3),
   )
 })
