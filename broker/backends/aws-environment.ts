@@ -8,6 +8,7 @@ import { CredentialCache } from '../../loglets/s3/credential-cache.ts'
 import { type Environment, readS3Credentials } from '../../loglets/s3/credentials.ts'
 import type { S3Address } from '../../loglets/s3/s3-address.ts'
 import type { S3Options } from '../../loglets/s3/s3-client.ts'
+import type { S3Credentials } from '../../loglets/s3/signature.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { resolveWithSdk } from './aws-sdk.ts'
 
@@ -27,6 +28,11 @@ export class AwsEnvironment {
         }),
       onError: ({ message }) => logger.warn({ error: message }, 'cannot renew S3 credentials'),
     })
+  }
+
+  /** For a service other than S3. @throws {StoreError} */
+  readCredentials(): Promise<S3Credentials> {
+    return this.credentials.get()
   }
 
   /** All addresses share the credentials. */

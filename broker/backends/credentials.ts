@@ -23,9 +23,7 @@ export function readAuth<Kind extends BackendKind>(
   const name = `${backend}AuthFile` as const
   const path = settings[name]
   if (path === '') return undefined
-  const { text, foreign } = readForSetting(name, path, () => readOwnedFile(path))
-  if (foreign !== undefined) throw invalid(name, foreign.message, foreign.hint)
-  const credentials = text.trim()
+  const credentials = readSecret(name, path)
   if (!/^[^:\s]+:.+$/.test(credentials))
     throw invalid(
       name,
@@ -33,6 +31,19 @@ export function readAuth<Kind extends BackendKind>(
       'separate the username and the password with a colon',
     )
   return credentials
+}
+
+/** Reads a bearer token from the file of the setting `name`. @throws INVALID_CONFIG */
+export function readToken(name: string, path: string): string {
+  const token = readSecret(name, path)
+  if (/^[\w.~+/-]+=*$/.test(token)) return token
+  throw invalid(name, `${path} does not contain a bearer token`, 'write only the token to the file')
+}
+
+function readSecret(name: string, path: string): string {
+  const { text, foreign } = readForSetting(name, path, () => readOwnedFile(path))
+  if (foreign !== undefined) throw invalid(name, foreign.message, foreign.hint)
+  return text.trim()
 }
 
 /** @throws INVALID_CONFIG */

@@ -5,7 +5,10 @@ import { LogletSpecError } from '../contract.ts'
 import { stripesMax } from '../spec.ts'
 
 export const saslMechanisms = ['plain', 'scram-sha-256', 'scram-sha-512'] as const
-export type SaslMechanism = (typeof saslMechanisms)[number]
+/** Only an import has these. Both send a token with OAUTHBEARER. */
+export const tokenMechanisms = ['oauthbearer', 'aws-msk-iam'] as const
+export type PasswordMechanism = (typeof saslMechanisms)[number]
+export type SaslMechanism = PasswordMechanism | (typeof tokenMechanisms)[number]
 
 /** How to reach a Kafka cluster. */
 export interface KafkaEndpoint {
@@ -59,12 +62,27 @@ export function parseKafkaAddress(text: string): KafkaAddress {
 export function parseSecurity(
   options: BackendAddress['options'],
   invalid: (reason: string) => Error,
+  mechanisms: readonly SaslMechanism[] = saslMechanisms,
 ): Pick<KafkaEndpoint, 'tls' | 'sasl'> {
   const { tls = 'false' } = options
   if (tls !== 'true' && tls !== 'false') throw invalid('use tls=true, or omit the option')
-  const sasl = saslMechanisms.find(name => name === options.sasl?.toLowerCase())
+  const sasl = findMechanism(mechanisms, options.sasl ?? '')
   // The value is not quoted, because it may be a password.
   if (sasl === undefined && options.sasl !== undefined)
-    throw invalid(`sasl must be one of ${saslMechanisms.join(', ')}`)
+    throw invalid(`sasl must be one of ${mechanisms.join(', ')}`)
   return { tls: tls === 'true', sasl }
+}
+
+/** Also accepts Kafka's spelling, such as `AWS_MSK_IAM`. */
+export function findMechanism(
+  mechanisms: readonly SaslMechanism[],
+  name: string,
+): SaslMechanism | undefined {
+  return mechanisms.find(each => each === name.toLowerCase().replaceAll('_', '-'))
+}
+
+export function usesToken(
+  sasl: SaslMechanism | undefined,
+): sasl is (typeof tokenMechanisms)[number] {
+  return tokenMechanisms.some(each => each === sasl)
 }

@@ -10,15 +10,24 @@ import { apiVersions } from '../../wire/kafka/messages/cluster.ts'
 import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
 import { nodeClock } from '../ports/node-clock.ts'
 import { type Frames, openFrames, type TlsFiles } from '../ports/node-frames.ts'
-import type { KafkaEndpoint, SaslMechanism } from './address.ts'
-import { KafkaError, permanentError } from './errors.ts'
+import {
+  findMechanism,
+  type KafkaEndpoint,
+  type SaslMechanism,
+  saslMechanisms,
+  tokenMechanisms,
+  usesToken,
+} from './address.ts'
+import { codeOf, KafkaError, permanentError } from './errors.ts'
 import type { ClientApi, Connection } from './port.ts'
-import { authenticate } from './sasl.ts'
+import { authenticate, authenticateWithToken, type SaslExchange } from './sasl.ts'
 
 /** The functions are called for each connection. */
 export interface KafkaCredentials {
   /** `USER:PASSWORD` */
   readonly auth?: () => string | undefined
+  /** A bearer token. Without this function, errors recommend no mechanism that needs one. */
+  readonly token?: () => Promise<string>
   readonly tls?: () => TlsFiles
 }
 
@@ -75,6 +84,8 @@ class SocketConnection implements Connection {
   private readonly inFlight: SentRequest[] = []
   private versions = new Map<number, { readonly minVersion: number; readonly maxVersion: number }>()
   private correlationId = 0
+  /** Of the first request after the handshake. */
+  private firstCorrelationId = 0
   private timer: NodeJS.Timeout | undefined
   private expiresAt = Number.POSITIVE_INFINITY
   private throttledUntil = 0
@@ -99,7 +110,11 @@ class SocketConnection implements Connection {
           received: frame => this.onResponse(frame),
           progressed: () => this.timer?.refresh(),
           ended: reason =>
-            this.fail(new KafkaError(`${this.name}: ${reason}${this.remedy(reason)}`)),
+            this.fail(
+              new KafkaError(`${this.name}: ${reason}${this.remedy(reason)}`, {
+                isDisconnect: true,
+              }),
+            ),
         },
         responseBytesMax,
       )
@@ -127,39 +142,69 @@ class SocketConnection implements Connection {
 
   private async handshake(): Promise<void> {
     this.state = 'handshake'
-    const { apiKeys } = await this.sendNow(apiVersions, {})
-    this.versions = new Map(apiKeys.map(each => [each.apiKey, each]))
+    // A server without version 0 responds with the versions that it has (KIP-511).
+    if ((await this.readVersions()) === codeOf('UNSUPPORTED_VERSION')) await this.readVersions()
     if (this.address.sasl !== undefined) await this.logIn(this.address.sasl)
     if (this.failure !== undefined) return
     this.state = 'ready'
+    this.firstCorrelationId = this.correlationId
     for (const request of this.unsent.splice(0)) this.write(request)
   }
 
+  /** @returns the error code */
+  private async readVersions(): Promise<number> {
+    const request = { clientSoftwareName: 'logloom', clientSoftwareVersion: 'unknown' }
+    const { errorCode, apiKeys } = await this.sendNow(apiVersions, request)
+    this.versions = new Map(apiKeys.map(each => [each.apiKey, each]))
+    return errorCode
+  }
+
   private async logIn(sasl: SaslMechanism): Promise<void> {
-    const credentials = this.credentials.auth?.()
+    const credentials = usesToken(sasl)
+      ? await this.credentials.token?.()
+      : this.credentials.auth?.()
     if (credentials === undefined)
       throw permanentError(`sasl=${sasl} needs credentials: set kafkaAuthFile on every broker`)
     const startedAt = nodeClock.now()
     const { errorCode, mechanisms } = await this.sendNow(saslHandshake, {
-      mechanism: sasl.toUpperCase(),
+      mechanism: usesToken(sasl) ? 'OAUTHBEARER' : sasl.toUpperCase(),
     })
     if (errorCode !== 0)
       throw permanentError(
-        `${this.name} does not accept sasl=${sasl}: ` +
-          (mechanisms.length === 0
-            ? 'omit the option, or use the port of a SASL listener'
-            : `use ${mechanisms.map(name => `sasl=${name.toLowerCase()}`).join(' or ')}`),
+        `${this.name} does not accept sasl=${sasl}: ${this.mechanismRemedy(sasl, mechanisms)}`,
       )
-    await authenticate(sasl, credentials, async message => {
+    const remedy =
+      sasl === 'aws-msk-iam'
+        ? 'allow this IAM identity kafka-cluster:Connect'
+        : 'correct kafkaAuthFile'
+    const exchange: SaslExchange = async message => {
       const response = await this.sendNow(saslAuthenticate, { authBytes: Buffer.from(message) })
       if (response.errorCode !== 0)
         throw permanentError(
-          `${this.name} rejected the credentials (${response.errorMessage}): correct kafkaAuthFile`,
+          `${this.name} rejected the credentials (${response.errorMessage}): ${remedy}`,
         )
       if (response.sessionLifetimeMs > 0)
         this.expiresAt = startedAt + response.sessionLifetimeMs * sessionShare
       return Buffer.from(response.authBytes).toString()
-    })
+    }
+    if (usesToken(sasl)) await authenticateWithToken(credentials, exchange)
+    else await authenticate(sasl, credentials, exchange)
+  }
+
+  /** Recommends only mechanisms that both sides have. */
+  private mechanismRemedy(rejected: SaslMechanism, offered: readonly string[]): string {
+    if (offered.length === 0) return 'omit the option, or use the port of a SASL listener'
+    const own = [
+      ...saslMechanisms,
+      ...(this.credentials.token === undefined ? [] : tokenMechanisms),
+    ]
+    const shared = offered
+      .flatMap(name => findMechanism(own, name) ?? [])
+      .filter(each => each !== rejected && (!usesToken(each) || offered.includes('OAUTHBEARER')))
+    return shared.length > 0
+      ? `use ${shared.map(name => `sasl=${name}`).join(' or ')}`
+      : `it has only ${offered.join(', ')}, which Logloom does not support here; ` +
+          'use a listener with PLAIN, SCRAM or client certificates'
   }
 
   private sendNow<Q, R>(api: ClientApi<Q, R>, body: Q): Promise<R> {
@@ -170,10 +215,7 @@ class SocketConnection implements Connection {
     if (this.failure !== undefined) return request.reject(asRefused(this.failure))
     const { api, body } = request
     const version = this.versionOf(api)
-    if (version === undefined)
-      return request.reject(
-        permanentError(`${this.name} has no usable version of ${api.name}: upgrade Kafka`),
-      )
+    if (version === undefined) return request.reject(this.unsupported(api))
     const correlationId = this.correlationId
     this.correlationId = (correlationId + 1) % 2 ** 31
     for (const chunk of writeRequest(api, { version, correlationId, clientId: 'logloom' }, body))
@@ -183,12 +225,22 @@ class SocketConnection implements Connection {
 
   /** The newest version that both sides support. */
   private versionOf({ key, name, versions }: ClientApi<unknown, unknown>): number | undefined {
-    if (key === apiVersions.key) return 0
     const { minVersion = 0, maxVersion = -1 } = this.versions.get(key) ?? {}
+    if (key === apiVersions.key) return Math.min(minVersion, versions[1])
     const version = Math.min(maxVersion, versions[1])
     return version >= Math.max(minVersion, this.versionsMin[name] ?? versions[0])
       ? version
       : undefined
+  }
+
+  private unsupported({ key, name, versions }: ClientApi<unknown, unknown>): KafkaError {
+    const range = this.versions.get(key)
+    const offered = range === undefined ? 'none' : `${range.minVersion} to ${range.maxVersion}`
+    const needed = `${this.versionsMin[name] ?? versions[0]} to ${versions[1]}`
+    return new KafkaError(
+      `${this.name} has no usable version of ${name} (it has ${offered}, and Logloom needs ${needed}): upgrade Kafka`,
+      { isTransient: false, outcome: 'refused', errorName: 'UNSUPPORTED_VERSION' },
+    )
   }
 
   private onResponse(frame: Uint8Array): void {
@@ -232,7 +284,7 @@ class SocketConnection implements Connection {
       return tls
         ? ': check that this is a TLS listener, and kafkaTlsCaFile, kafkaTlsCertFile and kafkaTlsKeyFile'
         : ': check that this is a Kafka listener, and add tls=true if it uses TLS'
-    const isFirstRequest = this.inFlight[0]?.correlationId === 1
+    const isFirstRequest = this.inFlight[0]?.correlationId === this.firstCorrelationId
     return sasl === undefined && isFirstRequest
       ? ': if the listener requires SASL, add sasl=MECHANISM and set kafkaAuthFile'
       : ''

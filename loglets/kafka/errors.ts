@@ -8,17 +8,21 @@ export interface KafkaErrorDetails {
   /** Default: `unknown`. */
   readonly outcome?: AppendOutcome
   readonly errorName?: ErrorName | undefined
+  /** The connection ended after the request was sent. */
+  readonly isDisconnect?: boolean
 }
 
-/** A request failed. Without `errorName`, Kafka did not return an error code. */
+/** A request failed. Without `errorName`, Kafka did not return an error code, or an unlisted one. */
 export class KafkaError extends LogletUnavailableError {
   readonly isTransient: boolean
   readonly errorName: ErrorName | undefined
+  readonly isDisconnect: boolean
 
   constructor(message: string, details: KafkaErrorDetails = {}) {
     super(message, undefined, details.outcome)
     this.isTransient = details.isTransient ?? true
     this.errorName = details.errorName
+    this.isDisconnect = details.isDisconnect ?? false
   }
 }
 
@@ -68,6 +72,7 @@ const meanings = {
     remedy:
       "restore the topic's message.timestamp.after.max.ms and message.timestamp.before.max.ms",
   },
+  UNSUPPORTED_VERSION: { code: 35, isRefusal: true, remedy: 'upgrade Kafka' },
   TOPIC_ALREADY_EXISTS: { code: 36, remedy: 'choose another prefix' },
   INVALID_REPLICATION_FACTOR: {
     code: 38,
@@ -76,11 +81,13 @@ const meanings = {
   },
   INVALID_CONFIG: { code: 40, remedy: 'upgrade Kafka, or allow this topic setting' },
   NOT_CONTROLLER: { code: 41, isRefusal: true },
+  INVALID_REQUEST: { code: 42 },
   POLICY_VIOLATION: { code: 44, remedy: "exempt the topic prefix from the cluster's topic policy" },
   OUT_OF_ORDER_SEQUENCE_NUMBER: { code: 45, isRefusal: true },
   SECURITY_DISABLED: { code: 54 },
   KAFKA_STORAGE_ERROR: { code: 56 },
   UNKNOWN_PRODUCER_ID: { code: 59, isRefusal: true },
+  GROUP_ID_NOT_FOUND: { code: 69 },
   TOPIC_DELETION_DISABLED: { code: 73, remedy: 'set delete.topic.enable=true in Kafka' },
   FENCED_LEADER_EPOCH: { code: 74 },
   UNKNOWN_LEADER_EPOCH: { code: 75 },

@@ -1,8 +1,9 @@
-// The client side of SASL PLAIN (RFC 4616) and SCRAM (RFC 5802, 7677). Like Kafka, it does not apply SASLprep.
+// The client side of SASL PLAIN (RFC 4616), SCRAM (RFC 5802, 7677) and OAUTHBEARER (RFC 7628). Like Kafka, it does not
+// apply SASLprep.
 
 import { createHash, createHmac, pbkdf2, randomBytes } from 'node:crypto'
 import { promisify } from 'node:util'
-import type { SaslMechanism } from './address.ts'
+import type { PasswordMechanism } from './address.ts'
 import { permanentError } from './errors.ts'
 
 /** Sends one SASL message and returns the server's response. */
@@ -12,9 +13,18 @@ export type SaslExchange = (message: string) => Promise<string>
 const iterationsMin = 4096
 const iterationsMax = 16_384
 
+/** @throws {KafkaError} */
+export async function authenticateWithToken(token: string, exchange: SaslExchange): Promise<void> {
+  const challenge = await exchange(`n,,\x01auth=Bearer ${token}\x01\x01`)
+  // A server rejects a token with a challenge, and fails the exchange after the client's acknowledgement.
+  if (challenge === '') return
+  await exchange('\x01')
+  throw permanentError(`Kafka rejected the token (${challenge.slice(0, 200)}): renew it`)
+}
+
 /** `credentials` is `USER:PASSWORD`. @throws {KafkaError} */
 export async function authenticate(
-  mechanism: SaslMechanism,
+  mechanism: PasswordMechanism,
   credentials: string,
   exchange: SaslExchange,
   nonce = randomBytes(18).toString('base64url'),

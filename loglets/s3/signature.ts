@@ -50,7 +50,7 @@ export function signedHeaders(
   region: string,
   atMs: number,
 ): Record<string, string> {
-  const time = new Date(atMs).toISOString().replace(/[:-]|\.\d+/g, '')
+  const time = formatSigningTime(atMs)
   const headers: Record<string, string> = {
     ...request.headers,
     'x-amz-content-sha256': request.bodyHash,
@@ -70,6 +70,25 @@ export function signedHeaders(
     request.bodyHash,
   ].join('\n')
   const scope = `${time.slice(0, 8)}/${region}/s3/aws4_request`
+  const signature = sign(canonical, time, scope, credentials)
+  headers.authorization =
+    `AWS4-HMAC-SHA256 Credential=${credentials.accessKeyId}/${scope}, ` +
+    `SignedHeaders=${names}, Signature=${signature}`
+  return headers
+}
+
+/** `atMs` is in ms since 1970. */
+export function formatSigningTime(atMs: number): string {
+  return new Date(atMs).toISOString().replace(/[:-]|\.\d+/g, '')
+}
+
+/** The signature of a canonical request, in hex. `scope` is `DATE/REGION/SERVICE/aws4_request`. */
+export function sign(
+  canonical: string,
+  time: string,
+  scope: string,
+  credentials: S3Credentials,
+): string {
   const text = `AWS4-HMAC-SHA256\n${time}\n${scope}\n${createHash('sha256').update(canonical).digest('hex')}`
   const key = scope
     .split('/')
@@ -77,11 +96,7 @@ export function signedHeaders(
       (secret, part) => createHmac('sha256', secret).update(part).digest(),
       `AWS4${credentials.secretAccessKey}`,
     )
-  const signature = createHmac('sha256', key).update(text).digest('hex')
-  headers.authorization =
-    `AWS4-HMAC-SHA256 Credential=${credentials.accessKeyId}/${scope}, ` +
-    `SignedHeaders=${names}, Signature=${signature}`
-  return headers
+  return createHmac('sha256', key).update(text).digest('hex')
 }
 
 export function encodePath(path: string): string {
