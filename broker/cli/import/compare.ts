@@ -20,6 +20,8 @@ import type { SourceBatch } from './source-batches.ts'
 export interface ComparedRange extends ReadRange {
   readonly partition: SourcePartition
   readonly target: HiddenTopic
+  /** Only the source's first batch in the range is compared. */
+  readonly isHead?: boolean
 }
 
 type StoredBatch = Pick<RestoredBatch, 'offset' | 'batch'>
@@ -47,11 +49,15 @@ export async function compareRanges(
     ranges.slice(i * readsInFlightMax, (i + 1) * readsInFlightMax),
   )
   await forEachConcurrentDrained(groups, 2, async group => {
-    const found = new Map(group.map(range => [range, [] as StoredBatch[]]))
+    const found = new Map(group.map(range => [range, [] as SourceBatch[]]))
     await readRanges(cluster, group, (range, { batches }) => {
-      for (const batch of batches) found.get(range)?.push(asStored(batch))
+      for (const batch of range.isHead ? batches.slice(0, 1) : batches)
+        found.get(range)?.push(batch)
+      return range.isHead && batches.length > 0 ? 'done' : undefined
     })
-    await forEachConcurrentDrained([...found], readsInFlightMax, async ([range, originals]) => {
+    await forEachConcurrentDrained([...found], readsInFlightMax, async ([whole, batches]) => {
+      const range = whole.isHead ? narrowTo(whole, batches[0]) : whole
+      const originals = batches.map(asStored)
       const { from, copies } = await readCopies(range)
       if (!areEqual(originals, copies)) await compareRecords(range, from, originals, copies)
     })
@@ -111,6 +117,12 @@ export class DeletedKeys {
           'so its deletions cannot be verified',
       )
   }
+}
+
+/** The offsets of the batch and the one before it, or the first offset if there is no batch. */
+function narrowTo(range: ComparedRange, batch: SourceBatch | undefined): ComparedRange {
+  const { offset, next } = batch ?? { offset: range.from, next: range.from + 1 }
+  return { ...range, from: Math.max(range.from, offset - 1), to: Math.min(range.to, next) }
 }
 
 /** `from` is higher than the range's if another importer has applied a deletion since the source was read. */

@@ -98,9 +98,10 @@ export class HiddenTopic {
     }
   }
 
-  /** Has the broker check the topic, without writing. */
-  async check(row: ImportRow): Promise<void> {
-    await this.call('describeRestore', { page: this.pageOf(row) })
+  /** Has the broker check the topic, without writing. @returns its `offsetsRetentionMs`, unless it is too old */
+  async check(row: ImportRow): Promise<number | undefined> {
+    const response = await this.call('describeRestore', { page: this.pageOf(row) })
+    return 'offsetsRetentionMs' in response ? uint(response, 'offsetsRetentionMs') : undefined
   }
 
   /** Creates or updates the topic. `verified`: the ends of its batches. @returns its id @throws PRODUCER_FENCED */

@@ -31,10 +31,13 @@ export function addImportCommand(program: Command): void {
     .addOption(mode('--drop', 'discard the hidden topics of an unfinished import'))
     .option(
       '--timeout <duration>',
-      'how long --cutover waits for clients to stop (default: 30s)',
+      'how long --cutover waits for clients to stop (default: 60s)',
       duration('s', 0),
     )
-    .option('--kafka-auth-file <file>', 'file with USER:PASSWORD for SASL')
+    .option(
+      '--kafka-auth-file <file>',
+      'file with USER:PASSWORD for SASL, or with the token for sasl=oauthbearer',
+    )
     .option('--kafka-tls-ca-file <file>', "CA (PEM) of Kafka's certificates")
     .option('--kafka-tls-cert-file <file>', 'client certificate (PEM)')
     .option('--kafka-tls-key-file <file>', 'client key (PEM)')

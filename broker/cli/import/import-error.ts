@@ -9,18 +9,21 @@ export class ImportError extends Error {
   override readonly name = 'ImportError'
   readonly code: Code
   readonly hint: string
+  /** Set if the other topics are not affected. */
+  readonly topic: string | undefined
 
-  constructor(code: Code, message: string, hint: string) {
+  constructor(code: Code, message: string, hint: string, topic?: string) {
     super(message)
     this.code = code
     this.hint = hint
+    this.topic = topic
   }
 }
 
 /** The copy no longer matches its source, and cannot be continued. */
 export function sourceChanged(topic: string, reason: string): ImportError {
   const hint = `discard the copy with --topic ${topic} --drop, and import it again`
-  return new ImportError('SOURCE_CHANGED', reason, hint)
+  return new ImportError('SOURCE_CHANGED', reason, hint, topic)
 }
 
 export function sourceCorrupt(place: string, reason: string): ImportError {

@@ -2,17 +2,18 @@
 // still continues the copy, and copies up to those ends. docs/adr/0019-import.md has the design.
 
 import type { Connection } from '../../../client/connection/connection.ts'
+import { KafkaError } from '../../../loglets/kafka/errors.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { matchesPattern } from '../../state/groups/pattern.ts'
 import { RequestWindow } from '../base/request-window.ts'
 import { formatList } from '../base/table.ts'
-import { compareRanges, DeletedKeys } from './compare.ts'
+import { type ComparedRange, compareRanges, DeletedKeys } from './compare.ts'
 import { HiddenTopic, type ImportState } from './hidden-topic.ts'
+import { IdentityCheck } from './identity-check.ts'
 import { sourceChanged } from './import-error.ts'
 import {
   endsOfEpochs,
@@ -25,14 +26,10 @@ import {
   type SourceTopic,
   withOffsets,
 } from './kafka-source.ts'
-import { checkIdentity, TopicCopy } from './topic-copy.ts'
-import { readSettings, type TopicSettings } from './topic-settings.ts'
-
-/** Without names or a pattern, all topics. */
-export interface Selection {
-  readonly topics?: readonly string[] | undefined
-  readonly pattern?: string | undefined
-}
+import { classifyTopic, type Selection } from './selection.ts'
+import { readSettings } from './source-settings.ts'
+import { TopicCopy } from './topic-copy.ts'
+import type { TopicSettings } from './topic-settings.ts'
 
 export interface ImporterOptions extends Selection {
   readonly cluster: SourceCluster
@@ -61,7 +58,14 @@ export class Importer {
   readonly copied = { bytes: 0, offsets: 0 }
   /** When the last complete round began; ms since the epoch. */
   copiedAt: number | undefined
+  /** The service's own topics that the last selection has left out. */
+  skipped: readonly string[] = []
+  /** Topics that rounds leave alone. */
+  readonly paused = new Set<string>()
+  /** Whether a named topic that Kafka no longer lists is only a warning. */
+  allowsMissing = false
   private readonly options: ImporterOptions
+  private readonly identity = new IdentityCheck()
   private settings: ReadonlyMap<string, TopicSettings> = new Map()
   private settingsAt = -Infinity
   private names: ReadonlySet<string> = new Set()
@@ -80,14 +84,21 @@ export class Importer {
   async select(): Promise<readonly SourceTopic<Leader>[]> {
     const { topics: named = [], pattern } = this.options
     const isNamed = named.length > 0 && pattern === undefined
-    const all = await listTopics(this.cluster, isNamed ? named : null)
-    const isSelected = (name: string): boolean =>
-      named.includes(name) || (pattern === undefined ? !isNamed : matchesPattern(pattern, name))
-    const topics = all.filter(({ name }) => isSelected(name))
+    const skipped: string[] = []
+    const topics = await listTopics(this.cluster, isNamed ? named : null, topic => {
+      const verdict = classifyTopic(this.options, topic)
+      if (verdict === 'skipped') skipped.push(topic.name)
+      return verdict === 'selected'
+    })
+    this.skipped = skipped.sort()
     const missing = named.filter(name => !topics.some(each => each.name === name))
-    if (missing.length === 0 && topics.length > 0) return topics
+    if ((missing.length === 0 || this.allowsMissing) && topics.length > 0)
+      return topics.filter(({ name }) => !this.paused.has(name))
     const what = missing.length > 0 ? formatList(missing) : 'that matches'
-    const hint = 'check the name, and that the Kafka user may describe the topic'
+    const hint =
+      missing.length === 0 && skipped.length > 0
+        ? `name the service's own topics with --topic: ${formatList(skipped)}`
+        : 'check the name, and that the Kafka user may describe the topic'
     throw new LogloomError(
       'UNKNOWN_TOPIC',
       `${this.cluster.name} has no topic ${what}`,
@@ -130,8 +141,14 @@ export class Importer {
       this.refreshSettings(leaders),
     ])
     this.adopt(topics, states)
-    for (const copy of this.copies.values()) copy.checkEnds()
-    await this.checkResumed(states)
+    try {
+      for (const copy of this.copies.values()) copy.checkEnds()
+      await this.checkResumed(states)
+    } catch (error) {
+      // Otherwise the next attempt would take the remaining topics for checked.
+      this.copies.clear()
+      throw error
+    }
   }
 
   /** After a failure, the next round starts from what the broker has. */
@@ -139,6 +156,7 @@ export class Importer {
     const startedAt = this.cluster.clock.wall()
     try {
       await this.inspect()
+      await this.compare(copy => copy.identityTails)
       await this.updateRows(this.copies.values())
       await this.copyPending()
       await this.forEachCopy(copy => this.checkTombstones(copy, startedAt))
@@ -149,21 +167,40 @@ export class Importer {
     }
   }
 
-  /** Compares the last records of each partition. @throws SOURCE_CHANGED */
-  compareTails(copies: Iterable<TopicCopy> = this.copies.values()): Promise<void> {
-    return compareRanges(
-      this.cluster,
-      [...copies].flatMap(({ tails }) => tails),
-    )
+  /** Compares the last records of each partition, and without topic ids also the first. @throws SOURCE_CHANGED */
+  async compareEnds(): Promise<void> {
+    await this.compare(({ tails }) => tails)
+    await this.compare(({ heads }) => heads)
   }
 
   forEachCopy(work: (copy: TopicCopy) => Promise<void>): Promise<void> {
     return forEachConcurrentDrained([...this.copies.values()], topicsInFlightMax, work)
   }
 
-  private async visibleTopics(): Promise<ReadonlySet<string>> {
+  /** The names of the broker's topics that the user may describe. */
+  async visibleTopics(): Promise<ReadonlySet<string>> {
     const response = await this.options.connection.call('listTopics', {})
     return new Set((array(response, 'topics') as Frame[]).map(row => str(row, 'topic')))
+  }
+
+  private compare(
+    rangesOf: (copy: TopicCopy) => readonly ComparedRange[],
+    copies: Iterable<TopicCopy> = this.copies.values(),
+  ): Promise<void> {
+    return compareRanges(this.cluster, [...copies].flatMap(rangesOf))
+  }
+
+  /** A source that has reported a topic's settings before is failing if it reports none. */
+  private async readSettings(
+    names: readonly string[],
+  ): Promise<ReadonlyMap<string, TopicSettings>> {
+    const settings = await readSettings(this.cluster, names)
+    const lost = names.filter(
+      name => this.settings.get(name)?.isReported && !settings.get(name)?.isReported,
+    )
+    if (lost.length > 0)
+      throw new KafkaError(`Kafka no longer reports the settings of ${formatList(lost)}`)
+    return settings
   }
 
   private async refreshSettings(topics: readonly SourceTopic<Leader>[]): Promise<void> {
@@ -171,7 +208,7 @@ export class Importer {
     const names = topics.map(({ name }) => name)
     if (now - this.settingsAt < settingsIntervalMs && names.every(name => this.settings.has(name)))
       return
-    this.settings = await readSettings(this.cluster, names)
+    this.settings = await this.readSettings(names)
     this.settingsAt = now
   }
 
@@ -189,13 +226,13 @@ export class Importer {
         finished.set(name, { source, state })
         continue
       }
-      if (state !== undefined) checkIdentity(source, state)
+      if (state !== undefined) this.identity.check(source, state, this.cluster.clock.now())
       const known = states.has(name) ? undefined : this.copies.get(name)
       const copy = known ?? new TopicCopy(this.hiddenTopic(name), source, settings, state)
       copies.set(name, copy.observe(source, settings))
     }
     for (const name of this.names)
-      if (!copies.has(name) && !finished.has(name))
+      if (!copies.has(name) && !finished.has(name) && !this.paused.has(name))
         this.options.warn(
           `Kafka no longer lists the topic ${name}; its copy stays in \`logloom snapshot unfinished\``,
         )
@@ -237,16 +274,13 @@ export class Importer {
           partition.topic,
           `${nameOf(partition)} was truncated in Kafka to offset ${endOf(partition)}, but was copied up to ${next}`,
         )
-    await this.compareTails(resumed)
+    await this.compare(({ tails }) => tails, resumed)
   }
 
   /** With fresh settings, because older ones could replace those that a cutover has just written. */
   private async updateRows(copies: Iterable<TopicCopy>): Promise<void> {
     const outdated = [...copies].filter(({ isOutdated }) => isOutdated)
-    const fresh = await readSettings(
-      this.cluster,
-      outdated.map(({ target }) => target.name),
-    )
+    const fresh = await this.readSettings(outdated.map(({ target }) => target.name))
     this.settings = new Map([...this.settings, ...fresh])
     await forEachConcurrentDrained(outdated, topicsInFlightMax, copy =>
       copy.observe(copy.source, fresh.get(copy.target.name) as TopicSettings).update(false),

@@ -1,5 +1,6 @@
 // Reads the topics of the Kafka cluster that is imported. No request changes anything there, and after an error the
-// caller repeats its whole step. Requests to a leader carry its epoch, so none succeeds after a leader change.
+// caller repeats its whole step. If the source has leader epochs, requests to a leader carry its epoch, so none
+// succeeds after a leader change.
 
 import type { KafkaEndpoint } from '../../../loglets/kafka/address.ts'
 import type { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
@@ -15,7 +16,10 @@ import {
   offsetForLeaderEpoch,
   zeroUuid,
 } from '../../../wire/kafka/messages/records.ts'
+import { isReservedTopicName } from '../../../wire/topic-name.ts'
 import { sourceCorrupt } from './import-error.ts'
+import { ifSupported } from './optional-request.ts'
+import type { ListedTopic } from './selection.ts'
 import { type Fetched, readPage, type SourcePage } from './source-batches.ts'
 
 export type SourceCluster = KafkaCluster<KafkaEndpoint>
@@ -25,6 +29,7 @@ export interface Leader {
   readonly topicId: string
   readonly index: number
   readonly leaderId: number
+  /** -1 if the source has none. */
   readonly leaderEpoch: number
 }
 
@@ -37,7 +42,7 @@ export interface SourcePartition extends Leader {
 
 export interface SourceTopic<Partition extends Leader = SourcePartition> {
   readonly name: string
-  /** Zeros before Kafka 2.8's `inter.broker.protocol.version`. */
+  /** Zeros if the source has no topic ids. */
   readonly id: string
   readonly partitions: readonly Partition[]
 }
@@ -48,17 +53,16 @@ export interface ReadRange {
   readonly to: number
   /** Whether the topic is. It may then have no records up to `to`. */
   readonly isCompacted: boolean
+  /** Only a few records are needed, so its fetches are small. */
+  readonly isSample?: boolean
 }
 
-/** Kafka 2.8 has these, and they have topic ids, OFFSET_NOT_AVAILABLE (KIP-207) and the states of groups. */
+/** The oldest versions that create no topic, have isolation levels, and list all offsets of a group (Kafka 1.0). */
 export const sourceVersionsMin: VersionsMin = {
-  Metadata: 10,
-  Fetch: 11,
-  ListOffsets: 5,
-  ListGroups: 4,
-  OffsetFetch: 7,
+  Metadata: 4,
+  ListOffsets: 2,
+  OffsetFetch: 2,
   SaslHandshake: 1,
-  SaslAuthenticate: 1,
 }
 
 /** Special timestamps of ListOffsets. */
@@ -66,25 +70,32 @@ const [latest, earliest] = [-1, -2]
 const [readUncommitted, readCommitted] = [0, 1]
 const fetchBytes = 8 << 20
 const partitionBytes = 4 << 20
+const sampleBytes = 64 << 10
+const throttleMsMax = 30_000
 const partitionsPerFetchMax = 200
 const leadersReadMax = 4
 const fetchWaitMs = 1000
 /** A read from tiered storage that times out returns no records and no error (KIP-1018). */
 const emptyFetchesMax = 20
 /** Later versions name topics only by their ids. */
-const fetchByName = { ...fetch, versions: [11, 12] } as const
+const fetchByName = { ...fetch, versions: [4, 12] } as const
 const listTimeoutMs = 20_000
 
 export const nameOf = ({ topic, index }: Leader): string => `${topic}[${index}]`
 
-/** The topics that the user may describe, without Kafka's internal ones. `names`: null for all. */
+/** The topics that the user may describe, if they pass `filter`. `names`: null for all. */
 export async function listTopics(
   cluster: SourceCluster,
   names: readonly string[] | null,
+  filter: (topic: ListedTopic) => boolean,
 ): Promise<readonly SourceTopic<Leader>[]> {
   const { topics } = await cluster.metadata(names)
   return topics
-    .filter(each => !each.isInternal && each.errorCode !== codeOf('UNKNOWN_TOPIC_OR_PARTITION'))
+    .filter(({ errorCode }) => errorCode !== codeOf('UNKNOWN_TOPIC_OR_PARTITION'))
+    .filter(
+      ({ name, isInternal }) =>
+        name !== null && !isReservedTopicName(name) && filter({ name, isInternal }),
+    )
     .map(each => {
       const { topicId, partitions } = checked(`the topic ${each.name}`, each)
       const topic = each.name ?? ''
@@ -107,36 +118,59 @@ export async function withOffsets(
   topics: readonly SourceTopic<Leader>[],
 ): Promise<readonly SourceTopic[]> {
   const leaders = topics.flatMap(({ partitions }) => partitions)
-  const list = (timestamp: number, isolationLevel: number) =>
-    askLeaders(cluster, leaders, (connection, own) => {
-      const topics = byTopic(
-        own,
-        leader => leader,
-        ({ index, leaderEpoch }) => {
-          return { index, currentLeaderEpoch: leaderEpoch, timestamp }
-        },
-      )
-      return connection.send(listOffsets, {
-        replicaId: -1,
-        isolationLevel,
-        topics,
-        timeoutMs: listTimeoutMs,
-      })
-    })
   // A connection executes them in this order.
   const [starts, stables, ends] = await Promise.all([
-    list(earliest, readUncommitted),
-    list(latest, readCommitted),
-    list(latest, readUncommitted),
+    lookUpOffsets(cluster, leaders, earliest),
+    lookUpOffsets(cluster, leaders, latest, readCommitted),
+    lookUpOffsets(cluster, leaders, latest),
   ])
   return topics.map(topic => ({
     ...topic,
     partitions: topic.partitions.map(leader => {
-      const start = starts(leader).offset
-      const stable = Math.max(start, stables(leader).offset)
-      return { ...leader, start, stable, end: ends(leader).offset }
+      const [start, end] = [starts(leader).offset, ends(leader).offset]
+      if (start < 0 || end < 0) throw new KafkaError(`${nameOf(leader)}: Kafka returned no offset`)
+      // A service without transactions may have no stable offset.
+      const stable = stables(leader).offset < 0 ? end : stables(leader).offset
+      return { ...leader, start, stable: Math.max(start, stable), end }
     }),
   }))
+}
+
+function lookUpOffsets(
+  cluster: SourceCluster,
+  leaders: readonly Leader[],
+  timestamp: number,
+  isolationLevel = readUncommitted,
+) {
+  return askLeaders(cluster, leaders, (connection, own) => {
+    const topics = byTopic(
+      own,
+      leader => leader,
+      ({ index, leaderEpoch }) => ({ index, currentLeaderEpoch: leaderEpoch, timestamp }),
+    )
+    return connection.send(listOffsets, {
+      replicaId: -1,
+      isolationLevel,
+      topics,
+      timeoutMs: listTimeoutMs,
+    })
+  })
+}
+
+/** Whether a lookup by some timestamp finds a record in `[from, to)`. Later timestamps never find lower offsets. */
+async function findsRecord(
+  cluster: SourceCluster,
+  { partition, to }: ReadRange,
+  from: number,
+): Promise<boolean> {
+  for (let [low, high] = [0, Number.MAX_SAFE_INTEGER]; low <= high; ) {
+    const middle = low + Math.floor((high - low) / 2)
+    const { offset } = (await lookUpOffsets(cluster, [partition], middle))(partition)
+    if (offset < 0 || offset >= to) high = middle - 1
+    else if (offset < from) low = middle + 1
+    else return true
+  }
+  return false
 }
 
 /** Where the records of each earlier leader end in the log of the current one (KIP-320); -1 if it does not know. */
@@ -144,25 +178,30 @@ export async function endsOfEpochs(
   cluster: SourceCluster,
   epochs: ReadonlyMap<Leader, number>,
 ): Promise<(leader: Leader) => number> {
-  const results = await askLeaders(cluster, [...epochs.keys()], (connection, own) => {
-    const topics = byTopic(
-      own,
-      leader => leader,
-      leader => {
-        const leaderEpoch = epochs.get(leader) as number
-        return { index: leader.index, currentLeaderEpoch: leader.leaderEpoch, leaderEpoch }
-      },
-    )
-    return connection.send(offsetForLeaderEpoch, { replicaId: -1, topics })
-  })
-  return leader => results(leader).endOffset
+  const send = () =>
+    askLeaders(cluster, [...epochs.keys()], (connection, own) => {
+      const topics = byTopic(
+        own,
+        leader => leader,
+        leader => {
+          const leaderEpoch = epochs.get(leader) as number
+          return { index: leader.index, currentLeaderEpoch: leader.leaderEpoch, leaderEpoch }
+        },
+      )
+      return connection.send(offsetForLeaderEpoch, { replicaId: -1, topics })
+    })
+  const results = await ifSupported(cluster, send)
+  return leader => results?.(leader).endOffset ?? -1
 }
 
-/** Reads the committed records. The pages of a range arrive in order, and the next fetch waits for `onPage`. */
+/**
+ * Reads the committed records. The pages of a range arrive in order, and the next fetch waits for `onPage`, which can
+ * end its range early. No two ranges may be in the same partition.
+ */
 export async function readRanges<Range extends ReadRange>(
   cluster: SourceCluster,
   ranges: readonly Range[],
-  onPage: (range: Range, page: SourcePage, from: number) => Promise<void> | void,
+  onPage: (range: Range, page: SourcePage, from: number) => Promise<void> | 'done' | undefined,
 ): Promise<void> {
   const cursors = ranges.flatMap(range =>
     range.from < range.to ? { range, from: range.from } : [],
@@ -174,16 +213,18 @@ export async function readRanges<Range extends ReadRange>(
     for (let left = own; left.length > 0; left = left.filter(each => each.from < each.range.to)) {
       const asked = left.slice(0, partitionsPerFetchMax)
       const fetched = await fetchFrom(cluster.connectionTo(leaderId, 'fetch'), asked)
-      // Kafka has throttled the request, and delays the next one itself.
-      if (fetched === undefined) continue
+      if (typeof fetched === 'number') {
+        await cluster.clock.sleep(Math.min(fetched, throttleMsMax))
+        continue
+      }
       const first = { ...(asked[0] as Cursor) }
       for (const cursor of asked) {
         const { range, from } = cursor
         const wasEmpty = cursor === asked[0] && emptyFetches > 0
-        const page = await pageOf(range, from, fetched(range.partition), wasEmpty)
+        const page = await pageOf(cluster, range, from, fetched(range.partition), wasEmpty)
         if (page.next === from) continue
         cursor.from = page.next
-        await onPage(range, page, from)
+        if ((await onPage(range, page, from)) === 'done') cursor.from = range.to
       }
       emptyFetches = asked[0]?.from === first.from ? emptyFetches + 1 : 0
       if (emptyFetches >= emptyFetchesMax)
@@ -195,6 +236,7 @@ export async function readRanges<Range extends ReadRange>(
 }
 
 interface FetchResult extends Fetched {
+  readonly highWatermark: number
   readonly lastStableOffset: number
   readonly preferredReadReplica: number
 }
@@ -204,16 +246,18 @@ interface Cursor {
   readonly from: number
 }
 
+/** @returns the results, or the throttle time in ms if a quota has left the response without records */
 async function fetchFrom(
   connection: Connection,
   cursors: readonly Cursor[],
-): Promise<((leader: Leader) => FetchResult) | undefined> {
+): Promise<((leader: Leader) => FetchResult) | number> {
   const topics = byTopic(
     cursors,
     ({ range }) => range.partition,
     ({ range, from }) => {
       const { index, leaderEpoch } = range.partition
-      return { index, currentLeaderEpoch: leaderEpoch, fetchOffset: from, maxBytes: partitionBytes }
+      const maxBytes = range.isSample ? sampleBytes : partitionBytes
+      return { index, currentLeaderEpoch: leaderEpoch, fetchOffset: from, maxBytes }
     },
   )
   const request = { maxWaitMs: fetchWaitMs, minBytes: 1, maxBytes: fetchBytes, topics }
@@ -222,7 +266,11 @@ async function fetchFrom(
     'a fetch',
     await connection.send(api, { ...request, isolationLevel: readCommitted }),
   )
-  if (response.topics.length === 0 && response.throttleTimeMs > 0) return undefined
+  // Kafka omits the topics from such a response, and Event Hubs the records.
+  const isEmpty = response.topics.every(({ partitions }) =>
+    partitions.every(({ errorCode, records }) => errorCode === 0 && records.length === 0),
+  )
+  if (isEmpty && response.throttleTimeMs > 0) return response.throttleTimeMs
   const names = new Map(topics.map(({ topicId, name }) => [topicId, name]))
   // From version 13, the response has ids in place of names.
   return indexResults(
@@ -230,22 +278,28 @@ async function fetchFrom(
   )
 }
 
-/** After two empty responses, compaction has removed the rest of the range. `wasEmpty`: there was one already. */
+/**
+ * After two empty responses, the rest of the range is taken for a gap, if it can be one and no lookup finds a record
+ * there. `wasEmpty`: there was one already.
+ */
 async function pageOf(
+  cluster: SourceCluster,
   range: ReadRange,
   from: number,
   fetched: FetchResult,
   wasEmpty: boolean,
 ): Promise<SourcePage> {
-  const { records, lastStableOffset, preferredReadReplica } = fetched
+  const { records, highWatermark, lastStableOffset, preferredReadReplica } = fetched
   const { partition, isCompacted, to } = range
   if (records.length === 0 && ![-1, partition.leaderId].includes(preferredReadReplica))
     throw permanentError(
       `Kafka redirects reads of ${nameOf(partition)} to node ${preferredReadReplica}, but an import reads only ` +
         'from leaders: unset replica.selector.class',
     )
-  if (records.length === 0 && wasEmpty && isCompacted && lastStableOffset >= to)
-    return { batches: [], next: to, isCompacted }
+  // Redpanda begins a transaction with a batch that has an offset, but that it never returns.
+  const canBeGap = lastStableOffset >= to && (isCompacted || highWatermark > lastStableOffset)
+  if (records.length === 0 && wasEmpty && canBeGap && !(await findsRecord(cluster, range, from)))
+    return { batches: [], next: to, isCompacted, isAssumed: true }
   try {
     return await readPage(fetched, from, to)
   } catch (error) {

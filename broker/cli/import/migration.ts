@@ -6,10 +6,13 @@ import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatList } from '../base/table.ts'
 import { activityBetween, type Observation, uncopiedOf, unlistedSince } from './activity.ts'
+import { Follower } from './follower.ts'
 import { ImportError } from './import-error.ts'
 import { Importer, type ImporterOptions } from './importer.ts'
 import { nameOf, type SourcePartition } from './kafka-source.ts'
-import { type GroupOffset, listAllGroups, readGroups, type SourceGroup } from './source-groups.ts'
+import { type ListedGroup, listAllGroups, lookUpGroup } from './listed-groups.ts'
+import { findRemainingConsumers } from './remaining-consumers.ts'
+import { type GroupOffset, readGroups, type SourceGroup } from './source-groups.ts'
 import type { TopicCopy } from './topic-copy.ts'
 
 export interface MigrationOptions extends ImporterOptions {
@@ -29,9 +32,14 @@ const retryBackoff = { baseMs: 50, maxMs: 1000 }
 
 export class Migration {
   readonly importer: Importer
+  readonly follower: Follower
   /** The groups whose offsets were copied. */
   groups: readonly SourceGroup[] = []
+  /** Why groups that are not named may be missing. */
+  groupListGap: string | undefined
   private readonly options: MigrationOptions
+  /** The groups that have been found. Event Hubs keeps the offsets of a group that it no longer lists. */
+  private readonly foundGroups = new Set<string>()
   /** Offsets that Kafka has kept for partitions that no longer exist, by {@link describeOffset}. */
   private readonly orphans = new Set<string>()
   /** Since when a group has had an offset in a partition that Kafka does not list. */
@@ -40,6 +48,7 @@ export class Migration {
   constructor(options: MigrationOptions) {
     this.options = options
     this.importer = new Importer(options)
+    this.follower = new Follower(this.importer, options.warn)
   }
 
   /** Copies the records that are committed now, and makes the topics writable. @throws SOURCE_ACTIVE */
@@ -52,7 +61,7 @@ export class Migration {
       const observation = groups.every(({ group }) => known.has(group))
         ? first
         : await this.observe()
-      await this.importer.compareTails()
+      await this.importer.compareEnds()
       return observation
     })
     await this.publish(copied)
@@ -67,12 +76,9 @@ export class Migration {
 
   /** Copies until another process has cut over. Outages of either side are retried without limit. */
   async follow(): Promise<void> {
-    const { importer, options } = this
-    for (;;) {
-      await this.retry(() => importer.round(), Infinity)
-      if (importer.copies.size === 0) return this.checkFinished()
-      await options.cluster.clock.sleep(roundPauseMs)
-    }
+    while (await this.retry(() => this.follower.round(), Infinity))
+      await this.options.cluster.clock.sleep(roundPauseMs)
+    this.checkFinished()
   }
 
   /** Publishes the topics once the source is idle. `timeoutMs` starts after the first round. @throws SOURCE_ACTIVE */
@@ -90,25 +96,29 @@ export class Migration {
         `the topics are writable, but Kafka is in use again: ${formatList(activity)}`,
         'stop those clients; what they do in Kafka is not copied',
       )
+    await this.checkConsumers(
+      [...this.importer.finished.keys()].filter(name => !idle.topics.has(name)),
+    )
   }
 
   /** The groups of the topics. @throws UNKNOWN_GROUP */
   async readGroups(topics: ReadonlySet<string>): Promise<readonly SourceGroup[]> {
     const { cluster, groups: named = [] } = this.options
-    const all = await listAllGroups(cluster)
-    const missing = named.filter(name => !all.some(({ group }) => group === name))
-    if (missing.length > 0) {
-      const hint = 'check the name, and that the Kafka user may describe the group'
-      throw new LogloomError(
-        'UNKNOWN_GROUP',
-        `${cluster.name} has no group ${formatList(missing)}`,
-        {},
-        { hint },
-      )
+    const { groups: all, gap } = await listAllGroups(cluster)
+    this.groupListGap = named.length === 0 ? gap : undefined
+    const listed = named.length === 0 ? all : all.filter(({ group }) => named.includes(group))
+    const unlisted = new Set([...named, ...this.foundGroups])
+    for (const { group } of listed) unlisted.delete(group)
+    const lookedUp: ListedGroup[] = []
+    for (const name of unlisted) {
+      const found = await lookUpGroup(cluster, name)
+      if (found !== undefined) lookedUp.push(found)
     }
-    const groups = await readGroups(
-      named.length === 0 ? all : all.filter(({ group }) => named.includes(group)),
-      topics,
+    const groups = await readGroups(cluster, [...listed, ...lookedUp], topics)
+    for (const { group } of groups) this.foundGroups.add(group)
+    await this.checkExist(
+      named.filter(name => unlisted.has(name) && !this.foundGroups.has(name)),
+      lookedUp,
     )
     return groups.map(each => ({
       ...each,
@@ -135,6 +145,27 @@ export class Migration {
         await clock.sleep(backoffMs(retryBackoff, outage.attempts++))
       }
     }
+  }
+
+  /** A group that is not listed exists if it has offsets in a selected topic, even a finished one. @throws UNKNOWN_GROUP */
+  private async checkExist(
+    names: readonly string[],
+    lookedUp: readonly ListedGroup[],
+  ): Promise<void> {
+    if (names.length === 0) return
+    const { cluster } = this.options
+    const selected = new Set((await this.importer.select()).map(({ name }) => name))
+    for (const { group } of await readGroups(cluster, lookedUp, selected))
+      this.foundGroups.add(group)
+    const missing = names.filter(name => !this.foundGroups.has(name))
+    if (missing.length === 0) return
+    const hint = 'check the name, and that the Kafka user may describe the group'
+    throw new LogloomError(
+      'UNKNOWN_GROUP',
+      `${cluster.name} has no group ${formatList(missing)}`,
+      {},
+      { hint },
+    )
   }
 
   /** The groups come first, so that no offset is ahead of the records that are copied. */
@@ -204,7 +235,7 @@ export class Migration {
         isCompared = false
       } else if (isLast) break
       else if (!isCompared && clock.now() - idleSince >= idleMs / 3) {
-        await this.retry(() => this.importer.round().then(() => this.importer.compareTails()))
+        await this.retry(() => this.importer.round().then(() => this.importer.compareEnds()))
         isCompared = true
       }
     }
@@ -239,6 +270,25 @@ export class Migration {
         `and continues at the end of the copy, ${partition.stable}`,
     )
     return { ...committed, offset: partition.stable }
+  }
+
+  /** @throws SOURCE_ACTIVE if consumers in Kafka use these topics, which an earlier command has made writable */
+  private async checkConsumers(names: readonly string[]): Promise<void> {
+    if (names.length === 0) return
+    const { importer } = this
+    const { connection, warn } = this.options
+    const found = await this.retry(async () => {
+      // The broker omits the offsets in the other topics.
+      const visible = await importer.visibleTopics()
+      const groups = await this.readGroups(new Set(names.filter(name => visible.has(name))))
+      return findRemainingConsumers(connection, groups, importer.finished, warn)
+    })
+    if (found.length > 0)
+      throw new ImportError(
+        'SOURCE_ACTIVE',
+        `${pluralize(names.length, 'topic is', 'topics are')} writable, but Kafka has consumers: ${formatList(found)}`,
+        'move those consumers to Logloom; they may repeat the records that they have read in Kafka since the cutover',
+      )
   }
 
   /** @throws SOURCE_ACTIVE if Kafka has more records in a writable topic */

@@ -1,13 +1,9 @@
 // Runs `logloom import`: connects to both sides, and prints the progress and the result.
 
-import type { KafkaEndpoint } from '../../../loglets/kafka/address.ts'
-import { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
-import { connectKafka } from '../../../loglets/kafka/connection.ts'
-import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { hasCode, LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
-import { type CredentialFiles, readAuth, readTls } from '../../backends/credentials.ts'
+import type { CredentialFiles } from '../../backends/credentials.ts'
 import { checkPattern } from '../../state/groups/pattern.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -19,11 +15,12 @@ import { withProgress } from '../base/progress.ts'
 import { formatFields, formatTable } from '../base/table.ts'
 import { forCommandLine } from './import-error.ts'
 import type { Importer } from './importer.ts'
-import { type SourceCluster, type SourceTopic, sourceVersionsMin } from './kafka-source.ts'
+import type { SourceCluster, SourceTopic } from './kafka-source.ts'
 import { Migration } from './migration.ts'
+import { openSource } from './open-source.ts'
 import { parseSource } from './source-address.ts'
 import type { SourceGroup } from './source-groups.ts'
-import { listOmissions, readSizes } from './survey.ts'
+import { compareOffsetsRetention, listKnownOmissions, listOmissions, readSizes } from './survey.ts'
 
 export interface ImportFlags extends GlobalOptions, Partial<CredentialFiles<'kafka'>> {
   readonly topic?: readonly string[]
@@ -36,7 +33,8 @@ export interface ImportFlags extends GlobalOptions, Partial<CredentialFiles<'kaf
   readonly timeout?: number
 }
 
-const timeoutMsDefault = 30_000
+/** A member that stops without leaving its group, as Kafka Streams does, remains for 45 s by default. */
+const timeoutMsDefault = 60_000
 const statusIntervalMs = 2000
 
 export async function runImport(url: string, o: ImportFlags): Promise<void> {
@@ -46,7 +44,7 @@ export async function runImport(url: string, o: ImportFlags): Promise<void> {
   if (o.pattern !== undefined) checkPattern(o.pattern)
   let cluster: SourceCluster | undefined
   try {
-    const source = openSource(endpoint, o)
+    const source = openSource(endpoint, o, text => warn(text, o.format))
     cluster = source
     // Without retries, so that a wrong address fails at once.
     await source.metadata([])
@@ -65,33 +63,14 @@ export async function runImport(url: string, o: ImportFlags): Promise<void> {
   }
 }
 
-function openSource(endpoint: KafkaEndpoint, o: ImportFlags): SourceCluster {
-  const files = {
-    kafkaAuthFile: '',
-    kafkaTlsCaFile: '',
-    kafkaTlsCertFile: '',
-    kafkaTlsKeyFile: '',
-    ...o,
-  }
-  const credentials = { auth: () => readAuth(files, 'kafka'), tls: () => readTls(files, 'kafka') }
-  if (credentials.auth() !== undefined && endpoint.sasl === undefined)
-    throw new UsageError(
-      '--kafka-auth-file needs a mechanism',
-      'add sasl=plain or sasl=scram-sha-512 to the address',
-    )
-  if (Object.keys(credentials.tls()).length > 0 && !endpoint.tls)
-    throw new UsageError('the TLS files need a TLS connection', 'add tls=true to the address')
-  return new KafkaCluster(
-    endpoint,
-    host => connectKafka(host, endpoint, credentials, sourceVersionsMin),
-    nodeClock,
-  )
-}
-
 async function run(migration: Migration, o: ImportFlags): Promise<void> {
   const { importer } = migration
   if (o.drop === true) return drop(importer, o)
-  const plan = await migration.retry(() => makePlan(migration, o))
+  const plan = await migration.retry(() =>
+    o.follow === true
+      ? migration.follower.skippingChanged(() => makePlan(migration, o))
+      : makePlan(migration, o),
+  )
   if (o.dryRun === true) return reportPlan(importer, plan, o)
   for (const omission of plan.omissions) warn(`not imported: ${omission}`, o.format)
   if (o.follow === true) await follow(migration, o)
@@ -143,15 +122,21 @@ interface Plan {
 async function makePlan(migration: Migration, o: ImportFlags): Promise<Plan> {
   const { importer } = migration
   await importer.inspect()
-  await importer.forEachCopy(copy => copy.target.check(copy.rowOf(false)))
+  let offsetsRetentionMs: number | undefined
+  await importer.forEachCopy(async copy => {
+    offsetsRetentionMs = await copy.target.check(copy.rowOf(false))
+  })
   const copies = [...importer.copies.values()]
-  return {
-    isFinished: copies.length === 0,
-    groups: await migration.readGroups(new Set(importer.copies.keys())),
-    // Clients wait for a cutover.
-    omissions:
-      copies.length === 0 || o.cutover ? [] : await listOmissions(importer.cluster, copies),
+  const groups = await migration.readGroups(new Set(importer.copies.keys()))
+  if (copies.length === 0) return { isFinished: importer.paused.size === 0, groups, omissions: [] }
+  const omissions = [...listKnownOmissions(migration)]
+  // Clients wait for a cutover.
+  if (o.cutover !== true) {
+    omissions.push(...(await listOmissions(importer.cluster, copies)))
+    if (groups.length > 0 && offsetsRetentionMs !== undefined)
+      omissions.push(...(await compareOffsetsRetention(importer.cluster, offsetsRetentionMs)))
   }
+  return { isFinished: false, groups, omissions }
 }
 
 async function reportPlan(importer: Importer, plan: Plan, o: ImportFlags): Promise<void> {
@@ -159,6 +144,7 @@ async function reportPlan(importer: Importer, plan: Plan, o: ImportFlags): Promi
   const sizes = await readSizes(
     importer.cluster,
     copies.map(({ source }) => source),
+    text => warn(text, o.format),
   )
   const topics = copies.map(({ source, settings, lag }) => {
     return {
@@ -172,8 +158,9 @@ async function reportPlan(importer: Importer, plan: Plan, o: ImportFlags): Promi
   const imported = [...importer.finished.keys()]
   const topicRows = topics.map(({ topic, partitions, offsets, bytes, lag, config }) => {
     const { 'cleanup.policy': policy = 'delete', 'retention.ms': ms } = config
-    const retention =
-      policy.includes('delete') && Number(ms) >= 0 ? formatDuration(Number(ms)) : 'unlimited'
+    const isLimited =
+      policy.includes('delete') && Number(ms) >= 0 && Number(ms) < Number.MAX_SAFE_INTEGER
+    const retention = isLimited ? formatDuration(Number(ms)) : 'unlimited'
     return [
       topic,
       policy,
@@ -226,7 +213,9 @@ async function drop(importer: Importer, o: ImportFlags): Promise<void> {
   const isNamed = o.topic !== undefined && o.pattern === undefined
   const names = isNamed ? (o.topic ?? []) : (await importer.select()).map(({ name }) => name)
   let dropped = 0
-  for (const name of names) if (await importer.hiddenTopic(name).drop()) dropped++
+  // An unfinished import may include the service's own topics.
+  const skipped = o.pattern === undefined ? importer.skipped : []
+  for (const name of [...names, ...skipped]) if (await importer.hiddenTopic(name).drop()) dropped++
   await writeResult(
     o.format,
     { dropped },

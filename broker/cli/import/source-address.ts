@@ -2,7 +2,12 @@
 
 import { type BackendAddress, parseAddress } from '../../../loglets/backend-address.ts'
 import { LogletSpecError } from '../../../loglets/contract.ts'
-import { type KafkaEndpoint, parseSecurity } from '../../../loglets/kafka/address.ts'
+import {
+  type KafkaEndpoint,
+  parseSecurity,
+  saslMechanisms,
+  tokenMechanisms,
+} from '../../../loglets/kafka/address.ts'
 import { UsageError } from '../base/exit-codes.ts'
 
 const scheme = 'kafka://'
@@ -16,7 +21,7 @@ export function parseSource(url: string): KafkaEndpoint {
   if (!url.startsWith(scheme)) throw invalid(`it must start with ${scheme}`)
   const { hosts, path, options } = split(url.slice(scheme.length))
   if (path !== '') throw invalid('it has a path; choose topics with --topic')
-  return { hosts, ...parseSecurity(options, invalid) }
+  return { hosts, ...parseSecurity(options, invalid, [...saslMechanisms, ...tokenMechanisms]) }
 }
 
 function split(address: string): BackendAddress {

@@ -25,6 +25,8 @@ export interface SourcePage {
   readonly next: number
   /** Whether compaction has removed records between the fetch offset and `next`. */
   readonly isCompacted: boolean
+  /** The source has returned nothing, not even a later batch, so the gap up to `next` is not certain. */
+  readonly isAssumed?: boolean
 }
 
 export interface Fetched {

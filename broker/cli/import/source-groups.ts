@@ -1,13 +1,14 @@
 // Reads the consumer groups of the imported topics: their committed offsets, and whether they have members.
 
-import { checked, codeOf, KafkaError } from '../../../loglets/kafka/errors.ts'
-import type { Connection } from '../../../loglets/kafka/port.ts'
+import { checked, codeOf } from '../../../loglets/kafka/errors.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { consumerGroupDescribe } from '../../../wire/kafka/messages/consumer-groups.ts'
-import { describeGroups, listGroups } from '../../../wire/kafka/messages/groups.ts'
+import { describeGroups } from '../../../wire/kafka/messages/groups.ts'
 import { offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
 import { readSubscription } from '../../state/groups/consumer-protocol.ts'
-import type { SourceCluster } from './kafka-source.ts'
+import { listTopics, type SourceCluster } from './kafka-source.ts'
+import type { ListedGroup } from './listed-groups.ts'
+import { isUnsupported } from './optional-request.ts'
 
 export interface GroupOffset {
   readonly topic: string
@@ -25,70 +26,69 @@ export interface SourceGroup {
   readonly hasPendingOffsets: boolean
 }
 
-export interface ListedGroup {
-  readonly group: string
-  /** `classic`, `consumer`, `share` or `streams`. */
-  readonly type: string
-  readonly protocolType: string
-  readonly hasMembers: boolean
-  readonly coordinator: Connection
-}
+/** null for all. */
+type Partitions =
+  | readonly { readonly name: string; readonly partitions: readonly number[] }[]
+  | null
 
 /** Later versions have another layout, and add nothing that is needed. */
-const offsetFetch7 = { ...offsetFetch, versions: [7, 7] } as const
+const offsetFetch7 = { ...offsetFetch, versions: [2, 7] } as const
 const requestsInFlightMax = 32
-
-/** The groups that the user may describe. Each node lists those that it coordinates. */
-export async function listAllGroups(cluster: SourceCluster): Promise<readonly ListedGroup[]> {
-  const { brokers, topics } = await cluster.metadata(['__consumer_offsets'])
-  if (topics[0]?.partitions.some(({ leaderId }) => leaderId < 0))
-    throw new KafkaError('some groups have no coordinator')
-  const lists = brokers.map(async ({ nodeId }) => {
-    const coordinator = cluster.connectionTo(nodeId, 'groups')
-    const response = await coordinator.send(listGroups, { states: [], types: [] })
-    return checked(`the groups of Kafka node ${nodeId}`, response).groups.map(
-      ({ groupId, type, protocolType, state }): ListedGroup => ({
-        group: groupId,
-        type: type.toLowerCase() || 'classic',
-        protocolType,
-        hasMembers: !/^(empty|dead)$/i.test(state),
-        coordinator,
-      }),
-    )
-  })
-  return (await Promise.all(lists)).flat().sort((a, b) => (a.group < b.group ? -1 : 1))
-}
 
 /** The groups among `listed` that have offsets in the topics, or members that subscribe to one. */
 export async function readGroups(
+  cluster: SourceCluster,
   listed: readonly ListedGroup[],
   topics: ReadonlySet<string>,
 ): Promise<readonly SourceGroup[]> {
+  if (topics.size === 0) return []
   const found = new Map<ListedGroup, SourceGroup>()
   const candidates = listed.filter(({ type }) => type !== 'share')
+  // A service that does not list a group may not know its partitions either, but still has its offsets.
+  const named = candidates.every(({ isListed }) => isListed)
+    ? null
+    : await listPartitions(cluster, topics)
   await forEachConcurrentDrained(candidates, requestsInFlightMax, async each => {
-    const { group, hasMembers } = each
-    const stable = await readOffsets(each, topics, true)
-    const offsets = stable ?? (await readOffsets(each, topics, false)) ?? []
+    const partitions = each.isListed ? null : named
+    const stable = await readOffsets(each, topics, partitions, true)
+    const offsets = stable ?? (await readOffsets(each, topics, partitions, false)) ?? []
     const hasPendingOffsets = stable === undefined
-    const usesTopics =
-      offsets.length > 0 ||
-      hasPendingOffsets ||
-      (hasMembers && (await subscriptionOf(each)).some(topic => topics.has(topic)))
-    if (usesTopics) found.set(each, { group, offsets, hasMembers, hasPendingOffsets })
+    const hasOffsets = offsets.length > 0 || hasPendingOffsets
+    const isKnown = each.hasMembers === false || (each.hasMembers && hasOffsets)
+    const subscriptions = isKnown ? [] : await readSubscriptions(each)
+    const hasMembers = each.hasMembers ?? subscriptions.length > 0
+    if (hasOffsets || subscriptions.flat().some(topic => topics.has(topic)))
+      found.set(each, { group: each.group, offsets, hasMembers, hasPendingOffsets })
   })
   return listed.flatMap(each => found.get(each) ?? [])
+}
+
+async function listPartitions(
+  cluster: SourceCluster,
+  names: ReadonlySet<string>,
+): Promise<Partitions> {
+  const topics = await listTopics(cluster, [...names], () => true)
+  return topics.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map(({ index }) => index),
+  }))
 }
 
 /** Undefined if `requireStable` is set and a transaction has pending offsets. */
 async function readOffsets(
   { group, coordinator }: ListedGroup,
   topics: ReadonlySet<string>,
+  partitions: Partitions,
   requireStable: boolean,
 ): Promise<readonly GroupOffset[] | undefined> {
   const subject = `the offsets of the group ${group}`
-  const request = { groupId: group, topics: null, requireStable }
-  const rows = checked(subject, await coordinator.send(offsetFetch7, request))
+  const response = await coordinator().send(offsetFetch7, {
+    groupId: group,
+    topics: partitions,
+    requireStable,
+  })
+  if (response.errorCode === codeOf('GROUP_ID_NOT_FOUND')) return []
+  const rows = checked(subject, response)
     .topics.filter(({ name }) => topics.has(name))
     .flatMap(({ name, partitions }) => partitions.map(each => ({ topic: name, ...each })))
   if (rows.some(({ errorCode }) => errorCode === codeOf('UNSTABLE_OFFSET_COMMIT'))) return undefined
@@ -103,22 +103,27 @@ async function readOffsets(
     .sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition)
 }
 
-async function subscriptionOf({
-  group,
-  type,
-  protocolType,
-  coordinator,
-}: ListedGroup): Promise<readonly string[]> {
+/** The topics of each member. Empty if the source does not describe groups. */
+async function readSubscriptions(listed: ListedGroup): Promise<readonly (readonly string[])[]> {
+  const { group, type, coordinator } = listed
   const subject = `the members of the group ${group}`
   const request = { groupIds: [group], includeAuthorizedOperations: false }
-  if (type === 'consumer') {
-    const { groups } = await coordinator.send(consumerGroupDescribe, request)
-    return checked(subject, groups[0]).members.flatMap(member => [
-      ...member.subscribedTopicNames,
-      ...member.targetAssignment.topics.map(({ name }) => name),
-    ])
+  try {
+    if (type === 'consumer') {
+      const { groups } = await coordinator().send(consumerGroupDescribe, request)
+      return checked(subject, groups[0]).members.map(member => [
+        ...member.subscribedTopicNames,
+        ...member.targetAssignment.topics.map(({ name }) => name),
+      ])
+    }
+    if (type !== 'classic') return []
+    const { groups } = await coordinator().send(describeGroups, request)
+    if (groups[0]?.errorCode === codeOf('GROUP_ID_NOT_FOUND')) return []
+    const { members, protocolType } = checked(subject, groups[0])
+    const isConsumer = ['consumer', ''].includes(protocolType)
+    return members.map(({ metadata }) => (isConsumer ? readSubscription(metadata) : []))
+  } catch (error) {
+    if (isUnsupported(error)) return []
+    throw error
   }
-  if (type !== 'classic' || protocolType !== 'consumer') return []
-  const { groups } = await coordinator.send(describeGroups, request)
-  return checked(subject, groups[0]).members.flatMap(({ metadata }) => readSubscription(metadata))
 }

@@ -1,8 +1,9 @@
 // What a dry run reports besides the topics: their sizes, and what an import leaves in Kafka.
 
-import { checked, hasErrorName } from '../../../loglets/kafka/errors.ts'
+import { checked, hasErrorName, KafkaError } from '../../../loglets/kafka/errors.ts'
+import { withTimeout } from '../../../wire/async/abortable.ts'
+import { getOrInsert } from '../../../wire/get-or-insert.ts'
 import { describeLogDirs } from '../../../wire/kafka/messages/brokers.ts'
-import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import {
   describeAcls,
   describeClientQuotas,
@@ -10,17 +11,36 @@ import {
 } from '../../../wire/kafka/messages/security.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { formatBytes } from '../../../wire/text/units.ts'
+import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import { formatList } from '../base/table.ts'
 import type { SourceCluster, SourceTopic } from './kafka-source.ts'
-import { listAllGroups } from './source-groups.ts'
+import { listAllGroups } from './listed-groups.ts'
+import type { Migration } from './migration.ts'
+import { isUnsupported } from './optional-request.ts'
+import { readOffsetsRetentionMs } from './source-settings.ts'
 import type { TopicCopy } from './topic-copy.ts'
 
 /** The value of Kafka's filters that matches all. */
 const any = 1
+/** Confluent Cloud may never respond to DescribeLogDirs. */
+const surveyTimeoutMs = 10_000
 
-/** The bytes on the leaders' disks, by topic. Empty if the user may not describe the cluster. */
+/** The bytes on the leaders' disks, by topic. Empty if the source does not report them to this user. */
 export async function readSizes(
+  cluster: SourceCluster,
+  topics: readonly SourceTopic[],
+  warn: (message: string) => void,
+): Promise<ReadonlyMap<string, number>> {
+  try {
+    return await sumSizes(cluster, topics)
+  } catch (error) {
+    if (!(error instanceof KafkaError)) throw error
+    if (!isUnsupported(error)) warn(`the sizes are unknown: ${error.message}`)
+    return new Map()
+  }
+}
+
+async function sumSizes(
   cluster: SourceCluster,
   topics: readonly SourceTopic[],
 ): Promise<ReadonlyMap<string, number>> {
@@ -34,9 +54,8 @@ export async function readSizes(
         partitions: partitions.filter(each => each.leaderId === nodeId).map(each => each.index),
       }
     })
-    const { logDirs } = await cluster
-      .connectionTo(nodeId, 'admin')
-      .send(describeLogDirs, { topics: led })
+    const response = cluster.connectionTo(nodeId, 'survey').send(describeLogDirs, { topics: led })
+    const { logDirs } = await withSurveyTimeout(cluster, response)
     for (const { name, partitions } of logDirs.flatMap(each => each.topics))
       for (const { sizeBytes, isFuture } of partitions)
         if (!isFuture) sizes.set(name, (sizes.get(name) ?? 0) + sizeBytes)
@@ -44,12 +63,61 @@ export async function readSizes(
   return sizes
 }
 
+function withSurveyTimeout<T>(cluster: SourceCluster, response: Promise<T>): Promise<T> {
+  return withTimeout(cluster.clock, surveyTimeoutMs, response, () => {
+    cluster.disconnect('survey')
+    throw new KafkaError(`${cluster.name} did not respond within ${surveyTimeoutMs} ms`)
+  })
+}
+
+/** The omissions that need no further request, and that even a cutover reports. One sentence each. */
+export function listKnownOmissions({ importer, groupListGap }: Migration): readonly string[] {
+  const { skipped, copies } = importer
+  const assumed = new Map<string, string[]>()
+  for (const [name, { settings }] of copies)
+    if (settings.assumed.length > 0)
+      getOrInsert(assumed, settings.assumed.join(', '), () => []).push(name)
+  return [
+    ...(skipped.length > 0
+      ? [
+          `the service's own topics ${formatList(skipped, 20)}: name with --topic those that you need`,
+        ]
+      : []),
+    ...(groupListGap === undefined
+      ? []
+      : [`groups that are not listed, because ${groupListGap}: name all groups with --group`]),
+    ...[...assumed].map(
+      ([settings, names]) =>
+        `settings of ${formatList(names, 10)} that are missing or invalid in Kafka: ` +
+        `the copy gets ${settings}; change that with \`logloom topic alter\` after the import`,
+    ),
+  ]
+}
+
+/** A sentence, unless the source is known to keep the offsets of an empty group no longer than `localMs`. */
+export async function compareOffsetsRetention(
+  cluster: SourceCluster,
+  localMs: number,
+): Promise<readonly string[]> {
+  const sourceMs = await withSurveyTimeout(cluster, readOffsetsRetentionMs(cluster)).catch(
+    error => {
+      // The sentence then says that it is unknown.
+      if (!(error instanceof KafkaError)) throw error
+    },
+  )
+  if (sourceMs !== undefined && sourceMs <= localMs) return []
+  return [
+    `the retention of group offsets, which is ${sourceMs === undefined ? 'unknown' : formatDuration(sourceMs)} ` +
+      `in Kafka: here, a group that stays empty for ${formatDuration(localMs)} loses them (offsetsRetentionMs)`,
+  ]
+}
+
 /** What does not carry over, one sentence each. */
 export async function listOmissions(
   cluster: SourceCluster,
   copies: readonly TopicCopy[],
 ): Promise<readonly string[]> {
-  const shareGroups = (await listAllGroups(cluster))
+  const shareGroups = (await listAllGroups(cluster)).groups
     .filter(({ type }) => type === 'share')
     .map(each => each.group)
   return [
@@ -63,7 +131,7 @@ export async function listOmissions(
   ]
 }
 
-function omissionsOf({ source: { name, id, partitions }, settings }: TopicCopy): readonly string[] {
+function omissionsOf({ source: { name, partitions }, settings }: TopicCopy): readonly string[] {
   const notes = settings.ineffective.map(
     setting => `${setting} of ${name}, which has no effect here`,
   )
@@ -73,8 +141,6 @@ function omissionsOf({ source: { name, id, partitions }, settings }: TopicCopy):
     notes.push(
       `batches of ${name} above ${formatBytes(wireLimits.topicBatchBytesMax)}, if it has any: one stops the import`,
     )
-  if (id === zeroUuid)
-    notes.push(`${name} has no topic id, so only its last records show whether it was recreated`)
   return notes
 }
 
@@ -92,6 +158,8 @@ async function describeAll(
       : [`${pluralize(found.length, noun)} (${owners}): see ${command}`]
   } catch (error) {
     if (hasErrorName(error, 'SECURITY_DISABLED')) return []
+    if (isUnsupported(error))
+      return [`${noun}s, if there are any (this service does not list them)`]
     const reason = hasErrorName(error, 'CLUSTER_AUTHORIZATION_FAILED')
       ? 'this Kafka user may not list them'
       : `they cannot be listed: ${(error as Error).message}`

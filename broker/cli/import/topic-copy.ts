@@ -1,10 +1,10 @@
 // What one importer knows of one unfinished topic. It is discarded after any error or leader change, and loaded again
 // from the hidden topic.
 
-import { KafkaError } from '../../../loglets/kafka/errors.ts'
 import { readI64 } from '../../../wire/bytes/u64.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { at } from '../../../wire/kafka/kafka-batch.ts'
+import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import type { RequestWindow } from '../base/request-window.ts'
 import type { ComparedRange } from './compare.ts'
 import {
@@ -26,6 +26,8 @@ interface PartitionCopy {
   next: number
   /** The offset of the next fetch. Aborted records and markers may lie between the two. */
   position: number
+  /** Where a gap before `position` begins that no later batch has confirmed yet. */
+  assumedFrom?: number | undefined
   appendTime: number
   /** Whether Kafka may have removed records that were not read yet. */
   mayHaveMissed: boolean
@@ -63,9 +65,7 @@ export class TopicCopy {
     this.target = target
     this.source = source
     this.settings = settings
-    this.tombstoneMs = Math.min(
-      ...[settings, state ?? settings].map(({ config }) => tombstoneMsOf(config)),
-    )
+    this.tombstoneMs = Math.min(settings.tombstoneMs, tombstoneMsOf(state?.config ?? {}))
     this.topicId = state?.topicId
     this.copiedAt = state?.copiedAt ?? 0
     this.partitions = (state?.partitions ?? []).map(({ start, next }) => {
@@ -83,18 +83,45 @@ export class TopicCopy {
 
   /** The committed offsets that were not read yet. */
   get pending(): readonly CopyRange[] {
-    return this.source.partitions.map(each => this.rangeOf(each, this.fromOf(each), each.stable))
+    return this.source.partitions.map(each => {
+      const { position, assumedFrom = position } = this.of(each)
+      const from = each.stable > position ? assumedFrom : position
+      return this.rangeOf(each, Math.max(each.start, from), each.stable)
+    })
   }
 
   /** The last offsets that were copied. */
   get tails(): readonly CopyRange[] {
     return this.source.partitions.map(each => {
       const { start, next, position } = this.of(each)
-      return this.rangeOf(
-        each,
-        Math.max(each.start, start, next - comparedOffsets),
-        Math.min(position, each.stable),
-      )
+      const from = Math.max(each.start, start, next - comparedOffsets)
+      return { ...this.rangeOf(each, from, Math.min(position, each.stable)), isSample: true }
+    })
+  }
+
+  /**
+   * Without a topic id, the last offsets of one partition, to compare before more is copied. A recreated topic differs
+   * in all of its partitions.
+   */
+  get identityTails(): readonly CopyRange[] {
+    if (this.source.id !== zeroUuid || this.pending.every(({ from, to }) => from >= to)) return []
+    const newestFirst = this.tails
+      .filter(({ partition }) => this.of(partition).next > partition.start)
+      .sort((a, b) => this.of(b.partition).appendTime - this.of(a.partition).appendTime)
+    return newestFirst
+      .slice(0, 1)
+      .map(tail => ({ ...tail, to: Math.min(tail.to, this.of(tail.partition).next) }))
+  }
+
+  /**
+   * Without a topic id, all copied offsets, of which the first batch is compared. If a topic was recreated during a
+   * round, only the beginning of its copy differs.
+   */
+  get heads(): readonly CopyRange[] {
+    if (this.source.id !== zeroUuid) return []
+    return this.tails.map(tail => {
+      const { partition } = tail
+      return { ...tail, from: Math.max(partition.start, this.of(partition).start), isHead: true }
     })
   }
 
@@ -102,7 +129,7 @@ export class TopicCopy {
   observe(source: SourceTopic, settings: TopicSettings): this {
     this.source = source
     this.settings = settings
-    this.tombstoneMs = Math.min(this.tombstoneMs, tombstoneMsOf(settings.config))
+    this.tombstoneMs = Math.min(this.tombstoneMs, settings.tombstoneMs)
     return this
   }
 
@@ -142,7 +169,7 @@ export class TopicCopy {
   /** All that Kafka had at `time` is copied and checked. */
   markCopied(time: number): void {
     this.copiedAt = time
-    this.tombstoneMs = tombstoneMsOf(this.settings.config)
+    this.tombstoneMs = this.settings.tombstoneMs
   }
 
   /** Whether the topic's row has changed since it was written. */
@@ -211,12 +238,13 @@ export class TopicCopy {
       copy.appendTime = Math.max(
         copy.appendTime,
         oldest,
-        timestamp < 0 ? now : Math.min(timestamp, now),
+        timestamp < 0 || this.settings.agesFromArrival ? now : Math.min(timestamp, now),
       )
       batches.push({ ...batch, timestamp: copy.appendTime })
       bytes += itemBytesOf(batch)
     }
     await flush()
+    copy.assumedFrom = page.isAssumed ? (copy.assumedFrom ?? copy.position) : undefined
     copy.position = page.next
     copy.mayHaveMissed ||= page.isCompacted
   }
@@ -239,19 +267,4 @@ export class TopicCopy {
       mayHaveMissed: false,
     })
   }
-}
-
-/** Checks that Kafka's topic is the one that was copied, before its offsets are compared. @throws SOURCE_CHANGED */
-export function checkIdentity({ name, id, partitions }: SourceTopic, state: ImportState): void {
-  if (id !== state.sourceId) throw sourceChanged(name, `the topic ${name} was recreated in Kafka`)
-  // A node with outdated metadata looks the same, so these are retried.
-  if (
-    state.partitions.some(
-      ({ leaderEpoch }, i) => Math.max(0, partitions[i]?.leaderEpoch ?? 0) < leaderEpoch,
-    ) ||
-    partitions.length < state.partitions.length
-  )
-    throw new KafkaError(
-      `the topic ${name} has fewer partitions or older leaders than before: was it recreated?`,
-    )
 }

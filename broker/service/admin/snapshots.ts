@@ -333,6 +333,7 @@ export const describeRestore: OpHandler<'describeRestore'> = async (
   return {
     topics,
     more: restoredTopics.length > topics.length,
+    ...(page !== undefined && { offsetsRetentionMs: context.settings.offsetsRetentionMs }),
     ...checkOffsetJump(context, offsetJump),
   }
 }

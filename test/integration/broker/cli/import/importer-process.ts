@@ -1,7 +1,7 @@
 // One run of `logloom import`, connected to the Kafka model and a real broker. Its requests have random latencies, and
 // it can be killed at any of them.
 
-import { Migration } from '../../../../../broker/cli/import/migration.ts'
+import { Migration, type MigrationOptions } from '../../../../../broker/cli/import/migration.ts'
 import type { Connection } from '../../../../../client/connection/connection.ts'
 import { KafkaCluster } from '../../../../../loglets/kafka/cluster.ts'
 import { KafkaError } from '../../../../../loglets/kafka/errors.ts'
@@ -13,6 +13,7 @@ import {
   writeRequest,
   writeResponse,
 } from '../../../../../wire/kafka/codec/api.ts'
+import type { ModelCluster } from './model-cluster.ts'
 import { ModelNode } from './model-node.ts'
 import type { World } from './world.ts'
 
@@ -20,13 +21,19 @@ export class Killed extends Error {}
 
 type Call = Connection['call']
 
-/** The newest of Kafka 2.8, where they are older than ours. */
-const oldVersions: Readonly<Record<string, number>> = {
-  Metadata: 11,
-  Fetch: 12,
-  ListOffsets: 6,
-  ListGroups: 4,
-  DescribeGroups: 5,
+/** The newest of each source, where they are older than ours. */
+const oldVersions: Readonly<Record<ModelCluster['version'], Readonly<Record<string, number>>>> = {
+  '4': {},
+  '2.8': { Metadata: 11, Fetch: 12, ListOffsets: 6, ListGroups: 4, DescribeGroups: 5 },
+  '2.7': { Metadata: 7, Fetch: 11, ListOffsets: 4, ListGroups: 3, DescribeGroups: 5 },
+  '1.0': {
+    Metadata: 5,
+    Fetch: 6,
+    ListOffsets: 2,
+    OffsetFetch: 3,
+    ListGroups: 1,
+    DescribeGroups: 1,
+  },
 }
 
 export class ImporterProcess {
@@ -38,12 +45,12 @@ export class ImporterProcess {
   private readonly world: World
   private readonly inFlight = new Set<Promise<unknown>>()
 
-  constructor(world: World, broker: Connection) {
+  constructor(world: World, broker: Connection, options: Partial<MigrationOptions> = {}) {
     this.world = world
     const endpoint = { hosts: ['model.invalid:1'], tls: false, sasl: undefined }
     const cluster = new KafkaCluster(endpoint, host => this.connect(host), world.clock)
     const connection = { call: this.wrap(broker) } as Connection
-    this.migration = new Migration({ cluster, connection, warn: () => {} })
+    this.migration = new Migration({ cluster, connection, warn: () => {}, ...options })
   }
 
   /** Resolves once its last requests have taken effect. @returns the error of the command, if any */
@@ -103,7 +110,7 @@ export class ImporterProcess {
       this.world.clock.at(0, () => Promise.reject(new Error(`${api.name} is not a known read`)))
       throw new Killed()
     }
-    const old = this.world.kafka.version === '2.8' ? oldVersions[api.name] : undefined
+    const old = oldVersions[this.world.kafka.version][api.name]
     const header = { key: api.key, version: old ?? api.versions[1], correlationId: 0, clientId: '' }
     const body = (chunks: readonly Uint8Array[]): Buffer => Buffer.concat(chunks).subarray(4)
     const response = handler(readRequest(api, header, body(writeRequest(api, header, request))))

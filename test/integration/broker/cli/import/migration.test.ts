@@ -1,76 +1,13 @@
 // Cases that the random migrations of model.test.ts reach rarely or never.
 
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { HiddenTopic } from '../../../../../broker/cli/import/hidden-topic.ts'
-import { idleMs, type Migration } from '../../../../../broker/cli/import/migration.ts'
-import { startBroker } from '../../../../../broker/index.ts'
-import type { Connection } from '../../../../../client/connection/connection.ts'
-import { openConnection } from '../../../../../client/connection/open-connection.ts'
+import { idleMs } from '../../../../../broker/cli/import/migration.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
 import { zeroUuid } from '../../../../../wire/kafka/messages/records.ts'
-import { FuzzRandom } from '../../../../support/fuzz/random.ts'
-import { ImporterProcess } from './importer-process.ts'
 import type { Transaction } from './model-batch.ts'
-import type { ModelGroup, ModelTopic } from './model-cluster.ts'
-import { ModelPartition } from './model-partition.ts'
-import { makeRepeatable } from './repeatable.ts'
-import { Scheduler } from './scheduler.ts'
-import type { World } from './world.ts'
-
-interface Setup {
-  readonly world: World
-  readonly broker: Connection
-  readonly addTopic: (name: string, policy: string, ...logs: ModelPartition[]) => ModelTopic
-  /** `before` runs before each broker request. @returns the error of the command, if any */
-  readonly run: (
-    command: (migration: Migration) => Promise<void>,
-    before?: (op: string, fields?: Frame) => unknown,
-  ) => Promise<unknown>
-}
-
-async function setUp(groups: readonly ModelGroup[] = []): Promise<Setup> {
-  makeRepeatable()
-  const running = await startBroker({ loglet: 'memory', port: 0 })
-  const broker = await openConnection(running.url, {})
-  onTestFinished(() => broker.close().then(() => running.close()))
-  const topics = new Map<string, ModelTopic>()
-  const world: World = {
-    kafka: { id: 'c', nodeIds: [1], version: '4', topics, groups, staleMetadata: new Map() },
-    clock: new Scheduler(),
-    random: new FuzzRandom(1),
-    reach: () => {},
-    storedEnds: new Map(),
-    changed: new Set(),
-    hasFaults: false,
-  }
-  return {
-    world,
-    broker,
-    addTopic: (name, policy, ...partitions) => {
-      const config = { 'cleanup.policy': policy, 'delete.retention.ms': '0', 'retention.ms': '-1' }
-      const topic = { name, id: String(topics.size + 1).padStart(32, '0'), partitions, config }
-      topics.set(name, topic)
-      return topic
-    },
-    run: (command, before) => {
-      const call: Connection['call'] = async (op, ...rest) => {
-        await before?.(op, rest[0])
-        return broker.call(op, ...rest)
-      }
-      return world.clock.run(new ImporterProcess(world, { call } as Connection).run(command))
-    },
-  }
-}
-
-function logOf(keys: readonly (string | null)[], isTransactional = false): ModelPartition {
-  const log = new ModelPartition(1)
-  const transaction = isTransactional ? log.transactionOf(2) : undefined
-  for (const [offset, key] of keys.entries()) {
-    const records = [{ offset, timestamp: 1, key, value: 'v', headers: [] }]
-    log.append({ records, producerId: transaction?.producerId ?? -1, transaction })
-  }
-  return log
-}
+import type { ModelGroup } from './model-cluster.ts'
+import { endsOf, logOf, setUp } from './set-up.ts'
 
 it('gives up on an unreadable partition, although each attempt reads a marker again', async () => {
   const { addTopic, run } = await setUp()
@@ -217,12 +154,6 @@ it.each(['compact', 'delete'])('finds a lost tombstone, with the policy now %s',
   Object.assign(config, { 'cleanup.policy': policy })
   expect(String(await run(migration => migration.copy()))).toContain('Kafka has deleted 1 key')
 })
-
-const endsOf = async (broker: Connection): Promise<unknown> =>
-  (await new HiddenTopic(broker, 'c', 't').describe())?.partitions.map(({ start, next }) => [
-    start,
-    next,
-  ])
 
 it('accepts a new leader that has not deleted the same records yet', async () => {
   const { addTopic, run, broker } = await setUp()

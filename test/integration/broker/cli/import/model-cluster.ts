@@ -31,8 +31,10 @@ export interface ModelCluster {
   /** Also the prefix of all names. */
   readonly id: string
   readonly nodeIds: readonly number[]
-  /** '2.7' is a later Kafka with that `inter.broker.protocol.version`, which has no topic ids. */
-  readonly version: '2.7' | '2.8' | '4'
+  /** '2.7' has no topic ids, and Redpanda's API versions. '1.0' has no leader epochs either, like Event Hubs. */
+  readonly version: '1.0' | '2.7' | '2.8' | '4'
+  /** Like Event Hubs, it lists only groups with members. */
+  readonly listsOnlyActiveGroups?: boolean
   readonly topics: Map<string, ModelTopic>
   readonly groups: readonly ModelGroup[]
   /** By node id. */

@@ -2,7 +2,7 @@
 
 import { codeOf } from '../../../../../loglets/kafka/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../../../wire/kafka/codec/api.ts'
-import type { metadata } from '../../../../../wire/kafka/messages/cluster.ts'
+import type { findCoordinator, metadata } from '../../../../../wire/kafka/messages/cluster.ts'
 import { configSources, type describeConfigs } from '../../../../../wire/kafka/messages/configs.ts'
 import type { consumerGroupDescribe } from '../../../../../wire/kafka/messages/consumer-groups.ts'
 import type { describeGroups, listGroups } from '../../../../../wire/kafka/messages/groups.ts'
@@ -76,6 +76,12 @@ export class ModelNode {
       partitions: partitions.map(each => {
         const [log, row] = [this.lead(name, each), { index: each.index, timestamp: -1 }]
         if (typeof log === 'number') return { ...row, errorCode: log, offset: -1 }
+        if (each.timestamp >= 0) {
+          const found = log.batches
+            .flatMap(({ records }) => records)
+            .find(({ offset, timestamp }) => offset >= log.start && timestamp >= each.timestamp)
+          return { ...row, errorCode: 0, offset: found?.offset ?? -1 }
+        }
         log.listedEnd = Math.max(log.listedEnd, log.end)
         const latest = isolationLevel === 1 ? log.stable : log.end
         return { ...row, errorCode: 0, offset: each.timestamp === -2 ? log.start : latest }
@@ -103,6 +109,7 @@ export class ModelNode {
     }
     const budget = { bytes: random.pick([1, 300, 1000, 1 << 20]), isFirst: true }
     return {
+      throttleTimeMs: this.world.fetchThrottleMs ?? 0,
       topics: topics.map(({ name, topicId, partitions }) => {
         const byId = [...kafka.topics.values()].find(({ id }) => id === topicId && id !== zeroUuid)
         const found = name || byId?.name
@@ -117,11 +124,17 @@ export class ModelNode {
 
   readonly ListGroups: Handler<typeof listGroups> = () => ({
     errorCode: 0,
-    groups: this.groups.map(({ name, type, subscription }) => {
+    groups: this.groups.flatMap(({ name, type, subscription }) => {
+      if (this.world.kafka.listsOnlyActiveGroups && subscription.length === 0) return []
       const state = subscription.length > 0 ? 'Stable' : 'Empty'
       return { groupId: name, protocolType: 'consumer', state, type }
     }),
   })
+
+  readonly FindCoordinator: Handler<typeof findCoordinator> = ({ key }) => {
+    const group = this.world.kafka.groups.find(({ name }) => name === key)
+    return { nodeId: group?.coordinatorId ?? this.id }
+  }
 
   readonly OffsetFetch: Handler<typeof offsetFetch> = ({ groupId, requireStable }) => {
     const { errorCode, group } = this.coordinate(groupId)
@@ -174,7 +187,8 @@ export class ModelNode {
 
   private coordinate(name: string): { errorCode: number; group: ModelGroup | undefined } {
     const group = this.groups.find(each => each.name === name)
-    return { errorCode: group ? 0 : codeOf('NOT_COORDINATOR'), group }
+    const isElsewhere = !group && this.world.kafka.groups.some(each => each.name === name)
+    return { errorCode: isElsewhere ? codeOf('NOT_COORDINATOR') : 0, group }
   }
 
   /** The partition, or an error code. */

@@ -89,7 +89,7 @@ export class Scenario {
 
   private async followUntilKilled(): Promise<void> {
     const { workload, world } = this
-    const { random, kafka } = world
+    const { random } = world
     const followers = Array.from({ length: 1 + random.below(2) }, () => this.start())
     for (const each of followers) each.requestsLeft = random.below(200)
     const errors = await this.during(
@@ -97,8 +97,7 @@ export class Scenario {
         this.step()
         if (!this.losesData) return
         if (random.oneIn(30)) workload.truncate()
-        // Without topic ids, only a restart or the cutover compares the last records.
-        if (kafka.version !== '2.7' && random.oneIn(150)) workload.recreate()
+        if (random.oneIn(150)) workload.recreate()
       },
       Promise.all(followers.map(each => each.run(migration => migration.follow()))),
     )

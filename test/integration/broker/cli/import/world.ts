@@ -16,4 +16,6 @@ export interface World {
   readonly changed: Set<string>
   /** Connection errors, throttling and slow requests. */
   hasFaults: boolean
+  /** Reported by each fetch. */
+  fetchThrottleMs?: number
 }
