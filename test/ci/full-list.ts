@@ -53,7 +53,7 @@ const fixedParts: TestList = {
       'integration/broker/applications': 'zookeeper/differential',
       'integration/broker/cli': 'sql/file-columns',
       'integration/browser': 'chat',
-      'integration/import': 'records',
+      'integration/import': 'records services',
       'integration/sql': 'read/times read/types write-model',
       'unit/broker/cluster': 'repair/generated',
       'unit/loglets': 'crash-points',
