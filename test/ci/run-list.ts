@@ -30,7 +30,7 @@ export const runList: TestList = {
       'integration/browser': 'browser console samples',
       'integration/client':
         'package producer/retries reader/as-of stream/dead-writer undefined-selectors',
-      'integration/docs': 'python samples',
+      'integration/docs': 'kafka-tests python samples',
       'integration/examples': 'postgres-loglet',
       'integration/import': 'guide',
       'integration/sql': `clients/node-postgres differential/round-trip postgres/translation read/schemas
