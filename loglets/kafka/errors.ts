@@ -82,6 +82,7 @@ const meanings = {
   INVALID_CONFIG: { code: 40, remedy: 'upgrade Kafka, or allow this topic setting' },
   NOT_CONTROLLER: { code: 41, isRefusal: true },
   INVALID_REQUEST: { code: 42 },
+  UNSUPPORTED_FOR_MESSAGE_FORMAT: { code: 43 },
   POLICY_VIOLATION: { code: 44, remedy: "exempt the topic prefix from the cluster's topic policy" },
   OUT_OF_ORDER_SEQUENCE_NUMBER: { code: 45, isRefusal: true },
   SECURITY_DISABLED: { code: 54 },

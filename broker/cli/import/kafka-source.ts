@@ -5,7 +5,13 @@
 import type { KafkaEndpoint } from '../../../loglets/kafka/address.ts'
 import type { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
 import type { VersionsMin } from '../../../loglets/kafka/connection.ts'
-import { checked, codeOf, KafkaError, permanentError } from '../../../loglets/kafka/errors.ts'
+import {
+  checked,
+  codeOf,
+  hasErrorName,
+  KafkaError,
+  permanentError,
+} from '../../../loglets/kafka/errors.ts'
 import type { Connection } from '../../../loglets/kafka/port.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { hasCode } from '../../../wire/errors.ts'
@@ -80,6 +86,8 @@ const emptyFetchesMax = 20
 /** Later versions name topics only by their ids. */
 const fetchByName = { ...fetch, versions: [4, 12] } as const
 const listTimeoutMs = 20_000
+/** A service may convert a timestamp to a date with a year of four digits. */
+const lookupTimestampMax = Date.UTC(9999, 0)
 
 export const nameOf = ({ topic, index }: Leader): string => `${topic}[${index}]`
 
@@ -163,14 +171,28 @@ async function findsRecord(
   { partition, to }: ReadRange,
   from: number,
 ): Promise<boolean> {
-  for (let [low, high] = [0, Number.MAX_SAFE_INTEGER]; low <= high; ) {
+  for (let [low, high] = [0, lookupTimestampMax]; low <= high; ) {
     const middle = low + Math.floor((high - low) / 2)
-    const { offset } = (await lookUpOffsets(cluster, [partition], middle))(partition)
+    const offset = await lookUpTimestamp(cluster, partition, middle)
     if (offset < 0 || offset >= to) high = middle - 1
     else if (offset < from) low = middle + 1
     else return true
   }
   return false
+}
+
+/** -1 if no record is that late, or the topic's format has no timestamps. */
+async function lookUpTimestamp(
+  cluster: SourceCluster,
+  leader: Leader,
+  timestamp: number,
+): Promise<number> {
+  try {
+    return (await lookUpOffsets(cluster, [leader], timestamp))(leader).offset
+  } catch (error) {
+    if (hasErrorName(error, 'UNSUPPORTED_FOR_MESSAGE_FORMAT')) return -1
+    throw error
+  }
 }
 
 /** Where the records of each earlier leader end in the log of the current one (KIP-320); -1 if it does not know. */

@@ -147,7 +147,7 @@ export class Migration {
     }
   }
 
-  /** A group that is not listed exists if it has offsets in a selected topic, even a finished one. @throws UNKNOWN_GROUP */
+  /** An unlisted group exists if it has offsets in a selected topic, even a finished one. @throws UNKNOWN_GROUP */
   private async checkExist(
     names: readonly string[],
     lookedUp: readonly ListedGroup[],

@@ -1,8 +1,8 @@
 // Requests that a Kafka-compatible service may lack. Most leave such an API out of ApiVersions, but some list it and
 // then return an error, or close the connection.
 
+import type { KafkaCluster } from '../../../loglets/kafka/cluster.ts'
 import { hasErrorName, KafkaError } from '../../../loglets/kafka/errors.ts'
-import type { SourceCluster } from './kafka-source.ts'
 
 const disconnectsMax = 3
 
@@ -13,7 +13,7 @@ export function isUnsupported(error: unknown): boolean {
 
 /** Undefined if the source does not implement what `send` requests. @throws {KafkaError} for any other failure */
 export async function ifSupported<T>(
-  cluster: SourceCluster,
+  cluster: Pick<KafkaCluster, 'metadata'>,
   send: () => Promise<T>,
 ): Promise<T | undefined> {
   for (let disconnects = 0; disconnects < disconnectsMax; disconnects++) {

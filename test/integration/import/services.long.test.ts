@@ -103,11 +103,15 @@ describe.skipIf('skip' in backendProgram('kafka'))('an import', () => {
     expect((await target.admin.listTopics()).sort()).toEqual([orders, prices])
     const [original, copy] = await Promise.all(
       [source, target].map(async ({ admin }) => {
-        const [{ partitions = [] } = {}] = await admin.fetchOffsets({ groupId, topics: [orders] })
-        return partitions.map(({ partition, offset }) => `${partition}: ${offset}`).sort()
+        const topics = await admin.fetchOffsets({ groupId, topics: [orders] })
+        return topics
+          .flatMap(({ partitions }) => partitions)
+          .map(({ partition, offset }) => `${partition}: ${offset}`)
+          .sort()
       }),
     )
     expect(copy).toEqual(original)
+    expect(copy).toContainEqual(expect.stringMatching(/: [1-9]/))
     const { resources } = await target.admin.describeConfigs({
       resources: [{ type: 2, name: prices }],
       includeSynonyms: false,

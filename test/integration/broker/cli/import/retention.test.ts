@@ -1,7 +1,7 @@
 // Generated settings of a source topic: a broker with short defaults accepts their translation, and deletes nothing
 // earlier than the source may.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { HiddenTopic } from '../../../../../broker/cli/import/hidden-topic.ts'
 import {
