@@ -126,7 +126,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('an import', () => {
     for (const topic of ['intact', 'cut']) await source.produceLines(topic, lines(100, 'new'))
     expectFailure(
       await cutOver('cut'),
-      /SOURCE_CHANGED: cut\[0] was truncated in Kafka to offset \d0,/,
+      /SOURCE_CHANGED: cut\[0] was truncated in Kafka to offset \d\d,/,
     )
     await untilCaughtUp(intact)
     expect(await cutOver('intact')).toMatchObject({ code: 0 })

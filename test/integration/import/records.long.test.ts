@@ -200,7 +200,7 @@ async function fillTransactional(source: Source): Promise<string> {
   const topic = 'transactional'
   await source.createTopic(topic, 2)
   const begin = async (transactionalId: string) =>
-    (await source.producer({ transactionalId })).transaction()
+    (await source.producer({ transactionalId, transactionTimeout: 600_000 })).transaction()
   const batch = (value: string) => ({
     topic,
     messages: [0, 0, 1].map(partition => ({ value, partition })),
