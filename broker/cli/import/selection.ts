@@ -13,8 +13,11 @@ export interface ListedTopic {
   readonly isInternal: boolean
 }
 
-/** MSK and Redpanda Cloud use two underscores. Few of these services' topics are marked as internal. */
-const serviceTopicPattern = /^(__|_confluent|_redpanda\.|_internal_connectors_)/
+/**
+ * MSK and Redpanda Cloud use two underscores. Few of these services' topics are marked as internal. Those of ksqlDB hold
+ * the state of users' queries.
+ */
+const serviceTopicPattern = /^(__|_confluent(?!-ksql-)|_redpanda\.|_internal_connectors_)/
 /** A schema registry's topic holds users' data, even if the service marks it as internal. */
 const schemasTopic = '_schemas'
 

@@ -21,6 +21,7 @@ it('selects a topic that is marked as internal only by its name', () => {
 
 it.each([
   ['_schemas', true],
+  ['_confluent-ksql-default__command_topic', false],
   ['_orders', false],
   ['confluent-orders', false],
 ])('selects %s by default', (name, isInternal) => {
