@@ -232,7 +232,7 @@ export class ClassicGroup {
 
   /** Invalidates the member ids that were issued but not used yet. Call when an empty group is deleted. */
   removePendingMembers(): void {
-    for (const memberId of [...this.pendingMembers.keys()]) this.removePending(memberId)
+    for (const memberId of this.pendingMembers.keys()) this.removePending(memberId)
     this.notifyIfIdle()
   }
 

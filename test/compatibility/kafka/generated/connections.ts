@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Api } from '../../../../wire/kafka/codec/api.ts'
-import type { AnyApi } from '../../../support/broker/kafka/codec/schemas.ts'
+
 import { RawClient } from '../../../support/kafka/raw-client.ts'
 import { type Decoded, isRetriable, type Loose } from '../../../support/kafka/side.ts'
 
@@ -63,7 +63,7 @@ export class Connections {
     client: string,
   ): Promise<Decoded<R>> {
     const connection = this.open.get(client) as RawClient
-    const outcome = await connection.send(api as unknown as AnyApi, version, request)
+    const outcome = await connection.send(api, version, request)
     if ('none' in outcome) throw new NoResponse(outcome.none)
     this.target.onResponse?.(api.name, outcome.answer as never)
     return outcome.answer as Decoded<R>

@@ -131,7 +131,7 @@ function withoutConsequences(differences: readonly FieldDifference[]): readonly 
 async function cleanUp(clients: Clients): Promise<void> {
   const names = Array.from({ length: topicCount }, (_, topic) => clients.topicName(topic))
   try {
-    for (const consumer of [...clients.sessions.keys()]) await closeSession(clients, { consumer })
+    for (const consumer of clients.sessions.keys()) await closeSession(clients, { consumer })
     await clients.connections.request(deleteTopics, 4, { names, timeoutMs }, 'cleanup')
   } finally {
     clients.connections.close()

@@ -9,7 +9,9 @@ const lists = ['batches', 'positions', 'forgotten', 'partitions', 'offsets', 'ch
 /** Identifies a kind of difference by the operation and field, and for an error code by the two codes. */
 export function signatureOf({ differences: [first], steps }: Failure): string {
   const field = first?.path.replaceAll(/\[.*?]/g, '[]').replace(/^delayed\.\w+/, 'delayed') ?? ''
-  const codes = field.endsWith('errorCode') ? ` ${first?.kafka} ${first?.logloom}` : ''
+  const codes = field.endsWith('errorCode')
+    ? ` ${String(first?.kafka)} ${String(first?.logloom)}`
+    : ''
   return `${steps.at(-1)?.op} ${field}${codes}`
 }
 

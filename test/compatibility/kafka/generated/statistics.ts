@@ -70,8 +70,8 @@ export class Statistics {
           `${name}: ${succeeded} succeeded, ${rejected} rejected, ${skipped} skipped`,
       ),
       ...[...accepted].map(([{ manual }, count]) => `accepted ${count} times: ${manual}`),
-      `${sequences} sequences (${completed} to their end, ${tooSlow} too slow), ${steps} steps, ${batches} fetched batches, ` +
-        `${errorCodes.size} error codes, ${fields} fields compared`,
+      `${sequences} sequences (${completed} to their end, ${tooSlow} too slow), ${steps} steps, ` +
+        `${batches} fetched batches, ${errorCodes.size} error codes, ${fields} fields compared`,
     ]
   }
 

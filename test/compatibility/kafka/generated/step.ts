@@ -15,16 +15,31 @@ import * as transactions from './operations/transactions.ts'
 
 /** Each resolves with what the brokers must agree on, or with undefined if the step is skipped. */
 export const operations = {
-  ...{ createTopic, deleteTopic, addPartitions, describeTopic },
-  ...{ alterSettings, replaceSettings, describeSettings },
-  ...{ initProducer, bumpEpoch, produce, retryProduce },
+  createTopic,
+  deleteTopic,
+  addPartitions,
+  describeTopic,
+  alterSettings,
+  replaceSettings,
+  describeSettings,
+  initProducer,
+  bumpEpoch,
+  produce,
+  retryProduce,
   ...transactions,
   ...reads,
   ...fetchSessions,
-  ...{ commitOffsets, fetchOffsets, deleteOffsets },
-  ...{ join, sync, heartbeat, leave },
+  commitOffsets,
+  fetchOffsets,
+  deleteOffsets,
+  join,
+  sync,
+  heartbeat,
+  leave,
   ...consumerGroups,
-  ...{ describeGroup, listGroups, deleteGroup },
+  describeGroup,
+  listGroups,
+  deleteGroup,
 }
 
 export type OperationName = keyof typeof operations

@@ -134,10 +134,12 @@ export async function reconcile(clients: Clients, { group }: { readonly group: n
   const assigned = found.members.flatMap(({ assignment }) =>
     assignment.topics.flatMap(({ name, partitions }) => partitions.map(each => `${name}/${each}`)),
   )
-  const described = found.members.map(({ assignment, targetAssignment: _, ...member }) => {
+  const described = found.members.map(({ assignment, targetAssignment, ...member }) => {
     const owned = members.find(({ memberId }) => memberId === member.memberId)?.owned ?? []
     return {
       ...member,
+      hasTarget:
+        partitionNames(targetAssignment.topics).join() === partitionNames(assignment.topics).join(),
       knowsAssignment: partitionNames(owned).join() === partitionNames(assignment.topics).join(),
       isSubscribed: assignment.topics.every(({ name }) =>
         member.subscribedTopicNames.includes(name),

@@ -62,7 +62,9 @@ function senderOf(clients: Clients, step: MemberStep, generation?: Commit['gener
   const current = consumer?.epoch ?? classic?.generationId ?? -1
   if (memberId === '' || current <= 0) return undefined
   if (classic?.hasAssignment === false) clients.facts.add('the member has had no assignment')
-  // The brokers number the epochs of a consumer group differently, but 0 is before all of them.
+  // The brokers number the epochs of a consumer group differently, but 0 is before all of them. Only a static member
+  // can have partitions from epoch 0 on, which Kafka gives to those that it inherits.
+  if (generation === 'stale' && consumer !== undefined && instanceId !== null) return undefined
   const stale = consumer === undefined ? current - 1 : 0
   const generationOrEpoch = { stale, future: current + 1000, current }[generation ?? 'current']
   return { memberId, instanceId, generationOrEpoch }

@@ -41,8 +41,17 @@ const topicValues: Readonly<Record<string, readonly string[]>> = {
     'leader.replication.throttled.replicas follower.replication.throttled.replicas',
   ),
   'cleanup.policy': [
-    ...['delete', 'compact', 'compact,delete', 'delete,compact', ' compact , delete '],
-    ...['compact,compact', 'compact,', 'Compact', 'com pact', 'none', ''],
+    'delete',
+    'compact',
+    'compact,delete',
+    'delete,compact',
+    ' compact , delete ',
+    'compact,compact',
+    'compact,',
+    'Compact',
+    'com pact',
+    'none',
+    '',
   ],
   'compression.type': ['producer', 'gzip', 'zstd', 'uncompressed', ' lz4 ', 'GZIP', 'none', ''],
   'message.timestamp.type': [
@@ -100,7 +109,12 @@ const groupValues: Readonly<Record<string, readonly string[]>> = {
     '',
   ],
   'share.auto.offset.reset': [
-    ...['earliest', 'latest', ' latest ', 'Earliest', 'none', 'by_duration'],
+    'earliest',
+    'latest',
+    ' latest ',
+    'Earliest',
+    'none',
+    'by_duration',
     ...[
       'by_duration:PT1H',
       'by_duration:P2DT3M',
@@ -114,8 +128,12 @@ const groupValues: Readonly<Record<string, readonly string[]>> = {
 
 /** Those that interact with others, or that tools often set, are chosen more often. */
 const commonTopicSettings = [
-  ...['cleanup.policy', 'cleanup.policy', 'retention.ms', 'leader.replication.throttled.replicas'],
-  ...['min.compaction.lag.ms', 'max.compaction.lag.ms'],
+  'cleanup.policy',
+  'cleanup.policy',
+  'retention.ms',
+  'leader.replication.throttled.replicas',
+  'min.compaction.lag.ms',
+  'max.compaction.lag.ms',
 ]
 
 export function anySetting(
