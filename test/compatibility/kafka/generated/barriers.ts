@@ -20,6 +20,8 @@ export const kafkaSettings = {
   'num.network.threads': '1',
   'num.io.threads': '1',
   'controller.quorum.append.linger.ms': '0',
+  // This check also deletes empty groups without offsets, in the middle of a sequence.
+  'offsets.retention.check.interval.ms': '86400000',
 } as const
 
 /** Kafka creates the topics of its coordinators when a client first looks for them, which the steps do not. */

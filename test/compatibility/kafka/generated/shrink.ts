@@ -27,6 +27,8 @@ export async function shrink(
     best = found
     return true
   }
+  // A difference that depends on timing is reported in full.
+  if (!(await attempt(failure.steps))) return failure
   for (let size = Math.ceil(best.steps.length / 2); size > 1; size = Math.ceil(size / 2))
     await removeSteps(size)
   for (let before: Failure | undefined; before !== best; ) {
