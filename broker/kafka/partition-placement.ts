@@ -100,10 +100,22 @@ export class PartitionPlacement {
     return replicas
   }
 
-  /** The usable brokers of a rack, starting with a different one for each slot. */
-  brokersIn(rack: string, slot: number): readonly number[] {
-    const found = this.usable.filter(node => node.rack === rack)
-    return rotate(found, Math.floor(slot / this.members.length) + slot).map(node => node.nodeId)
+  /** The broker for the consumers in a rack: the leader, a replica or any other. Undefined if none is usable. */
+  readReplica(rack: string, slot: number): number | undefined {
+    const { leaderId, replicaNodes } = this.replicas(slot)
+    const inRack = this.usable.flatMap(node => (node.rack === rack ? node.nodeId : []))
+    if (inRack.includes(leaderId)) return leaderId
+    const brokers = rotate(inRack, Math.floor(slot / this.members.length) + slot)
+    return brokers.find(nodeId => replicaNodes.includes(nodeId)) ?? brokers[0]
+  }
+
+  /** Like {@link replicas}, but always with the {@link readReplica} of a rack. */
+  replicasForRack(rack: string, slot: number): PartitionReplicas {
+    const replicas = this.replicas(slot)
+    const nodeId = this.readReplica(rack, slot)
+    if (nodeId === undefined || replicas.replicaNodes.includes(nodeId)) return replicas
+    const { replicaNodes, isrNodes } = replicas
+    return { ...replicas, replicaNodes: [...replicaNodes, nodeId], isrNodes: [...isrNodes, nodeId] }
   }
 
   private leaderAt(slot: number): PlacedNode {

@@ -6,14 +6,12 @@
 import type { ServiceContext } from '../service/context.ts'
 import type { PartitionState } from '../state/topics/topics.ts'
 import type { BrokerNode, ClusterMetadata, Endpoint } from './cluster-metadata.ts'
-import { firstSlot, type PartitionPlacement } from './partition-placement.ts'
+import { firstSlot } from './partition-placement.ts'
 
 export interface RackFetch {
   readonly rack: string
   readonly metadata: ClusterMetadata
   readonly localEndpoint: Endpoint
-  /** Whether the client fetches only from a partition's replicas, as Java's does. */
-  readonly needsReplica: boolean
 }
 
 /** The node id of the broker that should serve a partition instead of this one, if any. */
@@ -40,6 +38,8 @@ const emptyRackRetryMs = 1000
 
 /** The redirects of one connection. */
 export class ReadReplicas {
+  /** The rack of the latest fetch; empty if there is none. */
+  rack = ''
   private readonly context: ServiceContext
   private readonly redirects = new WeakMap<PartitionState, Redirect>()
   private nextCheckAt = Number.NEGATIVE_INFINITY
@@ -50,8 +50,9 @@ export class ReadReplicas {
   }
 
   /** The selection for one request; undefined if this broker serves all its partitions. */
-  selector({ rack, metadata, localEndpoint, needsReplica }: RackFetch): SelectReplica | undefined {
+  selector({ rack, metadata, localEndpoint }: RackFetch): SelectReplica | undefined {
     const { broker, cluster, settings } = this.context
+    this.rack = rack
     if (rack === '' || cluster === undefined) return undefined
     const now = broker.clock.now()
     if (now < this.nextCheckAt) return undefined
@@ -60,7 +61,7 @@ export class ReadReplicas {
     if (rack === settings.rack && !isImpaired) return undefined
     const live = metadata.brokers(localEndpoint)
     const placement = metadata.placement(live)
-    if (!isImpaired && placement.brokersIn(rack, 0).length === 0) {
+    if (!isImpaired && placement.readReplica(rack, 0) === undefined) {
       this.nextCheckAt = now + emptyRackRetryMs
       return undefined
     }
@@ -72,8 +73,7 @@ export class ReadReplicas {
       slots.set(topicId, first)
       const slot = first + partition
       const nodeId =
-        chooseInRack(placement, rack, slot, needsReplica) ??
-        (isImpaired ? placement.leaderId(slot) : ownNodeId)
+        placement.readReplica(rack, slot) ?? (isImpaired ? placement.leaderId(slot) : ownNodeId)
       const target = live.find(each => each.nodeId === nodeId)
       if (target === undefined || nodeId === ownNodeId) return undefined
       return this.mayRedirect(state, offset, target, now) ? nodeId : undefined
@@ -116,17 +116,4 @@ export class ReadReplicas {
         'check that it can reach that address',
     )
   }
-}
-
-function chooseInRack(
-  placement: PartitionPlacement,
-  rack: string,
-  slot: number,
-  needsReplica: boolean,
-): number | undefined {
-  const { leaderId, replicaNodes } = placement.replicas(slot)
-  const brokers = placement.brokersIn(rack, slot)
-  if (brokers.includes(leaderId)) return leaderId
-  const replica = brokers.find(nodeId => replicaNodes.includes(nodeId))
-  return replica ?? (needsReplica ? undefined : brokers[0])
 }

@@ -52,7 +52,6 @@ export const fetch = defineHandler({
         rack: request.rackId,
         metadata: ctx.metadata,
         localEndpoint: ctx.localEndpoint,
-        needsReplica: caller.isJava,
       })
       return (select && (await current.redirect(select))) ?? (await current.run())
     } catch (error) {

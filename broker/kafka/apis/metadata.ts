@@ -94,6 +94,10 @@ function describe(
   { includeTopicAuthorizedOperations }: Request,
 ): Topic {
   const first = firstSlot(topic.name)
+  // Java's consumer ignores a preferred read replica that is not one of the partition's replicas.
+  const rack = caller.isJava ? caller.readReplicas.rack : ''
+  const replicasAt = (slot: number): PartitionReplicas =>
+    rack === '' ? placement.replicas(slot) : placement.replicasForRack(rack, slot)
   return {
     errorCode: 0,
     name: topic.name,
@@ -102,7 +106,7 @@ function describe(
       ? authorizedOperations(caller.access, 'topic', topic.name)
       : operationsOmitted,
     partitions: topic.partitions.map(({ partition }) =>
-      describePartition(partition, placement.replicas(first + partition)),
+      describePartition(partition, replicasAt(first + partition)),
     ),
   }
 }

@@ -102,7 +102,7 @@ class Scenario {
     const failed: string[] = []
     for (const node of own) {
       await cluster.kill(node)
-      failed.push((await this.stream()).toFixed(2))
+      failed.push(node === own.at(-1) ? (await this.stream()).toFixed(3) : await this.untilInRack())
     }
     await this.expectListed(partitions, 'under-replicated', 'at-min-isr')
     await this.expectListed(0, 'unavailable', ...(own.length === 1 ? ['under-min-isr'] : []))
@@ -110,11 +110,7 @@ class Scenario {
     for (const node of own) await cluster.startNode(node)
     await this.untilHealthy()
     await this.expectListed(0, 'under-replicated')
-    // The client must first learn of the broker, which may take more than one redirect.
-    const returned = await this.waitFor(async () => {
-      const crossing = await this.stream()
-      return crossing <= crossingMax && crossing.toFixed(3)
-    })
+    const returned = await this.untilInRack()
 
     for (const node of own) proxies[node]?.cut()
     const startedAt = performance.now()
@@ -155,6 +151,16 @@ class Scenario {
     await this.produce()
     await this.untilConsumed()
     return (this.clientBytes() - before) / phaseBytes
+  }
+
+  /** A client must first learn of a broker, which may take more than one redirect. @returns the ratio of each phase */
+  private async untilInRack(): Promise<string> {
+    const ratios: number[] = []
+    await this.waitFor(async () => {
+      ratios.push(await this.stream())
+      return (ratios.at(-1) as number) <= crossingMax
+    })
+    return ratios.map(ratio => ratio.toFixed(3)).join(' then ')
   }
 
   private clientBytes(): number {

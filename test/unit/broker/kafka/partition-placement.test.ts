@@ -115,6 +115,24 @@ it('the healthy brokers keep their partitions, and share those of the others eve
   )
 })
 
+it('a rack with a usable broker has a read replica, which its consumers see among the replicas', () => {
+  fc.assert(
+    fc.property(cluster, factor, firstSlot, (nodes, replicas, first) => {
+      const placement = new PartitionPlacement(nodes, { factor: replicas, fewestInSync: 2 })
+      const usable = nodes.filter(node => node.rack === 'a' && node.isLive && !node.isImpaired)
+      for (const slot of slotsFrom(first, 12)) {
+        const nodeId = placement.readReplica('a', slot)
+        if (usable.length === 0) expect(nodeId).toBeUndefined()
+        else {
+          expect(usable.map(node => node.nodeId)).toContain(nodeId)
+          expect(placement.replicasForRack('a', slot).replicaNodes).toContain(nodeId)
+        }
+      }
+    }),
+    check,
+  )
+})
+
 it.each([
   ['round-robin', 'abcabcabc'],
   ['rack by rack', 'aaabbbccc'],
