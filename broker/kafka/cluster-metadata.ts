@@ -12,6 +12,7 @@ import { mapSliced } from '../../wire/async/time-slice.ts'
 import { parseKafkaAddress } from '../config/kafka-address.ts'
 import type { ServiceContext } from '../service/context.ts'
 import type { TopicState } from '../state/topics/topics.ts'
+import { findDuplicates } from './find-duplicates.ts'
 import { assignNodeIds, hashNodeId } from './node-ids.ts'
 import { firstSlot, PartitionPlacement } from './partition-placement.ts'
 
@@ -52,7 +53,8 @@ const standalonePlacement = new PartitionPlacement(
 export class ClusterMetadata {
   private readonly context: ServiceContext
   private readonly topicIds = new WeakMap<TopicState, string>()
-  private readonly warnedNodes = new Set<string>()
+  /** The nodes and addresses that a message has named. */
+  private readonly warned = new Set<string>()
   private byId: ReadonlyMap<string, TopicState> = new Map()
 
   constructor(context: ServiceContext) {
@@ -83,7 +85,7 @@ export class ClusterMetadata {
     }
     const nodeIds = this.nodeIds()
     const racks = new Map(this.context.nodes().map(({ node, rack }) => [node, rack]))
-    return live
+    const listed = live
       .map(({ nodeId: node, url }) => {
         const address = isKafkaPort ? cluster?.brokers.kafkaAddress(node) : undefined
         if (isKafkaPort && address === undefined) this.warnOfMissingAddress(node, url)
@@ -94,6 +96,8 @@ export class ClusterMetadata {
         }
       })
       .sort((a, b) => a.nodeId - b.nodeId)
+    if (isKafkaPort && settings.kafkaAdvertisedAddress !== '') this.checkDistinct(listed)
+    return listed
   }
 
   /** The broker responsible for `name`, out of `up`, which MUST come from {@link brokers}. */
@@ -199,10 +203,24 @@ export class ClusterMetadata {
     this.byId = new Map(ids)
   }
 
+  /** Clients would not find the coordinators of their groups. */
+  private checkDistinct(brokers: readonly BrokerNode[]): void {
+    const addresses = brokers.map(({ host, port }) => `${host}:${port}`)
+    for (const address of findDuplicates(addresses)) {
+      if (this.warned.has(address)) continue
+      this.warned.add(address)
+      this.context.logger.error(
+        { address },
+        'several brokers have the same --kafka-advertised-address, so consumer groups cannot work on the Kafka ' +
+          'port: give each its own',
+      )
+    }
+  }
+
   private warnOfMissingAddress(node: string, url: string): void {
     const { logger, settings } = this.context
-    if (settings.kafkaAdvertisedAddress === '' || this.warnedNodes.has(node)) return
-    this.warnedNodes.add(node)
+    if (settings.kafkaAdvertisedAddress === '' || this.warned.has(node)) return
+    this.warned.add(node)
     logger.warn(
       { node, url },
       'a broker has no --kafka-advertised-address, so the clients of the Kafka port get its URL: ' +

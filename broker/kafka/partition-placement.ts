@@ -51,6 +51,8 @@ export function firstSlot(topic: string): number {
 
 export class PartitionPlacement {
   readonly replicationFactor: number
+  /** The brokers that lead partitions. */
+  readonly leaderIds: readonly number[]
   /** How many replicas of each partition are out of sync. */
   private readonly missing: number
   /**
@@ -73,6 +75,7 @@ export class PartitionPlacement {
     const live = this.members.filter(node => node.isLive)
     this.usable = prefer(live, node => !node.isImpaired)
     this.leaders = prefer(this.usable, node => !node.isOutOfSync)
+    this.leaderIds = this.leaders.map(node => node.nodeId)
     this.unavailable = this.members.filter(node => !this.leaders.includes(node))
     // A node that is down and holds nothing is not a missing replica.
     const candidates = sorted.filter(node => node.isUp || node.isOutOfSync)
@@ -116,6 +119,10 @@ export class PartitionPlacement {
     if (nodeId === undefined || replicas.replicaNodes.includes(nodeId)) return replicas
     const { replicaNodes, isrNodes } = replicas
     return { ...replicas, replicaNodes: [...replicaNodes, nodeId], isrNodes: [...isrNodes, nodeId] }
+  }
+
+  hasStoppedBroker(rack: string): boolean {
+    return this.members.some(node => node.rack === rack && node.isBroker && !node.isLive)
   }
 
   private leaderAt(slot: number): PlacedNode {

@@ -40,6 +40,8 @@ const emptyRackRetryMs = 1000
 export class ReadReplicas {
   /** The rack of the latest fetch; empty if there is none. */
   rack = ''
+  /** See rack-metadata.ts. */
+  leaderRotations = 0
   private readonly context: ServiceContext
   private readonly redirects = new WeakMap<PartitionState, Redirect>()
   private nextCheckAt = Number.NEGATIVE_INFINITY
@@ -99,7 +101,8 @@ export class ReadReplicas {
         const { factor, minMs, maxMs } = suspension
         const suspendedUntil = now + Math.min(maxMs, Math.max(minMs, factor * tookMs))
         this.redirects.set(state, { ...last, failures, suspendedUntil })
-        if (offset < state.next) this.warnOnce(target)
+        // The first time, the client may just not have learned of that broker yet.
+        if (failures > failuresMax && offset < state.next) this.warnOnce(target)
         return false
       }
     }

@@ -73,7 +73,7 @@ const fixedParts: TestList = {
         admin/topic-log bench/bench bench/trial clock completion/completion consume/consume-range consume/queue
         demo/demo help npm-scripts produce-consume produce/produce-input produce/text-files sql/files sql/sql
         start/dev start/hangup start/start start/start-help table/table job/job`,
-      'integration/examples': 'kubernetes tables',
+      'integration/examples': 'kubernetes postgres-loglet tables',
     }),
   },
   cluster: {
@@ -107,9 +107,11 @@ const fixedParts: TestList = {
   'guard-227ce4b6': { guard: '0.20.0' },
   applications: {
     files: longFiles({
-      'integration/broker/applications': `large-heads streams/conformance-cluster tables/cluster tables/expiry
-        tables/repair tables/slow-store tables/snapshots tables/storage tables/watch verifiable/cluster
-        verifiable/storage zookeeper/limits zookeeper/storage`,
+      'chaos/acceptance': 'applications',
+      'integration/broker/applications': `large-heads streams/conformance streams/conformance-cluster
+        streams/official-client-faults tables/cluster tables/expiry tables/repair tables/slow-store tables/snapshots
+        tables/storage tables/watch verifiable/cluster verifiable/proof verifiable/storage zookeeper/limits
+        zookeeper/storage`,
       'integration/sql': `clients/catalog clients/drivers clients/psql confinement engine postgres/connection
         postgres/queries pushdown read/consistency server tpch`,
       'unit/broker/applications': 'leases/scale',
@@ -155,7 +157,7 @@ const fixedParts: TestList = {
     files: longFiles({
       'chaos/reliability': 'authentication',
       'integration/broker/engine': 's3-cost',
-      'integration/broker/gateway': 'cloud-events http-clients idempotency-upgrade',
+      'integration/broker/gateway': 'cloud-events http-clients idempotency-upgrade key-index-model',
       'integration/broker/kafka':
         'acl-lists client-quotas cluster-layouts kafkajs-groups scram-users',
       'integration/broker/maintenance':
@@ -179,7 +181,7 @@ const fixedParts: TestList = {
         console-records console-sql console-streams console-tables event-source kafka-codecs rejected-origin sign-in
         watch`,
       'integration/client': `connection/large-messages producer/add-partitions producer/throttle reader/lost-records
-        sql/query stream/dead-writer-cluster table/reconnect`,
+        sql/query stream/dead-writer stream/dead-writer-cluster table/reconnect`,
       'integration/grafana': 'dashboards mirror values',
     }),
   },
@@ -250,10 +252,10 @@ const fixedParts: TestList = {
         'tables',
         'schemas',
       ),
-      clients('kafka', 'racks java', 'racks librdkafka'),
       clients('kafka', 'share queue', 'share queue cluster', 'streams', 'connect', 'mirror'),
     ],
   },
+  'kafka-racks': { programs: [clients('kafka', 'racks java', 'racks librdkafka', 'racks kcat')] },
   'kafka-sequences': {
     workers: 1,
     programs: [

@@ -14,24 +14,20 @@ export const runList: TestList = {
   simulation: { schedule: 'background', files: longFiles({ simulation: 'commands determinism' }) },
   integration: {
     files: longFiles({
-      'chaos/acceptance': 'applications',
       'integration/backends': 'etcd-store s3-store versions',
-      'integration/broker/applications': `leases/faults streams/conformance streams/official-client-faults
-        verifiable/proof`,
+      'integration/broker/applications': 'leases/faults',
       'integration/broker/cli': 'admin/health',
       'integration/broker/cluster': 'five-nodes labels members slow-node storage',
       'integration/broker/engine': 'check-store checkpoint-crash',
-      'integration/broker/gateway': 'bad-input key-index key-index-model',
+      'integration/broker/gateway': 'bad-input key-index',
       'integration/broker/kafka': 'groups-failover share/share-consumers',
       'integration/broker/maintenance': 'cleaner/cleaning',
       'integration/broker/schemas': 'decoder-process',
       'integration/broker/security': 'authentication remedies tls',
       'integration/broker/snapshot': 'round-trip',
       'integration/browser': 'browser console samples',
-      'integration/client':
-        'package producer/retries reader/as-of stream/dead-writer undefined-selectors',
+      'integration/client': 'package producer/retries reader/as-of undefined-selectors',
       'integration/docs': 'kafka-tests python samples',
-      'integration/examples': 'postgres-loglet',
       'integration/import': 'guide',
       'integration/sql': `clients/node-postgres differential/round-trip postgres/translation read/schemas
         write-values`,

@@ -13,11 +13,8 @@ import { defineHandler, type RequestContext, reportError } from '../api-handler.
 import { authorizedOperations } from '../authorized-operations.ts'
 import type { BrokerNode } from '../cluster-metadata.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
-import {
-  firstSlot,
-  type PartitionPlacement,
-  type PartitionReplicas,
-} from '../partition-placement.ts'
+import { firstSlot, type PartitionReplicas } from '../partition-placement.ts'
+import { type ReplicasAt, replicasForClient } from '../rack-metadata.ts'
 
 type Request = RequestOf<typeof metadataApi>
 type Topic = ResponseOf<typeof metadataApi>['topics'][number]
@@ -30,18 +27,19 @@ export const metadata = defineHandler({
     const { metadata, localEndpoint, version } = ctx
     const brokers = metadata.brokers(localEndpoint)
     const placement = metadata.placement(brokers)
+    const replicasAt = replicasForClient(ctx, placement)
     // In version 0, an empty list means all topics.
     const isAll = request.topics === null || (version === 0 && request.topics.length === 0)
     const topics = isAll
-      ? await allTopics(ctx, placement, request)
+      ? await allTopics(ctx, replicasAt, request)
       : await allSliced(request.topics ?? [], topic =>
-          describeRequested(ctx, placement, topic, request),
+          describeRequested(ctx, replicasAt, topic, request),
         )
     return {
       brokers,
       clusterId: metadata.clusterId,
       // Any broker can act as the controller.
-      controllerId: metadata.leader(brokers, 'controller').nodeId,
+      controllerId: placement.leaderId(firstSlot('controller')),
       topics,
       clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
         ? authorizedOperations(ctx.caller.access, 'cluster')
@@ -53,7 +51,7 @@ export const metadata = defineHandler({
 
 async function allTopics(
   ctx: RequestContext,
-  placement: PartitionPlacement,
+  replicasAt: ReplicasAt,
   request: Request,
 ): Promise<readonly Topic[]> {
   const { broker } = ctx.context
@@ -65,12 +63,12 @@ async function allTopics(
   const visible = [...broker.topics()].filter(
     ({ name }) => access === undefined || access.mayDescribe('topic', name),
   )
-  return mapSliced(visible, topic => describe(ctx, placement, topic, request))
+  return mapSliced(visible, topic => describe(ctx, replicasAt, topic, request))
 }
 
 async function describeRequested(
   ctx: RequestContext,
-  placement: PartitionPlacement,
+  replicasAt: ReplicasAt,
   { name, topicId }: NonNullable<Request['topics']>[number],
   request: Request,
 ): Promise<Topic> {
@@ -80,7 +78,7 @@ async function describeRequested(
     const topicName = byId?.name ?? String(name)
     caller.access?.require('topic', topicName, 'describe')
     const creator = request.allowAutoTopicCreation ? caller : undefined
-    return describe(ctx, placement, byId ?? (await ctx.topics.find(topicName, creator)), request)
+    return describe(ctx, replicasAt, byId ?? (await ctx.topics.find(topicName, creator)), request)
   } catch (error) {
     reportError(ctx, 'metadata', error)
     return { errorCode: kafkaCodeOf(error), name, topicId, partitions: [] }
@@ -89,15 +87,11 @@ async function describeRequested(
 
 function describe(
   { caller, metadata }: RequestContext,
-  placement: PartitionPlacement,
+  replicasAt: ReplicasAt,
   topic: TopicState,
   { includeTopicAuthorizedOperations }: Request,
 ): Topic {
   const first = firstSlot(topic.name)
-  // Java's consumer ignores a preferred read replica that is not one of the partition's replicas.
-  const rack = caller.isJava ? caller.readReplicas.rack : ''
-  const replicasAt = (slot: number): PartitionReplicas =>
-    rack === '' ? placement.replicas(slot) : placement.replicasForRack(rack, slot)
   return {
     errorCode: 0,
     name: topic.name,

@@ -448,9 +448,16 @@ const tables: Program = async env => {
   return `${rows.length} rows from ${5 * (count + 1)} records; a transaction is rejected`
 }
 
-function inRacks(reader: (env: Environment) => readonly string[]): Program {
+function inRacks(
+  reader: (env: Environment) => readonly string[],
+  leavesUnreachable = true,
+): Program {
   return async env => {
-    const commands = { reader: reader(env), topics: java(env, `${tool}.TopicCommand`) }
+    const commands = {
+      reader: reader(env),
+      leavesUnreachable,
+      topics: java(env, `${tool}.TopicCommand`),
+    }
     return `3 nodes: ${await racks(commands, 3)} | 6 nodes: ${await racks(commands, 6)}`
   }
 }
@@ -478,6 +485,7 @@ export const programs: Readonly<Record<string, Program>> = {
   'share tools': shareTools,
   positions,
   'racks java': inRacks(env => java(env, 'RackReader')),
+  'racks kcat': inRacks(() => [`${sources}tools/rack-reader.sh`], false),
   'racks librdkafka': inRacks(python('tools/rack_reader.py')),
   'share queue': env => shareQueueOnOneBroker(java(env, 'ShareWorker')),
   'share queue cluster': env => shareQueueOnCluster(java(env, 'ShareWorker')),

@@ -14,8 +14,10 @@ import { until } from '../../support/until.ts'
 import { run } from './process.ts'
 
 export interface RackPrograms {
-  /** The command of tools/RackReader.java or tools/rack_reader.py. */
+  /** The command of one of the rack readers in tools/. */
   readonly reader: readonly string[]
+  /** False for librdkafka before 2.1, which waits five minutes for a broker that is up but unreachable. */
+  readonly leavesUnreachable: boolean
   /** The command of `kafka-topics`. */
   readonly topics: readonly string[]
 }
@@ -112,6 +114,16 @@ class Scenario {
     await this.expectListed(0, 'under-replicated')
     const returned = await this.untilInRack()
 
+    const unreachable = this.programs.leavesUnreachable ? await this.readUnreachable(own) : ''
+    return (
+      `${this.sent} records in order; bytes across racks per byte: ${total.toFixed(3)} in a replay ` +
+      `(${net.toFixed(3)} without the idle traffic), ` +
+      `${failed.join(' and ')} after a broker of the rack failed, ${returned} after its return${unreachable}`
+    )
+  }
+
+  private async readUnreachable(own: readonly number[]): Promise<string> {
+    const { proxies } = this
     for (const node of own) proxies[node]?.cut()
     const startedAt = performance.now()
     await this.produce()
@@ -123,12 +135,7 @@ class Scenario {
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(0)
     for (const node of own) proxies[node]?.mend()
     await this.untilConsumed()
-    return (
-      `${this.sent} records in order; bytes across racks per byte: ${total.toFixed(3)} in a replay ` +
-      `(${net.toFixed(3)} without the idle traffic), ` +
-      `${failed.join(' and ')} after a broker of the rack failed, ${returned} after its return; ` +
-      `${seconds} s to read from the other racks while its own was unreachable`
-    )
+    return `; ${seconds} s to read from the other racks while its own was unreachable`
   }
 
   /** Bytes across racks on all links for each byte of the values. `net` leaves out what an idle cluster sends. */

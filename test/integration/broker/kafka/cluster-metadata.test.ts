@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../../bench/free-port.ts'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import { describeLogDirs } from '../../../../wire/kafka/messages/brokers.ts'
+import { apiVersions, metadata } from '../../../../wire/kafka/messages/cluster.ts'
 import { describeTopicPartitions, electLeaders } from '../../../../wire/kafka/messages/topics.ts'
 import { requestOnce } from '../../../support/broker/kafka/side-of.ts'
 import type { Side } from '../../../support/kafka/side.ts'
@@ -125,7 +126,24 @@ it('a consumer is sent to its rack, unless no broker there works for it', async 
   expect(await outcome(blocked, {}, { rackId, sessionId, sessionEpoch: 2 })).toEqual([served])
   expect(await outcome(blocked, { 0: 5 }, { rackId, sessionId, sessionEpoch: 3 })).toEqual([served])
 
+  // librdkafka 2.0 leaves a preferred replica that is down only if the leader changes.
+  const old = sideAt(nodes, 'n1')
+  await old.request(
+    apiVersions,
+    { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.0.2' },
+    3,
+  )
+  await outcome(old, both, { rackId })
+  const leadersChange = async (side: Side): Promise<readonly boolean[]> => {
+    const ask = () => side.request(metadata, { topics: [topic] }, 4)
+    const [before, after] = [await ask(), await ask()].map(({ topics }) => topics[0]?.partitions)
+    return before?.map(({ leaderId }, i) => leaderId !== after?.[i]?.leaderId) ?? []
+  }
+  expect(await leadersChange(old)).toEqual([false, false])
+
   await nodes.stop('n3')
+  await expect.poll(() => leadersChange(old), soon).toEqual([true, true])
+  await expect.poll(() => leadersChange(working), soon).toEqual([false, false])
   expect(await outcome(sideAt(nodes, 'n1'), both, { rackId })).toEqual([served, idle])
 }, 120_000)
 
