@@ -11,7 +11,6 @@ import { withDirectory } from '../../support/broker-process.ts'
 import { type GroupProtocol, groupProtocols } from '../../support/kafka/members.ts'
 import { checkOutput } from './check-output.ts'
 import { exactlyOnce } from './exactly-once.ts'
-import { kafkaSettings } from './generated/barriers.ts'
 import { migration } from './migration.ts'
 import { mirror } from './mirror.ts'
 import { type ProcessResult, type RunOptions, run } from './process.ts'
@@ -348,7 +347,6 @@ const compare: Program = async ({ bootstrap, tools }) => {
   const kafka = await startRealKafka(tools, {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ANONYMOUS',
-    ...kafkaSettings,
   })
   try {
     const program = fileURLToPath(new URL('compare/run.js', import.meta.url))

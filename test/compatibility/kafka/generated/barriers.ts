@@ -10,26 +10,50 @@ import {
 import { offsetFetch } from '../../../../wire/kafka/messages/offsets.ts'
 import { describeTransactions } from '../../../../wire/kafka/messages/transactions.ts'
 import type { Clients } from './clients.ts'
-import { Connections, type Target, until } from './connections.ts'
+import { Connections, NoResponse, type Target, until } from './connections.ts'
 
-/**
- * With one thread of each kind, Kafka handles requests in the order in which they arrive, also across connections.
- * {@link groupBarrier} relies on that.
- */
+/** For a Kafka that runs many sequences. A few also work with the defaults. */
 export const kafkaSettings = {
-  'num.network.threads': '1',
-  'num.io.threads': '1',
   'controller.quorum.append.linger.ms': '0',
   // This check also deletes empty groups without offsets, in the middle of a sequence.
   'offsets.retention.check.interval.ms': '86400000',
 } as const
 
-/** Kafka creates the topics of its coordinators when a client first looks for them, which the steps do not. */
-export async function createInternalTopics(kafka: Target): Promise<void> {
+/**
+ * Leaves Kafka one thread of each kind, so that it handles requests in the order in which they arrive, also across
+ * connections. {@link groupBarrier} relies on that. Also makes it create the topics of its coordinators.
+ */
+export async function prepareKafka(kafka: Target): Promise<void> {
   const connections = new Connections(kafka, true)
   for (const keyType of [0, 1])
     await connections.request(findCoordinator, 3, { key: 'any', keyType })
   connections.close()
+  for (const name of ['num.io.threads', 'num.network.threads']) await useOneThread(kafka, name)
+}
+
+/** Kafka shrinks a thread pool by at most half at a time. @throws if it keeps more than one thread */
+async function useOneThread(kafka: Target, name: string): Promise<void> {
+  const resource = { resourceType: resourceTypes.broker, resourceName: '1' }
+  const halve = async (): Promise<number> => {
+    const connections = new Connections(kafka, true)
+    try {
+      const query = { resources: [{ ...resource, configNames: [name] }], includeSynonyms: false }
+      const { resources: found } = await connections.request(describeConfigs, 4, query)
+      const threads = Number(found[0]?.configs[0]?.value)
+      const configs = [{ name, operation: 0, value: String(Math.floor(threads / 2)) }]
+      const request = { resources: [{ ...resource, configs }], validateOnly: false }
+      if (threads > 1) await connections.request(incrementalAlterConfigs, 1, request)
+      return threads
+    } catch (error) {
+      // A network thread that is removed closes its connections.
+      if (error instanceof NoResponse) return Number.NaN
+      throw error
+    } finally {
+      connections.close()
+    }
+  }
+  const threads = await until(halve, count => count === 1)
+  if (threads !== 1) throw new Error(`Kafka keeps ${name}=${threads}`)
 }
 
 const sentinel = 'share.record.lock.duration.ms'

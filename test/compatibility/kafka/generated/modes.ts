@@ -1,7 +1,7 @@
 // The three ways to run sequences. Each prints its findings, and resolves with whether it has passed.
 
 import { forEachConcurrent } from '../../../../wire/async/map-concurrent.ts'
-import { createInternalTopics } from './barriers.ts'
+import { prepareKafka } from './barriers.ts'
 import { generate } from './generate.ts'
 import { plantedFaults } from './planted-faults.ts'
 import { type Brokers, type Failure, runSequence } from './sequence.ts'
@@ -21,7 +21,7 @@ const longRunSeeds = 100
 const plantedSeedsMax = 200
 
 export async function runSeeds(brokers: Brokers, range: SeedRange): Promise<boolean> {
-  await createInternalTopics(brokers.kafka)
+  await prepareKafka(brokers.kafka)
   const statistics = new Statistics()
   const failures = new Map<string, { readonly seed: number; readonly failure: Failure }[]>()
   const seeds = Array.from({ length: range.count }, (_, i) => range.from + i)
@@ -48,7 +48,7 @@ export async function runSeeds(brokers: Brokers, range: SeedRange): Promise<bool
 
 /** Also prints Kafka's result of each step. */
 export async function replay(brokers: Brokers, steps: readonly Step[]): Promise<boolean> {
-  await createInternalTopics(brokers.kafka)
+  await prepareKafka(brokers.kafka)
   const failure = await runSequence(brokers, steps, {
     onStep: (step, result) => console.log(`${JSON.stringify(step)}\n  ${JSON.stringify(result)}`),
   })
@@ -57,7 +57,7 @@ export async function replay(brokers: Brokers, steps: readonly Step[]): Promise<
 }
 
 export async function findPlantedFaults(brokers: Brokers, range: SeedRange): Promise<boolean> {
-  await createInternalTopics(brokers.kafka)
+  await prepareKafka(brokers.kafka)
   const all = Object.entries(plantedFaults)
   let found = 0
   await forEachConcurrent(all, range.concurrency, async ([name, { onResponse, stepsMax }]) => {

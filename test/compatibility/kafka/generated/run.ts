@@ -4,8 +4,8 @@
 //   node dist/test/compatibility/kafka/generated/run.js TOOLS --replay STEPS     the JSON that a failure prints
 //   node dist/test/compatibility/kafka/generated/run.js TOOLS --planted          finds and shrinks planted faults
 //
-// TOOLS is the directory that setup.sh has filled. `--kafka HOST:PORT` uses a running Kafka instead, which needs the
-// `kafkaSettings` of barriers.ts and `group.initial.rebalance.delay.ms=0`.
+// TOOLS is the directory that setup.sh has filled. `--kafka HOST:PORT` uses a running Kafka instead, and reduces its
+// threads. It must be a single node with the id 1 and `group.initial.rebalance.delay.ms=0`.
 
 import { parseArgs } from 'node:util'
 import { startBrokerProcess, withDirectory } from '../../../support/broker-process.ts'
