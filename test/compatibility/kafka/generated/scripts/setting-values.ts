@@ -115,13 +115,11 @@ const groupValues: Readonly<Record<string, readonly string[]>> = {
     'Earliest',
     'none',
     'by_duration',
-    ...[
-      'by_duration:PT1H',
-      'by_duration:P2DT3M',
-      'by_duration:pt1h',
-      'by_duration:-PT1H',
-      'by_duration:1h',
-    ],
+    'by_duration:PT1H',
+    'by_duration:P2DT3M',
+    'by_duration:pt1h',
+    'by_duration:-PT1H',
+    'by_duration:1h',
   ],
   'no.such.setting': ['1'],
 }
