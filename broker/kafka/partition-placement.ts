@@ -4,7 +4,7 @@
 //
 // - It has as many replicas as the log, in as many racks as possible. If each node holds a replica, these are exactly
 //   the log's. Otherwise each partition gets its own choice of brokers, which spreads the consumers of a rack.
-// - It lacks as many replicas as the worst replica set of the log, and lists the nodes that are down or behind for them.
+// - It lacks as many replicas as the log's worst replica set, and lists nodes that are down or behind in their place.
 // - Its first replica is the preferred leader. The partitions of unavailable ones are spread evenly over the others.
 //
 // Pure: brokers with the same view of the cluster give the same result.

@@ -6,7 +6,7 @@ import type { PartitionPlacement, PartitionReplicas } from './partition-placemen
 
 export type ReplicasAt = (slot: number) => PartitionReplicas
 
-/** librdkafka has requested later versions of Metadata since 2.1, which also leaves a preferred replica that is down. */
+/** From 2.1, librdkafka leaves a preferred replica that is down, and requests a later version of Metadata. */
 const oldLibrdkafka = { software: /^(librdkafka|confluent-kafka)/, metadataVersionMax: 4 } as const
 const noLeader = -1
 

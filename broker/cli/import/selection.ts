@@ -14,8 +14,8 @@ export interface ListedTopic {
 }
 
 /**
- * MSK and Redpanda Cloud use two underscores. Few of these services' topics are marked as internal. Those of ksqlDB hold
- * the state of users' queries.
+ * MSK and Redpanda Cloud use two underscores. Few of these services' topics are marked as internal. Those of ksqlDB
+ * hold the state of users' queries.
  */
 const serviceTopicPattern = /^(__|_confluent(?!-ksql-)|_redpanda\.|_internal_connectors_)/
 /** A schema registry's topic holds users' data, even if the service marks it as internal. */

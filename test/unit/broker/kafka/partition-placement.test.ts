@@ -1,6 +1,6 @@
 // Generated clusters with nodes that are down, behind or impaired, checked against what Kafka's tools assume.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import {
   PartitionPlacement,
@@ -159,7 +159,7 @@ it('a log server leads nothing, and is listed if brokers are too few or its repl
     isBroker: false,
     isLive: false,
   })
-  const [first, second, third] = [0, 1, 2].map(i => nodeOf(i, undefined)) as PlacedNode[]
+  const [first, second, third] = [0, 1, 2].map(i => nodeOf(i, undefined))
   const few = [first as PlacedNode, server(3), server(4), server(5)]
   expect(new PartitionPlacement(few, complete(3)).replicas(1)).toMatchObject({
     leaderId: 1,
