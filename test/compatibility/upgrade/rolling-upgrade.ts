@@ -94,8 +94,8 @@ export async function checkRollingUpgrade(
           '0.17.0': working,
           '0.18.0': working,
           '0.19.0': working,
-          '0.20.0': working,
-          [lastRelease]: [...working, keyIndex, jobSchedules],
+          '0.20.0': [...working, keyIndex, jobSchedules],
+          [lastRelease]: working,
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
