@@ -23,6 +23,7 @@ export type Settings = { readonly [K in SettingName]: ValueOf<DeclaredSettings[K
 export const addedSettings = {
   assumeLoss: false,
   fromStorage: '',
+  kafkaAdvertisedAddress: '',
   label: [],
   offsetJump: 2 ** 32,
   promote: false,

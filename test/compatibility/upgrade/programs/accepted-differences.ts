@@ -19,6 +19,11 @@ const mockedModule: AcceptedDifference = {
   ],
 }
 
+const privateSymbol: AcceptedDifference = {
+  reason: 'The symbol is not exported, and each copy of its declaration is a different type.',
+  checks: [['exports: logloom/client Job', 'a symbol was removed']],
+}
+
 /** CI runs the guard for each of these releases. A release stays here when it is no longer the last one. */
 export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedDifference[]>> = {
   '0.9.1': from091,
@@ -29,5 +34,5 @@ export const acceptedDifferences: Partial<Record<ReleaseName, readonly AcceptedD
   '0.18.0': [],
   '0.19.0': [mockedModule],
   '0.20.0': [mockedModule],
-  '0.21.0': [mockedModule],
+  '0.21.0': [mockedModule, privateSymbol],
 }

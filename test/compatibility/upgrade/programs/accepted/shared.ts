@@ -8,6 +8,7 @@ export const newSettings: AcceptedDifference = {
   checks: [
     'assumeLoss',
     'fromStorage',
+    'kafkaAdvertisedAddress',
     'label',
     'offsetJump',
     'promote',
