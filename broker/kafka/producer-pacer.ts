@@ -8,9 +8,6 @@
 //   watching ── stuck for two windows ──► pacing ── no gain ──► backoff ──► watching
 //                                            └───── the rate falls later, or the time is up ──► watching
 
-/** The client that has this buffer pool, as it names itself in ApiVersions. */
-export const pacedSoftware = 'apache-kafka-java'
-
 /** The defaults of `buffer.memory` / `batch.size`, and of `max.in.flight.requests.per.connection`. */
 const poolBatches = 2048
 const inFlightMax = 5

@@ -33,7 +33,7 @@ import type { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
 import { kafkaCodeOf } from './errors.ts'
 import { LargeRequest } from './large-request.ts'
-import { ProducerPacer, pacedSoftware } from './producer-pacer.ts'
+import { ProducerPacer } from './producer-pacer.ts'
 import { TopicResolver } from './topic-resolver.ts'
 
 const producesMax = 16
@@ -387,7 +387,8 @@ export class RequestQueue {
 
   /** The throttle time that a Produce response gets to let the client's batches fill. It is not enforced. */
   private pauseMs({ bytes, handler }: QueuedRequest, parsed: unknown): number {
-    if (handler.category !== 'produce' || this.caller.software !== pacedSoftware) return 0
+    // Only Java's producer has the buffer pool that pacing relieves.
+    if (handler.category !== 'produce' || !this.caller.isJava) return 0
     const { topics } = parsed as RequestOf<typeof produce>
     const batches = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
     const now = this.clock.now()
