@@ -1,4 +1,4 @@
-// The one module of the core that applications import (docs/design/applications.md). It is not exported from the
+// Re-exports the parts of the core that applications share (docs/design/applications.md). It is not exported from the
 // package, because an exception inside apply stops the cluster (ADR 12). Prefer a hook to a new export.
 
 // The contract of an application.

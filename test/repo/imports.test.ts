@@ -115,31 +115,12 @@ describe('folders', () => {
     expect(wrong.map(({ file, target }) => `${file} imports ${target}`)).toEqual([])
   })
 
-  /** Each folder may import those before it; see `docs/architecture.md`. */
-  const order = [
-    'config',
-    'host',
-    'security',
-    'load',
-    'batches',
-    'schemas',
-    'state',
-    'engine',
-    'backends',
-    'snapshot',
-    'maintenance',
-    'core',
-    'service',
-    'gateway',
-    'kafka',
-    'cluster',
-    'metrics',
-    'application-api.ts',
-    'applications',
-    'broker.ts',
-    'start',
-    'index.ts',
-  ]
+  /** Each folder may import those before it in the architecture's listing. */
+  const order: readonly string[] =
+    readFileSync(join(rootDirectory, 'docs/architecture.md'), 'utf8')
+      .split('Inside `broker/`')[1]
+      ?.split('```')[1]
+      ?.match(/^[\w.-]+/gm) ?? []
   const layerOf = (file: string): number => order.indexOf(file.split('/')[1] ?? '')
 
   it('of the broker import only those before them', () => {
