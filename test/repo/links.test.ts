@@ -15,6 +15,7 @@ const pages = [
   'README.md',
   'CONTRIBUTING.md',
   'CHANGELOG.md',
+  'SECURITY.md',
   'UPGRADING.md',
   'grafana/README.md',
   'examples/chat/README.md',

@@ -1,4 +1,5 @@
-// Every pair of writer, reader, step in between, kind of record and kind of topic. See CONTRIBUTING.md.
+// Every pair of writer, reader, step in between, kind of record and kind of topic.
+// See docs/contributing/tests.md.
 
 import { testSeed } from '../../support/seed.ts'
 import { describeCases } from './runner.ts'
