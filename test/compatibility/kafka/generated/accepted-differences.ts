@@ -60,7 +60,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
-    manual: 'and with `read_committed` those of open transactions',
+    manual: 'With `read_committed`, it also skips the records of open transactions',
     reason: 'Kafka finds nothing if an open transaction has that timestamp.',
     rules: [
       {
@@ -123,7 +123,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
-    manual: 'A request with several faults may be rejected for another of them',
+    manual: 'A request that is invalid in several ways may get a different error',
     reason: 'Logloom validates a request before the log decides on its transaction or group.',
     rules: [
       {
@@ -152,7 +152,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
   },
   {
     manual:
-      'A write outside its transaction gets `TRANSACTION_ABORTABLE` or `INVALID_TXN_STATE` by its own request version',
+      'A write outside its transaction gets `TRANSACTION_ABORTABLE` or `INVALID_TXN_STATE`, depending on the version',
     reason:
       'Kafka verifies concurrent writes together, and picks the code for the version of one of them.',
     rules: [
@@ -198,7 +198,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
   },
   {
     manual:
-      'If that batch was rejected with a retriable error, the next few on its connection get the same error',
+      'If that batch was rejected with a retriable error, the next few batches on its connection get the same error',
     reason: 'Otherwise they would overtake it, and its retry would be out of order.',
     rules: [
       {
@@ -218,7 +218,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
-    manual: 'Its EndTxn is never taken for a retry of the successor’s',
+    manual: 'Its EndTxn request is never mistaken for a retry by the successor',
     reason: 'Kafka takes any request with the previous epoch for a retry.',
     rules: [
       {
@@ -243,7 +243,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
-    manual: 'A deleted topic leaves its open transactions',
+    manual: 'Deleting a topic removes it from open transactions',
     reason: 'A topic with the same name is another topic.',
     rules: [
       {
@@ -255,7 +255,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
-    manual: 'and is not part of them if it is created again',
+    manual: 'A new topic with the same name is not part of those transactions',
     reason: 'A topic with the same name is another topic.',
     rules: [
       {
@@ -305,7 +305,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
   // Groups
   {
     manual:
-      'A transaction’s offsets take effect when it commits, and replace those committed or deleted meanwhile',
+      'A transaction’s offsets take effect when it commits, and replace offsets that were committed or deleted',
     reason: 'They stay consistent with its records. Kafka orders offsets by when they were sent.',
     rules: [{ ops: ['fetchOffsets'], path: /^offsets\[/, when: isContested }],
   },
@@ -448,7 +448,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     endsSequence: true,
   },
   {
-    manual: 'Generations and epochs may have other numbers',
+    manual: 'Generations and epochs may have different numbers',
     reason:
       'A rebalance that does not complete is not stored, and consumer groups count their epochs differently.',
     rules: [
@@ -467,7 +467,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     ],
   },
   {
-    manual: 'If the leader leaves, the oldest member succeeds it',
+    manual: 'If the group’s leader leaves, the oldest member becomes the leader',
     reason: 'Kafka’s choice depends on the hashes of random member ids.',
     rules: [
       {
