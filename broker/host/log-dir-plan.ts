@@ -127,10 +127,12 @@ function missingError(
         'holds part of the log, but is not in logDirs',
         'list it, and drain it with `logloom log move --from-dir` before you remove it',
       ]
+  // A path that is still listed becomes a new log directory, on whichever disk is beneath it.
+  const replace = listed.has(path) ? 'mount a new one or remove the path from logDirs, and ' : ''
   return new LogloomError(
     'LOG_LOST',
     `the log directory ${path} ${problem}`,
     { path, id },
-    { hint: `${remedy}; if it is lost for good, start with --lost-log-dirs ${id}` },
+    { hint: `${remedy}; if it is lost for good, ${replace}start with --lost-log-dirs ${id}` },
   )
 }

@@ -192,7 +192,7 @@ function confirmTime(o: GlobalOptions): Promise<void> {
     return writeResult(
       o.format,
       result,
-      `log time is ${time}, and was ${previous}\nthe wait has ended: expired data is deleted now\n`,
+      `log time is ${time}, and was ${previous}\nthe clock is confirmed: expired data is deleted without a wait\n`,
     )
   })
 }

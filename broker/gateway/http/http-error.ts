@@ -24,7 +24,6 @@ const statuses: Readonly<Record<string, number>> = {
   UNKNOWN_TILE: 404,
   TOPIC_EXISTS: 409,
   GROUP_NOT_EMPTY: 409,
-  UNEXPECTED_OFFSET: 409,
   NOT_A_TABLE: 409,
   NOT_VERIFIABLE: 409,
   CONFLICT: 412,
