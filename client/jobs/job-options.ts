@@ -31,7 +31,7 @@ export interface AddJobOptions {
    * those calls, whatever its delay. Default: no limit.
    */
   readonly maxDelayMs?: number | undefined
-  /** Runs the job no earlier than this date or Unix time in ms. */
+  /** Runs the job no earlier than this date or Unix time in ms, by the broker's clock. */
   readonly at?: Date | number | undefined
   /** How long the id and the result are kept after the job has finished, in ms. Default: one day. */
   readonly keepMs?: number | undefined
