@@ -2,14 +2,13 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
-import type { AddressInfo } from 'node:net'
-import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { type BrokerProcess, cliPath, startBrokerProcess, withDirectory } from './broker-process.ts'
 import { pauseProcess } from './pause-process.ts'
 import { syncCalls } from './slow-disk.ts'
+import { TcpProxy } from './tcp-proxy.ts'
 
 export interface ClusterProcessOptions {
   /** Puts the last node's data on a small disk that can be filled (needs root). */
@@ -54,14 +53,14 @@ export class ClusterOfProcesses {
   private readonly directory: string
   private readonly ports: readonly number[]
   private readonly peerPorts: readonly number[]
-  private readonly links: ReadonlyMap<string, Link>
+  private readonly links: ReadonlyMap<string, TcpProxy>
   private readonly processes: (BrokerProcess | undefined)[]
 
   private constructor(
     directory: string,
     ports: readonly number[],
     peerPorts: readonly number[],
-    links: ReadonlyMap<string, Link>,
+    links: ReadonlyMap<string, TcpProxy>,
   ) {
     this.directory = directory
     this.ports = ports
@@ -88,10 +87,13 @@ export class ClusterOfProcesses {
     await writeFile(join(directory, 'secret'), 'a secret that the tests share\n')
     const ports = await freePorts(nodes)
     const peerPorts = await freePorts(nodes)
-    const links = new Map<string, Link>()
-    for (let from = 0; from < nodes; from++)
-      for (let to = 0; to < nodes; to++)
-        if (from !== to) links.set(`${from}>${to}`, await Link.to(peerPorts[to] as number))
+    const links = new Map<string, TcpProxy>()
+    for (let from = 0; from < nodes; from++) {
+      for (const [to, port] of peerPorts.entries()) {
+        if (from === to) continue
+        links.set(`${from}>${to}`, await TcpProxy.start(port, { backpressure: false }))
+      }
+    }
     const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
     cluster.cli = cli
     cluster.args = args
@@ -198,11 +200,11 @@ export class ClusterOfProcesses {
 
   /** Drops the traffic from node `from` to node `to`, and the responses to it. */
   cut(from: number, to: number): void {
-    this.links.get(`${from}>${to}`)?.cut()
+    this.links.get(`${from}>${to}`)?.freeze()
   }
 
   mend(): void {
-    for (const link of this.links.values()) link.mend()
+    for (const link of this.links.values()) link.restore()
   }
 
   /** The bytes so far on the selected links between nodes. */
@@ -215,66 +217,7 @@ export class ClusterOfProcesses {
 
   async close(): Promise<void> {
     await Promise.all(this.processes.map((_, i) => this.kill(i, 'SIGTERM')))
-    for (const link of this.links.values()) link.close()
+    await Promise.all([...this.links.values()].map(link => link.close()))
     if (this.smallDisk !== undefined) execFileSync('umount', ['-l', this.smallDisk])
-  }
-}
-
-/** A proxy to one port. While cut, it keeps connections open but forwards nothing, like a network partition. */
-class Link {
-  /** Forwarded in both directions. */
-  bytes = 0
-  private readonly server: Server
-  private readonly sockets = new Set<Socket>()
-  private isCut = false
-
-  private constructor(server: Server, target: number) {
-    this.server = server
-    server.on('connection', near => {
-      const far = createConnection(target, '127.0.0.1')
-      for (const [socket, other] of [
-        [near, far],
-        [far, near],
-      ] as const) {
-        this.sockets.add(socket)
-        if (this.isCut) socket.pause()
-        socket.on('data', data => {
-          this.bytes += data.length
-          other.write(data)
-        })
-        socket.on('error', () => {})
-        socket.on('close', () => {
-          this.sockets.delete(socket)
-          other.destroy()
-        })
-      }
-    })
-  }
-
-  static async to(target: number): Promise<Link> {
-    const server = createServer()
-    await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-    return new Link(server, target)
-  }
-
-  get port(): number {
-    return (this.server.address() as AddressInfo).port
-  }
-
-  cut(): void {
-    this.isCut = true
-    for (const socket of this.sockets) socket.pause()
-  }
-
-  mend(): void {
-    if (!this.isCut) return
-    this.isCut = false
-    // Data in flight is lost with the connection.
-    for (const socket of this.sockets) socket.destroy()
-  }
-
-  close(): void {
-    this.server.close()
-    for (const socket of this.sockets) socket.destroy()
   }
 }

@@ -7,9 +7,9 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../../bench/free-port.ts'
 import { type Client, connect } from '../../../client/index.ts'
-import { BreakableProxy } from '../../support/breakable-proxy.ts'
 import { withDirectory } from '../../support/broker-process.ts'
 import { ClusterOfProcesses } from '../../support/cluster.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { until } from '../../support/until.ts'
 import { run } from './process.ts'
 
@@ -36,7 +36,7 @@ const ownRack = rackOf(2)
 export function racks(programs: RackPrograms, nodes: number): Promise<string> {
   return withDirectory(async directory => {
     const ports = await freePorts(nodes)
-    const proxies = await Promise.all(ports.map(port => BreakableProxy.start(port)))
+    const proxies = await Promise.all(ports.map(port => TcpProxy.start(port)))
     const cluster = await ClusterOfProcesses.start(directory, nodes, {
       // Three replicas on six nodes, so that a broker reads half of the log from another node.
       args: [
@@ -48,7 +48,7 @@ export function racks(programs: RackPrograms, nodes: number): Promise<string> {
       nodeArgs: i => [
         `--rack=${rackOf(i)}`,
         `--kafka-port=${ports[i]}`,
-        `--kafka-advertised-address=${addressOf(proxies[i] as BreakableProxy)}`,
+        `--kafka-advertised-address=${addressOf(proxies[i] as TcpProxy)}`,
       ],
     })
     const client = await connect(cluster.urls.slice(0, 2), { connectTimeoutMs: phaseMs })
@@ -58,19 +58,19 @@ export function racks(programs: RackPrograms, nodes: number): Promise<string> {
     } finally {
       scenario.stopReader()
       await client.close()
-      await Promise.all(proxies.map(proxy => proxy.stop()))
+      await Promise.all(proxies.map(proxy => proxy.close()))
       await cluster.close()
     }
   })
 }
 
-const addressOf = ({ url }: BreakableProxy): string => new URL(url).host
+const addressOf = ({ url }: TcpProxy): string => new URL(url).host
 
 class Scenario {
   stopReader = (): void => {}
   private readonly programs: RackPrograms
   private readonly cluster: ClusterOfProcesses
-  private readonly proxies: readonly BreakableProxy[]
+  private readonly proxies: readonly TcpProxy[]
   private readonly client: Client
   private readonly bootstrap: string
   /** The next offset of each partition. */
@@ -81,7 +81,7 @@ class Scenario {
   constructor(
     programs: RackPrograms,
     cluster: ClusterOfProcesses,
-    proxies: readonly BreakableProxy[],
+    proxies: readonly TcpProxy[],
     client: Client,
   ) {
     this.programs = programs
@@ -133,7 +133,7 @@ class Scenario {
       this.positions[i] === endOffset
     await this.waitFor(() => ends.filter(isRead).length === (partitions * 2) / 3)
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(0)
-    for (const node of own) proxies[node]?.mend()
+    for (const node of own) proxies[node]?.restore()
     await this.untilConsumed()
     return `; ${seconds} s to read from the other racks while its own was unreachable`
   }

@@ -10,9 +10,9 @@ import { promisify } from 'node:util'
 import { freePort } from '../../../bench/free-port.ts'
 import { type BrokerProcess, launchBroker } from '../../../bench/launch/broker.ts'
 import type { Client } from '../../../client/index.ts'
-import { BreakableProxy } from '../../support/breakable-proxy.ts'
 import { bucket, type FakeS3, fakeS3Env, startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
 import { pauseProcess } from '../../support/pause-process.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { connectOptions } from './oracle/scenarios.ts'
 import type { SdkModule } from './types.ts'
 
@@ -32,8 +32,8 @@ export interface BrokerNode {
   readonly port: number
   readonly peerPort: number
   readonly zookeeperPort: number
-  readonly proxy: BreakableProxy
-  readonly zookeeperProxy: BreakableProxy
+  readonly proxy: TcpProxy
+  readonly zookeeperProxy: TcpProxy
 }
 
 export class Deployment {
@@ -62,7 +62,7 @@ export class Deployment {
     return new Deployment(build, directory, nodes, await startFakeS3())
   }
 
-  get proxies(): readonly BreakableProxy[] {
+  get proxies(): readonly TcpProxy[] {
     return this.nodes.flatMap(node => [node.proxy, node.zookeeperProxy])
   }
 
@@ -151,9 +151,9 @@ export class Deployment {
    * metadata and coordinator for as long as their address accepts connections.
    */
   async admitClients(): Promise<void> {
-    for (const proxy of this.proxies) proxy.mend()
+    for (const proxy of this.proxies) proxy.restore()
     const down = this.nodes.filter(node => !this.running.has(node))
-    await Promise.all(down.flatMap(node => [node.proxy.stop(), node.zookeeperProxy.stop()]))
+    await Promise.all(down.flatMap(node => [node.proxy.close(), node.zookeeperProxy.close()]))
   }
 
   /** Kills the brokers, and deletes their data directories. */
@@ -183,13 +183,13 @@ export class Deployment {
 
   async close(): Promise<void> {
     await this.stop()
-    await Promise.all([this.s3.close(), ...this.proxies.map(proxy => proxy.stop())])
+    await Promise.all([this.s3.close(), ...this.proxies.map(proxy => proxy.close())])
   }
 }
 
 async function createNode(directory: string, name: string): Promise<BrokerNode> {
   const [port, peerPort, zookeeperPort] = await Promise.all([freePort(), freePort(), freePort()])
-  const proxy = await BreakableProxy.start(port)
-  const zookeeperProxy = await BreakableProxy.start(zookeeperPort)
+  const proxy = await TcpProxy.start(port)
+  const zookeeperProxy = await TcpProxy.start(zookeeperPort)
   return { name, data: join(directory, name), port, peerPort, zookeeperPort, proxy, zookeeperProxy }
 }

@@ -10,8 +10,8 @@ import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect, type Stream } from '../../../client/index.ts'
 import { storedBroker } from '../../support/broker/data-copies.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { until } from '../../support/until.ts'
-import { CuttingProxy } from '../client/cutting-proxy.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
@@ -84,8 +84,8 @@ it('resumes streams exactly after cuts and a restart, and stops once they are cl
   skip(isSkipped, `${chromiumPath} is missing`)
   // Each connection breaks at another byte of its first events.
   let connections = 0
-  const proxy = await CuttingProxy.start(broker.port, () => 1500 + ((connections++ * 67) % 400))
-  onTestFinished(() => proxy.stop())
+  const proxy = await TcpProxy.startCutting(broker.port, () => 1500 + ((connections++ * 67) % 400))
+  onTestFinished(() => proxy.close())
   const client = await connect(broker.url)
   onTestFinished(() => client.close())
   const streams = [

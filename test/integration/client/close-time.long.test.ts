@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
-import { BreakableProxy } from '../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()
@@ -56,7 +56,7 @@ const factories: Readonly<Record<string, (offline: Client) => Promise<Closable>>
 describe.each(['cut', 'freeze'] as const)('without a broker (%s)', how => {
   it.each(Object.keys(factories))('a %s and its client are closed in time', async name => {
     await (await client()).producer().send('t', { value: '1' })
-    const proxy = await BreakableProxy.start(Number(new URL(broker().url).port))
+    const proxy = await TcpProxy.start(Number(new URL(broker().url).port))
     const offline = await connect(proxy.url)
     const made = await (factories[name] as (typeof factories)[string])(offline)
     proxy[how]()
@@ -69,7 +69,7 @@ describe.each(['cut', 'freeze'] as const)('without a broker (%s)', how => {
     await made.close(o)
     await offline.close(o)
     expect(performance.now() - begunMs).toBeLessThan(soonMs)
-    await proxy.stop()
+    await proxy.close()
   })
 })
 

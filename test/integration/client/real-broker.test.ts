@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Ack, connect, type Ticket, topic } from '../../../client/index.ts'
 import { encodeBatch } from '../../../wire/index.ts'
-import { CuttingProxy } from './cutting-proxy.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 
 let broker: RunningBroker
 let names = 0
@@ -158,7 +158,7 @@ describe('the client with a real broker', () => {
         async (cuts, count, batchSize) => {
           const name = newName()
           const left = [...cuts]
-          const proxy = await CuttingProxy.start(broker.port, () => left.shift())
+          const proxy = await TcpProxy.startCutting(broker.port, () => left.shift())
           const client = await connect(proxy.url, quick)
           await client.admin().createTopic(name, { partitions: 2, ifNotExists: true })
           const producer = client.producer({ lingerMs: 0, batchSize })
@@ -185,7 +185,7 @@ describe('the client with a real broker', () => {
           for (const [i, { partition, offset }] of acks.entries())
             expect(seen[partition]?.[offset]).toBe(String(i))
           await client.close()
-          await proxy.stop()
+          await proxy.close()
           expect((await readAll(broker.url, name)).flat()).toHaveLength(count)
         },
       ),

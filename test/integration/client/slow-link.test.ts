@@ -2,13 +2,12 @@
 //
 // The proxy holds back responses while a test adds its work, which simulates an arbitrarily long round trip.
 
-import { once } from 'node:events'
-import { type AddressInfo, createServer, connect as dial, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, connect, type GroupRecord } from '../../../client/index.ts'
 import { FetchWindow } from '../../../client/queue/fetch-window.ts'
 import { RequestChannel } from '../../../wire/transport/channel.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { until } from '../../support/until.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
@@ -24,29 +23,21 @@ interface SlowLink {
 }
 
 async function slowLink(): Promise<SlowLink> {
-  const sockets: Socket[] = []
-  const server = createServer(near => {
-    const far = dial(broker().port, '127.0.0.1')
-    for (const socket of [near, far]) socket.on('error', () => {}).setNoDelay()
-    near.on('close', () => far.destroy()).pipe(far)
-    sockets.push(far.on('data', data => near.write(data)).on('end', () => near.end()))
-  }).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`
-  const client = await connect(url, { brokerTimeoutMs: 60_000 })
+  const proxy = await TcpProxy.start(broker().port, { noDelay: true })
+  const client = await connect(proxy.url, { brokerTimeoutMs: 60_000 })
   const requests = vi.spyOn(RequestChannel.prototype, 'request')
   onTestFinished(async () => {
     requests.mockRestore()
     await client.close({ timeoutMs: 0 })
-    server.close()
+    await proxy.close()
   })
   return {
     client,
     stalled: async (op, work) => {
       requests.mockClear()
-      for (const socket of sockets) socket.pause()
+      for (const { responses } of proxy.connections) responses.pause()
       await work()
-      for (const socket of sockets) socket.resume()
+      for (const { responses } of proxy.connections) responses.resume()
       const names = op === 'produce' ? [op, 'produceMany'] : [op]
       return () => requests.mock.calls.filter(([name]) => names.includes(name)).length
     },

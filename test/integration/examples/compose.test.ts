@@ -6,14 +6,14 @@ import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../../bench/free-port.ts'
 import { rootDirectory } from '../../repo/sources.ts'
-import { BreakableProxy } from '../../support/breakable-proxy.ts'
 import { start, temporaryDirectory } from '../../support/broker/cli/cli-process.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { withAdmin } from '../broker/kafka/start-kafka-broker.ts'
 
 it('the host and the containers each keep to their own network', async () => {
   const [port = 0, kafkaPort = 0] = await freePorts(2)
-  const networks = [await BreakableProxy.start(port), await BreakableProxy.start(kafkaPort)]
-  onTestFinished(async () => void (await Promise.all(networks.map(proxy => proxy.stop()))))
+  const networks = [await TcpProxy.start(port), await TcpProxy.start(kafkaPort)]
+  onTestFinished(async () => void (await Promise.all(networks.map(proxy => proxy.close()))))
   const [inside = '', outside = ''] = networks.map(({ url }) => new URL(url).host)
   const file = readFileSync(join(rootDirectory, 'examples/docker/compose.yaml'), 'utf8')
   const env = Object.fromEntries(
@@ -29,7 +29,7 @@ it('the host and the containers each keep to their own network', async () => {
   await broker.until(stdout => stdout.includes('ready '))
 
   for (const [i, address] of [inside, outside].entries()) {
-    networks[i]?.mend()
+    networks[i]?.restore()
     networks[1 - i]?.cut()
     const options = { brokers: [address], connectionTimeout: 20_000, logLevel: logLevel.NOTHING }
     await withAdmin(new Kafka(options), async admin => {

@@ -3,9 +3,7 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
-import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort, freePorts } from '../../../bench/free-port.ts'
@@ -17,6 +15,7 @@ import {
 } from '../../support/broker/cli/cli-process.ts'
 import { TestCa } from '../../support/broker/security/certificates.ts'
 import { startFakeS3 } from '../../support/loglets/s3/fake-s3.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { roleArn, startFakeAws } from '../broker/backends/fake-aws.ts'
 import { withAdmin } from '../broker/kafka/start-kafka-broker.ts'
 import { type Manifest, manifestArguments, manifestEnv, manifestProbes } from './manifest.ts'
@@ -147,14 +146,11 @@ async function kafkaPortsAt(
 /** Like a Service, forwards each connection to the next of the ports. Returns its own. */
 async function startService(ports: readonly number[]): Promise<number> {
   let connections = 0
-  const server = createServer(client => {
-    const pod = connect(ports[connections++ % ports.length] ?? 0, '127.0.0.1')
-    // An error closes both sockets, as it would through a Service.
-    pipeline(client, pod, client, () => {})
+  const proxy = await TcpProxy.start(() => ports[connections++ % ports.length] ?? 0, {
+    onConnection: connection => void (connection.closeMode = 'flush'),
   })
-  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-  onTestFinished(() => void server.close())
-  return (server.address() as AddressInfo).port
+  onTestFinished(() => proxy.close())
+  return proxy.port
 }
 
 async function passProbes(manifest: Manifest, port: number): Promise<void> {

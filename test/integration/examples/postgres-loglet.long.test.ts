@@ -3,7 +3,6 @@
 
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { type AddressInfo, createServer, connect as dial } from 'node:net'
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -23,6 +22,7 @@ import {
   startBrokerProcess,
   withDirectory,
 } from '../../support/broker-process.ts'
+import { ProxyConnection, TcpProxy } from '../../support/tcp-proxy.ts'
 import { until } from '../../support/until.ts'
 
 const example = join(rootDirectory, 'examples/postgres-loglet/index.js')
@@ -160,20 +160,19 @@ async function sql(database: string, text: string): Promise<unknown[]> {
 
 /** Can close a connection instead of forwarding the response to an append, which has then committed. */
 async function startProxy(): Promise<{ port: number; responsesToDrop: number; isDown: boolean }> {
-  const server = createServer({ noDelay: true }, near => {
-    const far = dial({ port: postgres.port, host: '127.0.0.1', noDelay: true })
-    const close = (): void => void [near.destroy(), far.destroy()]
-    for (const socket of [near, far]) socket.on('error', close).on('close', close)
-    near.pipe(far).on('data', (chunk: Buffer) => {
-      if (proxy.isDown) close()
-      else if (proxy.responsesToDrop > 0 && /position.*INSERT 0 1/s.test(chunk.toString())) {
-        proxy.responsesToDrop--
-        close()
-      } else near.write(chunk)
-    })
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close())
-  const proxy = { port: (server.address() as AddressInfo).port, responsesToDrop: 0, isDown: false }
-  return proxy
+  const onConnection = (connection: ProxyConnection): void => {
+    connection.responses.filter = chunk => {
+      if (!faults.isDown) {
+        if (faults.responsesToDrop === 0 || !/position.*INSERT 0 1/s.test(chunk.toString()))
+          return true
+        faults.responsesToDrop--
+      }
+      connection.close()
+      return false
+    }
+  }
+  const proxy = await TcpProxy.start(postgres.port, { noDelay: true, onConnection })
+  onTestFinished(() => proxy.close())
+  const faults = { port: proxy.port, responsesToDrop: 0, isDown: false }
+  return faults
 }

@@ -3,8 +3,7 @@
 // Each internal listener has one proxy. All nodes connect from the same address, so the proxy identifies the source
 // node by the client id of the first request: `raft-client-2`, `broker-2-fetcher-0` or `2`.
 
-import { once } from 'node:events'
-import { connect, createServer, type Server, type Socket } from 'node:net'
+import { ProxyConnection, TcpProxy } from '../tcp-proxy.ts'
 
 /** A connection between two nodes, by their indexes. */
 export interface Link {
@@ -13,63 +12,41 @@ export interface Link {
   readonly listener: 'controller' | 'replication'
 }
 
-interface Connection {
-  readonly link: Link
-  readonly sockets: readonly Socket[]
-  isCut: boolean
-}
-
 /** `i32 size · i16 API key · i16 version · i32 correlation id · i16 length · client id` */
 const clientIdAt = 14
 
 export class KafkaNetwork {
-  private readonly servers: Server[] = []
-  private readonly sockets = new Set<Socket>()
-  private readonly connections = new Set<Connection>()
+  private readonly proxies: TcpProxy[] = []
+  /** A connection has no link until its first request. */
+  private readonly links = new WeakMap<ProxyConnection, Link>()
   private isCut: (link: Link) => boolean = () => false
 
   /** Forwards connections from `port` to the listener on `targetPort`. */
   async proxy(port: number, targetPort: number, target: Omit<Link, 'from'>): Promise<void> {
-    const server = createServer({ noDelay: true }, inbound => {
-      this.track(inbound).once('data', (request: Buffer) => {
+    const onConnection = (connection: ProxyConnection): void => {
+      connection.requests.filter = request => {
+        if (this.links.has(connection)) return true
         const link = { ...target, from: sourceOf(request) }
-        const outbound = this.track(connect({ port: targetPort, host: '127.0.0.1', noDelay: true }))
-        const connection = { link, sockets: [inbound, outbound], isCut: this.isCut(link) }
-        this.connections.add(connection)
-        for (const socket of connection.sockets) socket.on('close', () => this.drop(connection))
-        if (connection.isCut) return
-        outbound.write(request)
-        inbound.pipe(outbound).pipe(inbound)
-      })
-    })
-    this.servers.push(server)
-    await once(server.listen(port, '127.0.0.1'), 'listening')
+        this.links.set(connection, link)
+        if (this.isCut(link)) connection.drop()
+        return !connection.requests.isDropping
+      }
+    }
+    this.proxies.push(await TcpProxy.start(targetPort, { port, noDelay: true, onConnection }))
   }
 
   /** Silently drops all traffic on the matching links, and restores the others. */
   cut(isCut: (link: Link) => boolean): void {
     this.isCut = isCut
-    for (const connection of this.connections)
-      if (isCut(connection.link)) {
-        connection.isCut = true
-        for (const socket of connection.sockets) socket.unpipe().resume()
-      } else if (connection.isCut) this.drop(connection)
+    for (const connection of this.proxies.flatMap(({ connections }) => [...connections])) {
+      const link = this.links.get(connection)
+      if (link !== undefined && isCut(link)) connection.drop()
+      else if (connection.requests.isDropping) connection.close()
+    }
   }
 
-  close(): void {
-    for (const server of this.servers) server.close()
-    for (const socket of this.sockets) socket.destroy()
-  }
-
-  private track(socket: Socket): Socket {
-    this.sockets.add(socket)
-    // An error is always followed by the close.
-    return socket.on('error', () => {}).on('close', () => this.sockets.delete(socket))
-  }
-
-  private drop(connection: Connection): void {
-    this.connections.delete(connection)
-    for (const socket of connection.sockets) socket.destroy()
+  async close(): Promise<void> {
+    await Promise.all(this.proxies.map(proxy => proxy.close()))
   }
 }
 

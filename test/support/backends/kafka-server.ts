@@ -213,7 +213,7 @@ export class KafkaServers {
   /** Stops all nodes and removes their data. */
   async close(): Promise<void> {
     await Promise.all(this.nodes.map((_, index) => this.kill(index)))
-    this.network.close()
+    await this.network.close()
     process.off('exit', this.abandon)
     this.abandon()
   }

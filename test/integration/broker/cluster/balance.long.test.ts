@@ -4,9 +4,9 @@ import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Client, type ClientOptions, connect } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { temporaryDirectory } from '../../../support/broker/cli/cli-process.ts'
 import { ClusterOfProcesses } from '../../../support/cluster.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 
 async function startCluster(
@@ -151,17 +151,17 @@ it('uses the given URLs that work, and not those of a copy of the cluster', {
   await Promise.all(cluster.urls.map((_, i) => cluster.startNode(i)))
   const standby = await startCluster(join(root, 'copy'))
   const proxies = await Promise.all(
-    cluster.urls.map(url => BreakableProxy.start(Number(new URL(url).port))),
+    cluster.urls.map(url => TcpProxy.start(Number(new URL(url).port))),
   )
-  for (const proxy of proxies) onTestFinished(() => proxy.stop())
+  for (const proxy of proxies) onTestFinished(() => proxy.close())
   const urls = proxies.map(({ url }) => url)
-  const last = proxies[2] as BreakableProxy
+  const last = proxies[2] as TcpProxy
   last.cut()
   const clients = await Promise.all(
     Array.from({ length: 6 }, () => open([...urls, ...standby.urls])),
   )
   await untilBalanced(clients, urls.slice(0, 2))
-  last.mend()
+  last.restore()
   await untilBalanced(clients, urls)
   // The standby is next in the list of these clients, but earlier URLs work.
   last.cut()
@@ -170,8 +170,8 @@ it('uses the given URLs that work, and not those of a copy of the cluster', {
 
 it('does not move to a broker while that is far from the client', async () => {
   const [near = '', far = ''] = (await startCluster()).urls
-  const proxy = await BreakableProxy.start(Number(new URL(far).port))
-  onTestFinished(() => proxy.stop())
+  const proxy = await TcpProxy.start(Number(new URL(far).port))
+  onTestFinished(() => proxy.close())
   proxy.latencyMs = 1000
   const client = await open([near, proxy.url], { rack: 'r2' })
   await until(() => proxy.accepted >= 2)
@@ -182,8 +182,8 @@ it('does not move to a broker while that is far from the client', async () => {
 
 it('spreads producers whose first broker takes 6 s to respond', async () => {
   const [first = '', ...others] = (await startCluster()).urls
-  const proxy = await BreakableProxy.start(Number(new URL(first).port))
-  onTestFinished(() => proxy.stop())
+  const proxy = await TcpProxy.start(Number(new URL(first).port))
+  onTestFinished(() => proxy.close())
   const admin = (await open([first])).admin()
   await admin.createTopic('t', { partitions: 1 })
   const urls = [proxy.url, ...others]

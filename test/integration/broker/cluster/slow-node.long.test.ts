@@ -4,18 +4,18 @@ import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../../broker/index.ts'
 import type { Client } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import {
   type NodeName,
   nodeNames,
   ThreeNodes,
 } from '../../../support/broker/cluster/three-nodes.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 
 async function start() {
   const nodes = await ThreeNodes.prepare()
-  const proxy = await BreakableProxy.start(Number(new URL(nodes.peerUrl('n3')).port))
-  onTestFinished(() => nodes.close().then(() => proxy.stop()))
+  const proxy = await TcpProxy.start(Number(new URL(nodes.peerUrl('n3')).port))
+  onTestFinished(() => nodes.close().then(() => proxy.close()))
   const peers = [...nodes.peersOf('n1', 'n2'), `n3=${new URL(proxy.url).origin}`]
   await nodes.startAll(name => (name === 'n3' ? {} : { peers }))
   const node = (name: NodeName): RunningBroker => nodes.running.get(name) as RunningBroker

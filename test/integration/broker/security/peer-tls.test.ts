@@ -13,7 +13,7 @@ import { startBroker } from '../../../../broker/index.ts'
 import { Certificate } from '../../../../broker/security/certificate.ts'
 import { connect } from '../../../../client/index.ts'
 import { TestCa, writeCertificate } from '../../../support/broker/security/certificates.ts'
-import { openNode, SilentProxy } from '../cluster/nodes.ts'
+import { openNode, proxyTo } from '../cluster/nodes.ts'
 
 const ca = new TestCa('cluster')
 const directory = mkdtempSync(join(tmpdir(), 'logloom-peer-tls-'))
@@ -117,7 +117,7 @@ describe('nodes with certificates', () => {
     const logger = { ...silentLogger, warn: (fields: object) => logged.push(fields) }
     const a = await node('n1', certificateOf('n1'))
     const b = await openNode('n2', { certificate: certificateOf('n2'), logger })
-    const proxy = await SilentProxy.start(b.port)
+    const proxy = await proxyTo(b)
     open.push(b, proxy)
     proxy.chunkBytesMax = 100
     a.addPeer('n2', `wss://127.0.0.1:${proxy.port}`)

@@ -7,10 +7,10 @@ import {
   type SearchOptions,
   type SearchPage,
 } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { sideOf } from '../../../support/broker/kafka/side-of.ts'
 import { framings, invalidLz4, topicWith } from '../../../support/client/reader/kafka-batches.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { type KafkaTestBroker, startKafkaBroker } from '../kafka/start-kafka-broker.ts'
 
 let kafka: KafkaTestBroker
@@ -209,14 +209,14 @@ it.each([
 )
 
 it('continues after a reconnect', async () => {
-  const proxy = await BreakableProxy.start(kafka.broker.port)
+  const proxy = await TcpProxy.start(kafka.broker.port)
   const remote = await connect(proxy.url)
-  onTestFinished(() => remote.close().then(() => proxy.stop()))
+  onTestFinished(() => remote.close().then(() => proxy.close()))
   const pages: SearchPage[] = []
   for await (const page of remote.admin().searchRecords('numbers', { text: 'fizz', limit: 60 })) {
     pages.push(page)
     proxy.cut()
-    proxy.mend()
+    proxy.restore()
   }
   expect(numbersIn(pages)).toEqual(Array.from({ length: 100 }, (_, i) => 3 * i))
 })

@@ -16,7 +16,6 @@ import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { ZooKeeperError } from '../../../../loglets/zookeeper/zookeeper.ts'
 import { ZooKeeperLogletProvider } from '../../../../loglets/zookeeper/zookeeper-provider.ts'
 import { SimZooKeeper } from '../../../simulation/sim-zookeeper.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { clusterSecret } from '../../../support/broker/cluster/storage-brokers.ts'
 import { read, write } from '../../../support/broker/start/bucket.ts'
 import { takeOver } from '../../../support/broker/start/take-over.ts'
@@ -24,6 +23,7 @@ import { withDirectory } from '../../../support/broker-process.ts'
 import { FakeEtcd } from '../../../support/loglets/etcd/fake-etcd.ts'
 import { FakeKafka } from '../../../support/loglets/kafka/fake-kafka.ts'
 import { realTime } from '../../../support/loglets/zookeeper/sim-loglets.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 
 const failuresPerOutage = 6
 /** The number of requests between the points at which an outage begins. */
@@ -59,11 +59,11 @@ type Backend = (outage: Outage) => Promise<readonly [spec: string, provider: Log
 const backends: Readonly<Record<string, Backend>> = {
   etcd: async outage => {
     const etcd = await FakeEtcd.start()
-    const proxy = await BreakableProxy.start(Number(etcd.host.split(':')[1]))
-    onTestFinished(() => proxy.stop().then(() => etcd.close()))
+    const proxy = await TcpProxy.start(Number(etcd.host.split(':')[1]))
+    onTestFinished(() => proxy.close().then(() => etcd.close()))
     etcd.before = () => {
       if (outage.failsNextRequest()) proxy.cut()
-      proxy.mend()
+      proxy.restore()
     }
     const ports = { clock: outage.clock, random }
     const provider = new BlockLogletProvider({

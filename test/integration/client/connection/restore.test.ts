@@ -5,9 +5,9 @@ import { setImmediate } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { type Client, connect, type Transaction } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { withClient } from '../../../support/broker/cluster/storage-brokers.ts'
 import { storedBroker, temporaryDirectory } from '../../../support/broker/data-copies.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 
 interface Restorable {
@@ -33,8 +33,8 @@ async function startRestorable(): Promise<Restorable> {
   cpSync(first.data, backup, { recursive: true })
   const settings = { port: Number(new URL(first.url).port) }
   const original = await storedBroker({ data: first.data, loglet: 'file', settings })
-  const proxy = await BreakableProxy.start(settings.port)
-  onTestFinished(() => proxy.stop())
+  const proxy = await TcpProxy.start(settings.port)
+  onTestFinished(() => proxy.close())
   const client = await connect(proxy.url, { retryBackoffMaxMs: 100 })
   onTestFinished(() => client.close({ timeoutMs: 1000 }))
   await write(client, 'lost')
@@ -44,7 +44,7 @@ async function startRestorable(): Promise<Restorable> {
     await original.close()
     const copy = await storedBroker({ data: backup, loglet: 'file', settings })
     await withClient(copy, other => write(other, 'new'))
-    proxy.mend()
+    proxy.restore()
   }
   return { client, restore: () => (restored ??= restore()) }
 }

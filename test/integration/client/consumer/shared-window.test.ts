@@ -9,8 +9,8 @@ import { Link } from '../../../../client/connection/link.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { PartitionFeed } from '../../../../client/reader/partition-feed.ts'
 import { SubscriptionSet } from '../../../../client/reader/subscription-set.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
-import { CuttingProxy } from '../cutting-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()
@@ -212,7 +212,7 @@ it('delivers each record once and in order under pauses, seeks and cut connectio
     const topic = `t${runs++}`
     await sdk.admin().createTopic(topic, { partitions: partitionCount })
     const budgets = [...cutAfter]
-    const proxy = await CuttingProxy.start(broker().port, () => budgets.shift())
+    const proxy = await TcpProxy.startCutting(broker().port, () => budgets.shift())
     const reading = await connect(proxy.url, { retryBackoffMs: 1, retryBackoffMaxMs: 5 })
     const consumer = reading.consumer({
       groupId: topic,
@@ -267,7 +267,7 @@ it('delivers each record once and in order under pauses, seeks and cut connectio
       await reading.close()
       await running
       cuts += proxy.cuts
-      await proxy.stop()
+      await proxy.close()
     }
   })
   // Whether a random plan drops records depends on timing. Here the second partition cannot be read without that.

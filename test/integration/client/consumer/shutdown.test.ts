@@ -3,7 +3,7 @@
 
 import { describe, expect, it, vi } from 'vitest'
 import { type Client, connect, connectReader, type QueueRecord } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
@@ -408,7 +408,7 @@ describe('a queue', () => {
 
   it('survives any outage, including one at startup', async () => {
     await topic()
-    const proxy = await BreakableProxy.start(Number(new URL(broker().url).port))
+    const proxy = await TcpProxy.start(Number(new URL(broker().url).port))
     proxy.cut()
     const offline = await connect(proxy.url, {
       lazy: true,
@@ -426,14 +426,14 @@ describe('a queue', () => {
       const startMs = performance.now()
       await until(() => proxy.refused > refused && performance.now() - startMs > 100)
       await produce([value])
-      proxy.mend()
+      proxy.restore()
       await until(() => done.includes(value))
       proxy.cut()
     }
-    proxy.mend()
+    proxy.restore()
     await offline.close()
     await running
-    await proxy.stop()
+    await proxy.close()
   })
 })
 

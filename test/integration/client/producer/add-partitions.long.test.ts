@@ -11,7 +11,7 @@ import {
   type ReadRecord,
 } from '../../../../client/index.ts'
 import { partitionForKey } from '../../../../wire/batches/partitioner.ts'
-import { CuttingProxy } from '../cutting-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()
@@ -214,7 +214,7 @@ describe('adding partitions to a topic in use', () => {
           const topic = `t${topics++}`
           await own.admin().createTopic(topic, { partitions: 3 })
           const left = [...cuts]
-          const proxy = await CuttingProxy.start(broker().port, () => left.shift())
+          const proxy = await TcpProxy.startCutting(broker().port, () => left.shift())
           const clients = await Promise.all(
             [broker().url, proxy.url, proxy.url, proxy.url].map(url => connect(url, quick)),
           )
@@ -241,7 +241,7 @@ describe('adding partitions to a topic in use', () => {
             records.push(record)
           expectWhole(records, names, whole)
           await Promise.all([...clients, later].map(one => one.close()))
-          await proxy.stop()
+          await proxy.close()
         },
       ),
       { numRuns: 25 },
@@ -263,7 +263,7 @@ describe('adding partitions to a topic in use', () => {
           const topic = `g${topics++}`
           await own.admin().createTopic(topic, { partitions: 3 })
           const left = [...cuts]
-          const proxy = await CuttingProxy.start(broker().port, () => left.shift())
+          const proxy = await TcpProxy.startCutting(broker().port, () => left.shift())
           const clients = await Promise.all(
             [broker().url, proxy.url, broker().url].map(url => connect(url, quick)),
           )
@@ -309,7 +309,7 @@ describe('adding partitions to a topic in use', () => {
           await Promise.all(consumers.map(one => one.close()))
           await Promise.all(running)
           await Promise.all(clients.map(one => one.close()))
-          await proxy.stop()
+          await proxy.close()
         },
       ),
       { numRuns: 20 },

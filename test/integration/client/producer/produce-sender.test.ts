@@ -7,18 +7,18 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
 import { type Ack, type Client, connect } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/transport/channel.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 async function start(options: StartBrokerOptions = {}) {
   const broker = await startBroker({ loglet: 'memory', port: 0, ...options })
-  const proxy = await BreakableProxy.start(broker.port)
+  const proxy = await TcpProxy.start(broker.port)
   const client = await connect(proxy.url, { retryBackoffMs: 1 })
   const spy = vi.spyOn(RequestChannel.prototype, 'request')
   onTestFinished(async () => {
     spy.mockRestore()
     await client.close({ timeoutMs: 0 })
-    await proxy.stop()
+    await proxy.close()
     await broker.close()
   })
   for (const topic of ['a', 'b']) await client.admin().createTopic(topic, { partitions: 300 })
@@ -112,7 +112,7 @@ describe('a producer', () => {
     const sent = producer.sendBatch(spread('a', 5, 'second'))
     await expect.poll(() => valuesOf(direct, 'a', 4)).toHaveLength(2)
     proxy.cut()
-    proxy.mend()
+    proxy.restore()
     expect((await sent).map(({ offset }) => offset)).toEqual([1, 1, 1, 1, 1])
     expect(await valuesOf(direct, 'a', 4)).toEqual(['first', 'second'])
   })

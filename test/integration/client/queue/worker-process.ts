@@ -4,7 +4,7 @@
 import { onTestFinished } from 'vitest'
 import { type ClientClock, systemClock } from '../../../../client/base/clock.ts'
 import { type Client, connect } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 
 export interface WorkerProcess {
   readonly client: Client
@@ -29,12 +29,12 @@ export async function startWorkerProcess(port: number): Promise<WorkerProcess> {
       return cancel
     },
   }
-  const proxy = await BreakableProxy.start(port)
+  const proxy = await TcpProxy.start(port)
   const client = await connect(proxy.url, { clock, brokerTimeoutMs: 60_000 })
   let isCrashed = false
   onTestFinished(async () => {
     await client.close({ timeoutMs: 0 })
-    await proxy.stop()
+    await proxy.close()
   })
   return {
     client,

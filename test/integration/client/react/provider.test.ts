@@ -15,8 +15,8 @@ import {
   useRows,
   useStatus,
 } from '../../../../client/react/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { withDirectory } from '../../../support/broker-process.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { mount, newContainer, newName, options, probe, strict, World } from './setup.ts'
 
@@ -82,8 +82,8 @@ describe('a provider with a URL', () => {
   )
 
   it('keeps its client with inline options, and resumes with the latest token function', async () => {
-    const proxy = await BreakableProxy.start(world.broker.port)
-    onTestFinished(() => proxy.stop())
+    const proxy = await TcpProxy.start(world.broker.port)
+    onTestFinished(() => proxy.close())
     const name = await world.topicWith('a')
     const used: string[] = []
     const hook = probe(() => ({ ...useRecords(name), status: useStatus(), client: useClient() }))
@@ -97,7 +97,7 @@ describe('a provider with a URL', () => {
     proxy.cut()
     await hook.until(({ status }) => !isOpen(status))
     await world.send(name, 'b')
-    proxy.mend()
+    proxy.restore()
     const result = await hook.until(({ records, status }) => records.length > 1 && isOpen(status))
     expect(result.records.map(({ value }) => value)).toEqual(['a', 'b'])
     expect(result.client).toBe(client)

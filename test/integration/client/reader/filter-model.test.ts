@@ -4,11 +4,11 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { Client, ReadFilter, ReadOptions } from '../../../../client/index.ts'
 import { connect } from '../../../../client/index.ts'
 import { compressBatch, encodeBatch } from '../../../../wire/batches/batch.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { eventsOf, openEventStream } from '../../../support/broker/gateway/event-stream.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import { FuzzRandom } from '../../../support/fuzz/random.ts'
 import { testSeed } from '../../../support/seed.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
@@ -217,12 +217,12 @@ it.each([0, 1, 2, 3])('each reader gets exactly the matching records: run %i', a
   await (await client()).admin().createTopic('t')
   const [writer, proxy] = [
     await RawClient.connect(broker().url),
-    await BreakableProxy.start(broker().port),
+    await TcpProxy.start(broker().port),
   ]
   const reader = await connect(proxy.url)
   onTestFinished(async () => {
     await reader.close()
-    await proxy.stop()
+    await proxy.close()
   })
   const scenario = new Scenario(seed, writer, reader)
   await scenario.snapshot()
@@ -237,7 +237,7 @@ it.each([0, 1, 2, 3])('each reader gets exactly the matching records: run %i', a
     else {
       proxy.cut()
       await scenario.write()
-      proxy.mend()
+      proxy.restore()
     }
   }
   for (const follower of scenario.followers) await scenario.check(follower)

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../../client/base/clock.ts'
 import { Connection } from '../../../../client/connection/connection.ts'
 import { type Client, connect } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
@@ -135,7 +135,7 @@ describe('a reader', () => {
 
   it('does not mistake a recreated topic for the one that it was reading', async () => {
     await produce('t', '1', '2')
-    const proxy = await BreakableProxy.start(Number(new URL(broker().url).port))
+    const proxy = await TcpProxy.start(Number(new URL(broker().url).port))
     const offline = await connect(proxy.url, { retryBackoffMaxMs: 10 })
     const found: unknown[] = []
     const reading = (async () => {
@@ -146,11 +146,11 @@ describe('a reader', () => {
     proxy.cut()
     await (await client()).admin().deleteTopic('t')
     await produce('t', 'a', 'b', 'c')
-    proxy.mend()
+    proxy.restore()
     await expect(reading).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
     expect(found).toEqual(['1', '2'])
     await offline.close()
-    await proxy.stop()
+    await proxy.close()
   })
 })
 

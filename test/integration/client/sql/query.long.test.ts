@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { RequestChannel } from '../../../../wire/transport/channel.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { FakeBroker } from '../fake-broker.ts'
 import { collectWarnings } from '../warnings.ts'
@@ -190,15 +190,15 @@ describe('a lost connection', () => {
     ['select 1', { code: 'CONNECTION_CLOSED', details: { outcome: 'not-written' } }],
     ['create table once (id int)', { code: 'OUTCOME_UNKNOWN' }],
   ])('tells whether %s may have written, and does not repeat it', async (text, error) => {
-    const proxy = await BreakableProxy.start(Number(new URL(broker.url).port))
-    onTestFinished(() => proxy.stop())
+    const proxy = await TcpProxy.start(Number(new URL(broker.url).port))
+    onTestFinished(() => proxy.close())
     const other = await connectTo(proxy.url)
     const sent = watchRequests()
     proxy.dropResponses()
     const outcome = other.sql(text).catch((error: unknown) => error)
     await until(() => sent('sql').length === 1)
     proxy.cut()
-    proxy.mend()
+    proxy.restore()
     expect(await outcome).toMatchObject(error)
     await other.snapshot()
     expect(sent('sql')).toHaveLength(1)

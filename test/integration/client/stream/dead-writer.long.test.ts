@@ -1,7 +1,5 @@
 // A stream fails when the writer that pipes into it dies, and only then. The tests mostly wait, so they run together.
 
-import { once } from 'node:events'
-import { type AddressInfo, createServer, connect as dial } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, it } from 'vitest'
@@ -9,11 +7,11 @@ import { freePort } from '../../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, type ClientOptions, connect } from '../../../../client/index.ts'
 import { streamLimits } from '../../../../wire/streams.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { SecureBroker } from '../../../support/broker/security/secure-broker.ts'
 import { startBrokerProcess, withDirectory } from '../../../support/broker-process.ts'
 import { startSilentPipe } from '../../../support/client/silent-pipe.ts'
 import { httpUrl, metric } from '../../../support/metrics-page.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { readAll } from '../../broker/applications/streams/helpers.ts'
 import { abandoned, startWriterProcess } from './dead-writer.ts'
@@ -35,9 +33,9 @@ async function newBroker(): Promise<RunningBroker> {
   return running
 }
 
-async function proxyTo({ port }: RunningBroker): Promise<BreakableProxy> {
-  const proxy = await BreakableProxy.start(port)
-  cleanups.unshift(() => proxy.stop())
+async function proxyTo({ port }: RunningBroker): Promise<TcpProxy> {
+  const proxy = await TcpProxy.start(port)
+  cleanups.unshift(() => proxy.close())
   return proxy
 }
 
@@ -64,13 +62,13 @@ it.concurrent('tells all readers after kill -9, and keeps the stream of a silent
 
 it.concurrent('gives up a writer whose packets are dropped, tells it why, and lets it pipe again', async () => {
   const proxy = await proxyTo(broker)
-  // The proxy would forward a new connection.
+  // The writer must stay on the frozen connection.
   const writer = await clientOf(proxy.url, { brokerTimeoutMs: 60_000 })
   const { outcome } = await startSilentPipe(writer, 'dropped')
   proxy.freeze()
   expect(await readAll(reader.stream('dropped'))).toMatchObject(abandoned)
   proxy.cut()
-  proxy.mend()
+  proxy.restore()
   expect(await outcome).toMatchObject({
     code: 'STREAM_CLOSED',
     message: 'stream dropped is closed, because it has failed: the writer stopped responding',
@@ -92,23 +90,11 @@ it.concurrent('keeps a stream that another writer has taken over', async () => {
 
 it.concurrent('keeps the stream of a writer whose value takes longer to upload than the timeout', async () => {
   const bytesPerMs = 30
-  const server = createServer(near => {
-    const far = dial(broker.port, '127.0.0.1')
-    const relay = async (): Promise<void> => {
-      for await (const chunk of near as AsyncIterable<Buffer>)
-        for (let at = 0; at < chunk.length; at += 3000) {
-          const part = chunk.subarray(at, at + 3000)
-          await sleep(part.length / bytesPerMs)
-          far.write(part)
-        }
-    }
-    far.on('error', () => near.destroy()).pipe(near)
-    void Promise.allSettled([relay()]).then(() => far.destroy())
-  }).listen(0, '127.0.0.1')
-  cleanups.unshift(() => server.close())
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  const stream = (await clientOf(`ws://127.0.0.1:${port}`)).stream('slow')
+  const proxy = await TcpProxy.start(broker.port, {
+    onConnection: ({ requests }) => void (requests.bytesPerMs = bytesPerMs),
+  })
+  cleanups.unshift(() => proxy.close())
+  const stream = (await clientOf(proxy.url)).stream('slow')
   await stream.create()
   const value = 'x'.repeat(1.6 * streamWriterTimeoutMs * bytesPerMs)
   await stream.pipeFrom([value])

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished
 import { z } from 'zod'
 import { type RunningBroker, startBroker } from '../../../../broker/index.ts'
 import { type Client, connect, connectReader, topic } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { testSeed } from '../../../support/seed.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import {
   closed,
@@ -15,7 +15,6 @@ import {
   readAll,
   stalledSource,
 } from '../../broker/applications/streams/helpers.ts'
-import { CuttingProxy } from '../cutting-proxy.ts'
 
 let broker: RunningBroker
 let client: Client
@@ -42,9 +41,9 @@ async function created(...values: readonly string[]) {
   return stream
 }
 
-async function connectThrough(proxy: { url: string; stop(): Promise<void> }): Promise<Client> {
+async function connectThrough(proxy: TcpProxy): Promise<Client> {
   const through = await connect(proxy.url, { retryBackoffMs: 1, retryBackoffMaxMs: 5 })
-  onTestFinished(() => through.close({ timeoutMs: 0 }).then(() => proxy.stop()))
+  onTestFinished(() => through.close({ timeoutMs: 0 }).then(() => proxy.close()))
   return through
 }
 
@@ -155,7 +154,7 @@ describe('a writer', () => {
   })
 
   it('learns the outcome of a creation and an append whose responses were lost', async () => {
-    const proxy = await BreakableProxy.start(broker.port)
+    const proxy = await TcpProxy.start(broker.port)
     const stream = (await connectThrough(proxy)).stream(newName())
     const seen = client.stream(stream.name)
     async function withLostResponse<T>(call: () => Promise<T>, then: () => Promise<unknown>) {
@@ -164,7 +163,7 @@ describe('a writer', () => {
       const result = call()
       await then()
       proxy.cut()
-      proxy.mend()
+      proxy.restore()
       return result
     }
     const exists = () => until(() => seen.describe())
@@ -212,7 +211,7 @@ describe('pipeFrom', () => {
   it('delivers any text exactly once while the connections of writer and reader are cut', async () => {
     const cuts = fc.sample(fc.integer({ min: 2000, max: 40_000 }), { seed: testSeed, numRuns: 40 })
     const proxies = await Promise.all(
-      [0, 1].map(() => CuttingProxy.start(broker.port, () => cuts.pop())),
+      [0, 1].map(() => TcpProxy.startCutting(broker.port, () => cuts.pop())),
     )
     const [writer, reader] = await Promise.all(proxies.map(connectThrough))
     const texts = fc.string({ unit: 'binary', minLength: 1, maxLength: 200, size: 'max' })

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { proposeLeaseCommand } from '../../../../broker/applications/leases/propose.ts'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { connectForTest, errorWith, keysOf, numbers } from '../../../support/client/table/setup.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { JumpingClock } from './jumping-clock.ts'
@@ -12,8 +12,8 @@ const ttlMs = 3_600_000
 const stored = (id: string) => broker().broker.machineOf(leaseState).get(id)
 
 async function remoteLease() {
-  const proxy = await BreakableProxy.start(broker().port)
-  onTestFinished(() => proxy.stop())
+  const proxy = await TcpProxy.start(broker().port)
+  onTestFinished(() => proxy.close())
   const clock = new JumpingClock()
   const remote = await connectForTest(proxy.url, { clock, retryBackoffMaxMs: 5 })
   return { proxy, clock, remote, lease: await remote.lease({ ttlMs }) }
@@ -43,7 +43,7 @@ describe('a lease', () => {
     proxy.cut()
     clock.advance(0.4 * ttlMs)
     clock.advance(0.2 * ttlMs)
-    proxy.mend()
+    proxy.restore()
     await until(() => (stored(lease.id)?.renewals ?? 0) > 0)
     // Responses are in order, so the client has handled the renewal's.
     await remote.snapshot()
@@ -54,7 +54,7 @@ describe('a lease', () => {
     clock.advance(0.1 * ttlMs)
     expect(signal.reason).toMatchObject(errorWith('LEASE_EXPIRED', 'not renewed within'))
     // The broker's timer has an hour left.
-    proxy.mend()
+    proxy.restore()
     await until(() => stored(lease.id) === undefined)
   })
 

@@ -5,7 +5,6 @@ import { leaseState } from '../../../../broker/applications/leases/state/lease-m
 import { tableBatch } from '../../../../broker/applications/tables/build-batch.ts'
 import { WaitQueues } from '../../../../broker/applications/tables/watch/wait-queues.ts'
 import type { Lock, LockOptions, Table } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import { RawClient } from '../../../support/broker/gateway/raw-client.ts'
 import {
   connectForTest,
@@ -14,6 +13,7 @@ import {
   range,
   valuesIn,
 } from '../../../support/client/table/setup.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { JumpingClock } from './jumping-clock.ts'
@@ -99,8 +99,8 @@ describe('a lock', () => {
   it.each(['own', 'given'])(
     'with its %s lease is released if an aborted put takes effect',
     async kind => {
-      const proxy = await BreakableProxy.start(broker().port)
-      onTestFinished(() => proxy.stop())
+      const proxy = await TcpProxy.start(broker().port)
+      onTestFinished(() => proxy.close())
       const remote = await connectForTest(proxy.url, { retryBackoffMaxMs: 5 })
       const [table, direct] = [await numbers(remote), await numbers(await client())]
       const lease = await remote.lease({ ttlMs })
@@ -114,7 +114,7 @@ describe('a lock', () => {
       })
       const options = { signal: abort.signal, ...(kind === 'own' ? { ttlMs } : { lease }) }
       await expect(table.lock('k', never, options)).rejects.toBe('enough')
-      proxy.mend()
+      proxy.restore()
       await until(async () => (await direct.get('k')) === undefined)
       expect([leaseCount(), lease.signal.aborted]).toEqual([1, false])
     },

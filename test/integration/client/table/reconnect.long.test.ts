@@ -2,7 +2,6 @@
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Client } from '../../../../client/index.ts'
-import { BreakableProxy } from '../../../support/breakable-proxy.ts'
 import {
   connectForTest,
   keysOf,
@@ -10,28 +9,28 @@ import {
   range,
   valuesIn,
 } from '../../../support/client/table/setup.ts'
+import { TcpProxy } from '../../../support/tcp-proxy.ts'
 import { until } from '../../../support/until.ts'
-import { CuttingProxy } from '../cutting-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
 const { broker, client } = useMemoryBroker()
 const brokerPort = (): number => Number(new URL(broker().url).port)
 const quickRetries = { retryBackoffMs: 1, retryBackoffMaxMs: 2 }
 
-async function throughBreakable(): Promise<[Client, BreakableProxy]> {
-  const proxy = await BreakableProxy.start(brokerPort())
-  onTestFinished(() => proxy.stop())
+async function throughBreakable(): Promise<[Client, TcpProxy]> {
+  const proxy = await TcpProxy.start(brokerPort())
+  onTestFinished(() => proxy.close())
   return [await connectForTest(proxy.url, quickRetries), proxy]
 }
 
 describe('table calls', () => {
   it('take effect once and report their real result, wherever the connection is cut', async () => {
     let connections = 0
-    const proxy = await CuttingProxy.start(
+    const proxy = await TcpProxy.startCutting(
       brokerPort(),
       () => 1500 + ((connections++ * 137) % 1000),
     )
-    onTestFinished(() => proxy.stop())
+    onTestFinished(() => proxy.close())
     const one = await connectForTest(proxy.url, quickRetries)
     const table = await numbers(one)
     let next = 0
@@ -63,7 +62,7 @@ describe('table calls', () => {
     await until(async () => (await direct.get('k'))?.value === 2)
     await direct.put('k', 3)
     proxy.cut()
-    proxy.mend()
+    proxy.restore()
     expect(await swapped).toEqual({ revision: 1 })
     expect(await valuesIn(one, 't')).toEqual(['1', '2', '3'])
   })

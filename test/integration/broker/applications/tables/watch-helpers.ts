@@ -16,8 +16,8 @@ import {
   type Table,
   type WatchOptions,
 } from '../../../../../client/index.ts'
-import { BreakableProxy } from '../../../../support/breakable-proxy.ts'
 import { storedBroker } from '../../../../support/broker/data-copies.ts'
+import { TcpProxy } from '../../../../support/tcp-proxy.ts'
 import { until } from '../../../../support/until.ts'
 
 export interface World {
@@ -56,9 +56,9 @@ async function withTable(broker: RunningBroker, options?: ClientOptions): Promis
 
 export async function tableBehindProxy({
   broker,
-}: World): Promise<{ proxy: BreakableProxy; remote: Table }> {
-  const proxy = await BreakableProxy.start(broker.port)
-  onTestFinished(() => proxy.stop())
+}: World): Promise<{ proxy: TcpProxy; remote: Table }> {
+  const proxy = await TcpProxy.start(broker.port)
+  onTestFinished(() => proxy.close())
   return { proxy, remote: (await openClient(proxy.url)).table('t') }
 }
 

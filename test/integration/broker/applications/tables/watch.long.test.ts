@@ -5,14 +5,13 @@ import { get, type IncomingMessage } from 'node:http'
 import { createInterface } from 'node:readline'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Client, Table, TableState } from '../../../../../client/index.ts'
-import { BreakableProxy } from '../../../../support/breakable-proxy.ts'
 import { ThreeNodes } from '../../../../support/broker/cluster/three-nodes.ts'
 import { RawClient } from '../../../../support/broker/gateway/raw-client.ts'
 import { FuzzRandom } from '../../../../support/fuzz/random.ts'
 import { metric } from '../../../../support/metrics-page.ts'
 import { testSeed } from '../../../../support/seed.ts'
+import { TcpProxy } from '../../../../support/tcp-proxy.ts'
 import { until } from '../../../../support/until.ts'
-import { CuttingProxy } from '../../../client/cutting-proxy.ts'
 import { compactAll, eagerCleaner, openClient, partitionOf, startWorld } from './watch-helpers.ts'
 
 /** A key and its new value; undefined for a delete. */
@@ -116,12 +115,12 @@ describe('a watch', () => {
     // Several pages.
     await writer.write(5, 990)
     const random = new FuzzRandom(testSeed + 1)
-    const cutter = await CuttingProxy.start(
+    const cutter = await TcpProxy.startCutting(
       world.broker.port,
       () => 300 + random.below(random.pick([5000, 300_000])),
     )
-    const outage = await BreakableProxy.start(Number(new URL(cutter.url).port))
-    onTestFinished(async () => void (await Promise.all([outage.stop(), cutter.stop()])))
+    const outage = await TcpProxy.start(cutter.port)
+    onTestFinished(async () => void (await Promise.all([outage.close(), cutter.close()])))
     const checkers = await Promise.all(
       ['', 'a/', 'a/'].map(async prefix => {
         const client = await openClient(outage.url, { retryBackoffMs: 1, retryBackoffMaxMs: 20 })
@@ -136,7 +135,7 @@ describe('a watch', () => {
       outage.cut()
       await writer.write(5)
       await compactAll(world)
-      outage.mend()
+      outage.restore()
     }
     await writer.write(60)
     for (const checker of checkers) {

@@ -78,7 +78,7 @@ describe('table.watch', () => {
     proxy.cut()
     for (const key of ['az', 'b', 'a', '`']) await world.table.put(key, '1')
     await world.table.delete('a')
-    proxy.mend()
+    proxy.restore()
     expect(await next()).toEqual({
       rows: ['az=1'],
       changes: ['az=1', 'a=1', '-a'],
@@ -104,7 +104,7 @@ describe('table.watch', () => {
         for (const key of others) tx.put(table, key, '1')
       })
       await compactAll(world)
-      proxy.mend()
+      proxy.restore()
       const added = [...others.map(key => `${key}=1`), '~=']
       expect(await next()).toEqual({
         rows: ['b=1', ...added],
@@ -123,7 +123,7 @@ describe('table.watch', () => {
     proxy.cut()
     await world.table.delete('a')
     await world.client.admin().trimLog(world.broker.broker.applied, { force: true })
-    proxy.mend()
+    proxy.restore()
     expect(await next()).toEqual({ rows: [], changes: ['-a'], isSnapshot: true })
   })
 
@@ -157,7 +157,7 @@ describe('table.watch', () => {
       message: 'table t was deleted',
     })
     await world.client.admin().createTable('t')
-    proxy.mend()
+    proxy.restore()
     await expect(disconnected()).rejects.toMatchObject({
       code: 'UNKNOWN_TOPIC',
       message: 'table t was deleted and recreated',

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { PeerNet } from '../../../../../broker/cluster/rpc/peer-net.ts'
 import { packFrame } from '../../../../../wire/index.ts'
 import { until } from '../../../../support/until.ts'
-import { type NodeOverrides, openNode, SilentProxy, urlOf } from '../nodes.ts'
+import { type NodeOverrides, openNode, proxyTo, urlOf } from '../nodes.ts'
 import { failureOf } from './net-contract.ts'
 import { RawPeer } from './raw-peer.ts'
 
@@ -118,10 +118,10 @@ describe('an authenticated node', () => {
 describe('calls to a node that reads nothing', () => {
   it('fail immediately beyond 64 MiB, naming the limit, and are never sent', async () => {
     const [a, b] = [await node('a', { peerTimeoutMs: 60_000 }), await node('b')]
-    const proxy = await SilentProxy.start(b.port)
+    const proxy = await proxyTo(b)
     open.push(proxy)
     a.addPeer('b', urlOf(proxy))
-    proxy.silent = true
+    proxy.blackhole()
     const bytes = new Uint8Array(16 << 20)
     const calls = [1, 2, 3].map(() =>
       failureOf(a.call('b', 'test.x', { bytes }, { timeoutMs: 1000 })),

@@ -7,8 +7,9 @@ import { paxosVerbs } from '../../../../../loglets/metastore/paxos/acceptor.ts'
 import { repairVerbs } from '../../../../../loglets/native/backfill/repair-messages.ts'
 import { verbs } from '../../../../../loglets/native/messages.ts'
 import type { Message } from '../../../../../loglets/ports/net.ts'
+import type { TcpProxy } from '../../../../support/tcp-proxy.ts'
 import { until } from '../../../../support/until.ts'
-import { type NodeOverrides, openNode, SilentProxy, urlOf } from '../nodes.ts'
+import { type NodeOverrides, openNode, proxyTo, urlOf } from '../nodes.ts'
 
 const controlVerbs = [
   repairVerbs.inventory,
@@ -24,7 +25,14 @@ const statusAt = (net: PeerNet): PeerStatus => net.peers()[0] as PeerStatus
 /** Node `a` calls `b` through a proxy. `changes` has the states that each has reported for that direction. */
 async function setUp(ofA: NodeOverrides = {}, ofB: NodeOverrides = ofA) {
   const [a, b] = [await openNode('a', ofA), await openNode('b', ofB)]
-  const proxy = await SilentProxy.start(b.port)
+  /** The connections that forward nothing, numbered from 0. */
+  const stalled = new Set<number>()
+  const proxy: TcpProxy = await proxyTo(b, {
+    onConnection: ({ directions }) => {
+      const index = proxy.accepted - 1
+      for (const direction of directions) direction.filter = () => !stalled.has(index)
+    },
+  })
   onTestFinished(async () => void (await Promise.all([a.close(), b.close(), proxy.close()])))
   a.addPeer('b', urlOf(proxy))
   b.addPeer('a', urlOf(a))
@@ -34,7 +42,7 @@ async function setUp(ofA: NodeOverrides = {}, ofB: NodeOverrides = ofA) {
   b.onConnectionChange(() => changes.b.push(statusAt(b).hasIncoming))
   const call = (verb: string, request: Message = {}): Promise<Message> =>
     a.call('b', verb, request, { timeoutMs: 60_000 })
-  return { a, b, proxy, changes, call }
+  return { a, b, proxy, stalled, changes, call }
 }
 
 it.each([
@@ -47,16 +55,19 @@ it.each([
     const upTo = (max: number): NodeOverrides => ({ protocols: { min: 1, max } })
     const { proxy, changes, call } = await setUp(upTo(dialer), upTo(acceptor))
     await Promise.all([call(verbs.seal), call(verbs.store)])
-    expect(proxy.taken).toBe(connections)
+    expect(proxy.accepted).toBe(connections)
     expect(changes).toEqual({ a: [true], b: [true] })
   },
 )
 
 it('serves control requests while the data connection is stalled, and replaces it later', async () => {
   // With equal timeouts, either node could end the connections first.
-  const { a, proxy, changes, call } = await setUp({ peerTimeoutMs: 400 }, { peerTimeoutMs: 60_000 })
+  const { a, proxy, stalled, changes, call } = await setUp(
+    { peerTimeoutMs: 400 },
+    { peerTimeoutMs: 60_000 },
+  )
   await call(verbs.store)
-  proxy.stalled.add(0)
+  stalled.add(0)
   const store = call(verbs.store)
   await Promise.all(controlVerbs.map(verb => call(verb)))
   await expect(store).rejects.toThrow('the data connection was silent')
@@ -79,8 +90,8 @@ it('is unusable for as long as only small packets pass', async () => {
 })
 
 it('is unusable without its control connection', async () => {
-  const { proxy, changes, call } = await setUp()
-  proxy.stalled.add(1)
+  const { stalled, changes, call } = await setUp()
+  stalled.add(1)
   await expect(call(verbs.store)).rejects.toThrow('the WebSocket upgrade failed')
   expect(changes).toEqual({ a: [], b: [] })
 })
@@ -88,22 +99,22 @@ it('is unusable without its control connection', async () => {
 it('does not make calls wait for the dial to a node that has become silent', async () => {
   const { proxy, call } = await setUp({ peerTimeoutMs: 1200 })
   await call(verbs.store)
-  proxy.silent = true
-  await until(() => proxy.taken > 2)
+  proxy.blackhole()
+  await until(() => proxy.accepted > 2)
   // After a wait, the error would be that of the dial.
   await expect(call(verbs.seal)).rejects.toThrow('cannot be reached: the connection broke: silent')
 })
 
 it('connects to a node with 400 ms of delay each way', async () => {
   const { proxy, call } = await setUp({ peerTimeoutMs: 2000 })
-  proxy.delayMs = 400
+  proxy.latencyMs = 400
   expect(await call(verbs.seal)).toEqual({})
 })
 
 it('keeps the traffic of ended connections in its totals', async () => {
   const { a, b, proxy, call } = await setUp()
   await Promise.all([call(verbs.seal, large), call(verbs.store, large)])
-  proxy.silent = true
+  proxy.blackhole()
   await until(() => !statusAt(a).connected && !statusAt(b).connected)
   for (const bytes of [statusAt(a).sentBytes, statusAt(b).receivedBytes]) {
     expect(Math.floor(bytes / large.bytes.length)).toBe(2)

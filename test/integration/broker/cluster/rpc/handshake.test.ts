@@ -11,7 +11,7 @@ import { startBroker } from '../../../../../broker/index.ts'
 import { openSocket, packFrame } from '../../../../../wire/index.ts'
 import { createSocketServer } from '../../../../../wire/transport/server.ts'
 import { until } from '../../../../support/until.ts'
-import { introduce, type NodeOverrides, openNode, SilentProxy, urlOf } from '../nodes.ts'
+import { introduce, type NodeOverrides, openNode, proxyTo, urlOf } from '../nodes.ts'
 import { failureOf } from './net-contract.ts'
 import { RawPeer } from './raw-peer.ts'
 
@@ -114,12 +114,12 @@ describe('two nodes with one id', () => {
 
   it('an unresponsive first one is replaced after the peer timeout', async () => {
     const b = await node('b')
-    const proxy = await SilentProxy.start(b.port)
+    const proxy = await proxyTo(b)
     open.push(proxy)
     const first = await node('a', { peers: new Map([['b', urlOf(proxy)]]) })
     b.addPeer('a', 'ws://127.0.0.1:1')
     await first.call('b', 'test.echo', {}, { timeoutMs })
-    proxy.silent = true
+    proxy.blackhole()
     const second = await node('a', { peers: new Map([['b', urlOf(b)]]) })
     expect(await failureOf(second.call('b', 'test.echo', {}, { timeoutMs }))).toMatchObject({
       message: expect.stringContaining('must wait'),

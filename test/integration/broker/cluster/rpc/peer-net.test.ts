@@ -6,7 +6,7 @@ import { freePort } from '../../../../../bench/free-port.ts'
 import type { PeerEvent, PeerNet } from '../../../../../broker/cluster/rpc/peer-net.ts'
 import { NetError } from '../../../../../loglets/ports/net.ts'
 import { until } from '../../../../support/until.ts'
-import { introduce, type NodeOverrides, openNode, SilentProxy, urlOf } from '../nodes.ts'
+import { introduce, type NodeOverrides, openNode, proxyTo, urlOf } from '../nodes.ts'
 import { failureOf } from './net-contract.ts'
 
 const open: { close(): Promise<void> }[] = []
@@ -164,7 +164,7 @@ describe('when a node goes down', () => {
 
   it('an unresponsive node is disconnected on both sides, and its calls fail', async () => {
     const [a, b] = [await node('a'), await node('b')]
-    const proxy = await SilentProxy.start(b.port)
+    const proxy = await proxyTo(b)
     open.push(proxy)
     a.addPeer('b', urlOf(proxy))
     b.addPeer('a', urlOf(a))
@@ -175,7 +175,7 @@ describe('when a node goes down', () => {
     })
     const call = failureOf(a.call('b', 'test.hang', {}, { timeoutMs: 30_000 }))
     await until(() => requested === 1)
-    proxy.silent = true
+    proxy.blackhole()
     expect(await call).toMatchObject({
       code: 'BROKEN',
       message: expect.stringMatching(/silent for \d+ ms \(peerTimeoutMs\)/),
@@ -200,9 +200,9 @@ describe('when a node goes down', () => {
 
   it('a call that was never sent reports that at its timeout', async () => {
     const [a, b] = [await node('a'), await node('b')]
-    const proxy = await SilentProxy.start(b.port)
+    const proxy = await proxyTo(b)
     open.push(proxy)
-    proxy.silent = true
+    proxy.blackhole()
     a.addPeer('b', urlOf(proxy))
     const error = await failureOf(a.call('b', 'test.x', {}, { timeoutMs: 100 }))
     expect(error).toMatchObject({ code: 'UNREACHABLE', message: expect.stringContaining('100 ms') })
